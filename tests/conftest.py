@@ -16,6 +16,7 @@ from pathlib import Path
 
 import pytest
 from hypothesis import HealthCheck, settings
+from hypothesis.internal.conjecture import providers
 
 from hive.custody.file import create_keyring
 from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
@@ -25,7 +26,7 @@ from tests.compatibility import release as releases
 from tests.cpu_times import CpuTimes
 from tests.forking import forking_python
 from tests.postgres.postgres_world import sql
-from tests.tiers import is_release_case
+from tests.tiers import is_costly, is_release_case
 
 # Every run draws the same examples, and none fails for being slow on a busy machine.
 settings.register_profile(
@@ -36,6 +37,9 @@ settings.register_profile(
     suppress_health_check=[HealthCheck.too_slow],
 )
 settings.load_profile("seeded")
+# Hypothesis would also draw constants from the source of all imported modules, and has no setting
+# against that. Parsing them takes seconds, and makes the examples depend on earlier tests.
+providers.is_local_module_file = lambda path: False
 
 Interpret = Callable[[str], str]
 Script = Callable[[Path, Interpret], None]
@@ -71,6 +75,8 @@ def pytest_configure(config):
 @pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
 def pytest_collection_modifyitems(items):
     for item in items:
+        if is_costly(item.nodeid):
+            item.add_marker(pytest.mark.integration)
         if is_release_case(item.name):
             item.add_marker(pytest.mark.release)
     items.sort(key=lambda item: item.path.name not in LONGEST_FILES)

@@ -1,6 +1,6 @@
 """A pytest plugin: `--cpu-times FILE` records the CPU time of each test, and prints it by file.
 
-It counts the worker, the child processes that ended, and the commands and nodes of the fork server.
+It counts the worker, the child processes that ended, and the forked commands and nodes that ended.
 A shared fixture counts towards the tests that start and end it. Other detached processes, such as
 Postgres, are not counted.
 """
@@ -9,20 +9,26 @@ import os
 from collections import Counter
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.forking import forked_cpu_s
 
 SHOWN_FILE_COUNT = 25
+LAUNCHERS: dict[int, psutil.Process] = {}
+"""The running launchers of nodes, by process id. `os.times` includes them only after they end."""
 
 
 class CpuTimes:
     def __init__(self, path):
-        self._path, self._tests, self._before_s = Path(path), Counter(), None
+        self._path = Path(path)
+        self._tests = Counter()
+        self._before_s = None
 
     @staticmethod
     def _used_s():
-        return sum(os.times()[:4]) + forked_cpu_s()
+        launched_s = sum(sum(launcher.cpu_times()[:4]) for launcher in LAUNCHERS.values())
+        return sum(os.times()[:4]) + forked_cpu_s() + launched_s
 
     @pytest.hookimpl(tryfirst=True)
     def pytest_runtest_setup(self):

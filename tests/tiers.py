@@ -1,6 +1,13 @@
-"""Assigns single cases of a test to the tiers `integration` and `release`."""
+"""Assigns tests, or single cases of them, to the tiers `integration` and `release`."""
+
+import json
+from pathlib import Path
 
 import pytest
+
+COSTLY_FILE = Path(__file__).with_name("costly.json")
+COSTLY = json.loads(COSTLY_FILE.read_text("utf-8"))
+"""By file, the tests that `assign_tiers.py` has moved to `integration`."""
 
 RELEASE_CASES = {
     "test_a_dead_worker_is_reported_once_and_the_others_continue": ["fall-DaskPool"],
@@ -48,6 +55,12 @@ RELEASE_CASES = {
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }
 """By test, how the ids of its costly cases begin. Its other cases stay in every run of CI."""
+
+
+def is_costly(test_id):
+    path, _, name = test_id.partition("::")
+    listed = COSTLY.get(path, ())
+    return name in listed or name.partition("[")[0] in listed
 
 
 def is_release_case(name):

@@ -21,8 +21,6 @@ from hive.protocol.commands import Author
 from hive.trust.capability import RECALL
 from tests.node.api.guarded import BASE, NAMES, NODE, forbid, set_policy
 
-pytestmark = pytest.mark.integration
-
 SECRET = "zqsecret"
 """In everything that is stored, and in no request."""
 USERS = count()

@@ -301,7 +301,6 @@ def test_the_commands_query_export_and_verify(served, tmp_path):
     assert "gap in log" in hive("verify", file, code=1).stderr
 
 
-@pytest.mark.integration
 def test_an_embedded_client_records_and_a_full_store_refuses_only_audited_reads(tmp_path):
     initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
     home = Home(tmp_path / "home")

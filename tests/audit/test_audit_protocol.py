@@ -86,7 +86,6 @@ def test_a_write_waits_for_running_reads_only_while_that_pays(world):
     assert [spaced(4), spaced(1), spaced(4)] == [1, 1, 4]
 
 
-@pytest.mark.integration
 def test_retention_erases_the_memories_and_keeps_the_records(world):
     record(world, world.eu)
     (id,) = world.write(world.eu, "acme/x").ids
@@ -109,7 +108,6 @@ def test_records_stay_in_the_policys_regions():
     assert not records(world.us)
 
 
-@pytest.mark.integration
 def test_a_node_that_is_cut_off_records_without_a_lease_and_across_a_policy_change(world):
     world.isolate(world.us)
     world.enact("acme/x", FROZEN)
@@ -176,7 +174,6 @@ def test_peers_void_a_record_in_a_namespace_that_was_never_audited(world):
     assert [each.state for each in records(world.eu)] == [State.VOID]
 
 
-@pytest.mark.integration
 def test_a_holder_records_answers_and_denials_and_declines_what_it_cannot_record():
     world = Reaching()
     world.enact("acme/x", AUDITED)

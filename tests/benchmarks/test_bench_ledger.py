@@ -1,11 +1,8 @@
 """`hive bench ledger` in small."""
 
-import pytest
-
 from simulations.benchmarks.federation.ledger import measure
 
 
-@pytest.mark.integration
 def test_neither_the_age_of_the_log_nor_the_number_of_agents_raises_its_cost():
     report = measure(short_count=130, long_count=390, agent_count=100, checkpoint_entries=16)
     assert report.goal_met, report.text()

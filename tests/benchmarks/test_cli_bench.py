@@ -6,7 +6,6 @@ import ast
 import json
 from pathlib import Path
 
-import pytest
 from click.testing import CliRunner
 
 from cli.main import main
@@ -24,7 +23,6 @@ def test_every_benchmark_of_the_tree_has_its_command() -> None:
     assert sorted(BENCHES) == sorted(path.stem for path in FOLDER.glob("*/*.py") if measures(path))
 
 
-@pytest.mark.integration
 def test_a_benchmark_prints_its_report_and_exits_by_its_goals() -> None:
     words = ["bench", "storage", "--set", "writes_per_waiter=4", "--set", "memory_count=64"]
     done = CliRunner().invoke(main, [*words, "--json"])

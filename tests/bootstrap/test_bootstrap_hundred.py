@@ -11,8 +11,6 @@ from hive.federation.file import read_federation, write_federation
 from hive.node import clocks
 from hive.node.orgs.ledger import now_ms
 
-pytestmark = pytest.mark.integration
-
 NAMES = [f"org{number}" for number in range(2, 101)]
 
 

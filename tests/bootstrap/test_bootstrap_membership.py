@@ -55,7 +55,6 @@ def succeeds(world, home, line):
     eventually(lambda: not world.type(home, line).exit_code, line, 90)
 
 
-@pytest.mark.integration
 def test_the_hint_of_an_unobtainable_assertion_works(world):
     world.ask("acme", "init --upgraded --org acme --region eu")
     (warning,) = warnings_for(world, "acme", "acme/health")
@@ -92,7 +91,6 @@ def test_a_member_gains_an_assertion_a_region_and_a_quota(world):
     world.share("bell", "acme", "commons")
 
 
-@pytest.mark.integration
 def test_with_offline_keys_a_grant_takes_effect_at_the_issuers_renewal(world, tmp_path):
     found(tmp_path).member("acme", "acme")
     world.up("acme")

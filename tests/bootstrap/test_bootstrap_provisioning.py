@@ -117,7 +117,6 @@ def test_a_folder_that_does_not_fit_is_unchanged_and_spends_no_use(invited, star
     assert (started, invited.ask("acme", "invite --list")["invites"][0]["used"]) == ([], 0)
 
 
-@pytest.mark.integration
 def test_a_join_survives_a_kill_at_any_step_and_spends_one_use(invited, started, monkeypatch):
     invited.ask("acme", "invite many --writer --uses 50 -o many.invite")
     line = "up --join many.invite"
@@ -131,7 +130,6 @@ def test_a_join_survives_a_kill_at_any_step_and_spends_one_use(invited, started,
         assert [each["name"] for each in agents] == [f"{started[-1]}-agent"]
 
 
-@pytest.mark.integration
 def test_an_init_survives_a_kill_at_any_step(world, monkeypatch):
     for image in crash_images(world, monkeypatch, INIT):
         was_complete = Home(Path(image)).first_settings.exists()

@@ -62,7 +62,6 @@ def test_a_reserved_address_is_not_given_out_again(monkeypatch):
     assert not set(first) & set(free_addresses(3))
 
 
-@pytest.mark.integration
 def test_corpus_is_real_text_without_repeats() -> None:
     found = texts(300)
     assert len({each.text for each in found}) == 300
@@ -84,7 +83,6 @@ def test_a_failed_check_names_its_step_and_reason() -> None:
     assert "failed in crashing: two memories were lost" in as_text(stage, "two memories were lost")
 
 
-@pytest.mark.integration
 def test_node_that_does_not_start_fails_with_the_end_of_its_log(tmp_path: Path) -> None:
     member = Member("acme", "acme-1", "eu-west", tmp_path / "nothing-here")
     member.start()
@@ -93,7 +91,6 @@ def test_node_that_does_not_start_fails_with_the_end_of_its_log(tmp_path: Path) 
     member.stop()
 
 
-@pytest.mark.integration
 def test_a_memory_of_which_only_the_header_is_left_counts_as_lost(tmp_path: Path) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0")
     member = Member("acme", "acme-1", "eu-west", tmp_path / "home")

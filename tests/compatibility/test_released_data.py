@@ -49,7 +49,6 @@ def test_home_opens_whole_and_keeps_its_identity(hive, in_place, expected, home)
     assert_whole_and_writable(hive, home, expected[home])
 
 
-@pytest.mark.integration
 def test_laptop_home_opens_after_all_its_records_expired(hive, in_place, expected, set_age):
     set_age(1_000)
     assert_whole_and_writable(hive, "laptop", expected["laptop"])
@@ -148,7 +147,6 @@ def test_stored_expiry_takes_effect(in_place, expected, set_age):
         client.get(memory["id"])
 
 
-@pytest.mark.integration
 @upgraded
 @pytest.mark.parametrize("home", ["upgraded", "pruned"])
 def test_checkpoint_and_paged_seal_load(hive, in_place, expected, home):
@@ -176,7 +174,6 @@ def test_moved_home_keeps_its_originals(hive, in_place):
     assert hive("verify new.bundle")["totals"] == {"valid": 1}
 
 
-@pytest.mark.integration
 @upgraded
 def test_encrypted_backup_restores_a_home(hive, expected):
     hive("restore encrypted.backup --home restored --backup-passphrase-fd")

@@ -17,7 +17,6 @@ from tests.compatibility.host_states import (
 )
 from tests.compatibility.release import PROTOCOL_9, eventually, recorded, running, unpack
 
-pytestmark = pytest.mark.integration
 MADE = recorded(PROTOCOL_9, "hosts")
 
 

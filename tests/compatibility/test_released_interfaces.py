@@ -102,7 +102,6 @@ def test_documented_function_accepts_its_released_arguments(commit, name):
         assert [bound.get(each) for each in named] == named
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("commit", "name"),
     [

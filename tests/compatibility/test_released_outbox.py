@@ -72,7 +72,6 @@ def test_a_full_outbox_opens_with_its_queued_and_refused_writes(homes):
             laptop.remember("one too many", **NOTES)
 
 
-@pytest.mark.integration
 def test_a_full_outbox_is_sent_and_keys_and_claims_keep_their_holders(homes):
     with online(homes / "a") as a, online(homes / "laptop", a.status()["node"]["address"]) as far:
         eventually(lambda: far.outbox_list()["counts"] == {"refused": 1}, 600)

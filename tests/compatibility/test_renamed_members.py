@@ -69,7 +69,6 @@ def test_only_a_call_that_does_not_fit_goes_to_the_adapter(module):
         module.Box(1).grow("2")
 
 
-@pytest.mark.integration
 def test_every_row_names_the_defining_module_and_a_target_that_exists():
     for module, member, target in rows("members.txt"):
         path, _, keyword = member.partition("(")

@@ -141,7 +141,6 @@ def test_a_single_home_renews_approves_and_is_restored(store, request, skew):
     assert f"custody must be {wanted}" in typed("remember otter --agent clerk").stderr
 
 
-@pytest.mark.integration
 def test_every_identity_of_a_home_moves_by_rotation(target, skew):
     custody, wanted = target
     done("init --upgraded")
@@ -167,7 +166,6 @@ def test_every_identity_of_a_home_moves_by_rotation(target, skew):
     assert (after["inception"], after["custody_class"]) == (before["inception"], wanted)
 
 
-@pytest.mark.integration
 def test_founders_and_keepers_move_by_ceremony(target, skew):
     custody, wanted = target
     skew.ms = -13 * HOUR_MS  # TLS uses the real clock

@@ -56,7 +56,6 @@ def python(code, *arguments, **environment):
     return output(sys.executable, "-c", code, *arguments, env=os.environ | environment, cwd=ROOT)
 
 
-@pytest.mark.integration
 def test_a_node_runs_without_the_calls_that_macos_lacks(laptop, tmp_path):
     command = [sys.executable, "-c", MACOS, "up", "--home", laptop.home]
     with service(command, {}, tmp_path / "log") as (process, _):
@@ -151,7 +150,6 @@ def test_benchmarks_say_that_they_need_linux(monkeypatch):
     assert "need Linux" in refused.stderr
 
 
-@pytest.mark.integration
 def test_the_store_works_under_another_lmdb_default_and_an_address_space_limit(tmp_path):
     code = """
 import os, resource, sys, lmdb
@@ -173,7 +171,6 @@ print([hit["text"] for hit in laptop.ask("recall", "pump")["hits"]])
     assert printed == "['pump seven']\n"
 
 
-@pytest.mark.integration
 def test_init_and_import_work_in_four_gigabytes_of_address_space(tmp_path):
     (tmp_path / "notes.txt").write_text("Pump seven is new")
     script = 'ulimit -v 3900000; "$@" init && "$@" import notes.txt && "$@" recall pump'

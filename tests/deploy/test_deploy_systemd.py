@@ -40,7 +40,6 @@ def environment(tmp_path):
     return {"HIVE_HOME": str(home), "CREDENTIALS_DIRECTORY": str(tmp_path), "TZ": "JST-9"}
 
 
-@pytest.mark.integration
 def test_the_service_serves_once_ready_and_reports_its_stop(environment, tmp_path):
     with service(COMMAND, environment, tmp_path / "log") as (process, manager):
         with connect(tmp_path / "node") as hive:

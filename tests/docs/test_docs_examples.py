@@ -27,13 +27,6 @@ CEREMONIES = ROOT / "docs/operate/ceremonies.md"
 POSTGRES = ROOT / "docs/operate/postgres.md"
 GUIDE = [page for page in PAGES if page.parent.name in ("start", "agents", "operate", "compliance")]
 FOR_NEWCOMERS = ("README", "getting-started", "hosts")
-IN_DEFAULT_TIER = ("README", "getting-started", "two-organisations", "mcp", "memories", "erasure")
-
-
-def tier_of(page, text):
-    if SLOW in text:
-        return [pytest.mark.slow]
-    return [] if page.stem in IN_DEFAULT_TIER else [pytest.mark.integration]
 
 
 def check_output(page, *streams):
@@ -54,7 +47,7 @@ def shell(tmp_path, request):
 @pytest.mark.parametrize(
     "page",
     [
-        pytest.param(page, id=page.stem, marks=tier_of(page, text))
+        pytest.param(page, id=page.stem, marks=[pytest.mark.slow] if SLOW in text else [])
         for page, text in PAGES.items()
         if script(page) and page not in {CEREMONIES, POSTGRES, *CONTINUATIONS}
     ],
@@ -118,7 +111,6 @@ def test_a_retried_block_sets_variables(tmp_path):
     assert Shell(tmp_path).output(retried(Step("id=$(echo 7)")) + 'echo "$id"') == "7\n"
 
 
-@pytest.mark.integration
 def test_ceremonies_page_builds_a_working_federation(shell):
     start, separator, rest = script(CEREMONIES).partition("export HIVE_HOME")
     stdout, stderr = shell.streams(start)

@@ -105,7 +105,6 @@ def test_the_pages_that_the_code_names_exist():
     assert [(page, at) for page, at in named if at and at not in anchors(ROOT / page)] == []
 
 
-@pytest.mark.integration
 def test_the_site_builds_without_a_broken_link_and_indexes_every_page(tmp_path):
     build = [sys.executable, "-m", "mkdocs", "build", "-f", ".mkdocs.yml", "-d", tmp_path]
     done = subprocess.run(build, cwd=ROOT, capture_output=True, text=True)

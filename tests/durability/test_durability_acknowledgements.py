@@ -65,7 +65,6 @@ def test_a_repeated_import_waits_for_what_it_skips(home, tmp_path, monkeypatch):
     run(main)
 
 
-@pytest.mark.integration
 def test_an_import_repeats_a_removal_that_the_lag_bound_refused(home, tmp_path):
     async def main():
         async with living(home) as node:
@@ -80,7 +79,6 @@ def test_an_import_repeats_a_removal_that_the_lag_bound_refused(home, tmp_path):
     run(main)
 
 
-@pytest.mark.integration
 def test_an_approved_write_keeps_the_class_that_its_caller_asked_for(home):
     async def main():
         async with living(home) as node:

@@ -223,7 +223,6 @@ def approved_write(world, text="otter"):
     return id
 
 
-@pytest.mark.integration
 def test_an_approved_write_is_done_only_with_receipts(world):
     world.enact(PRIVATE, f'durability = "regions:2"{APPROVAL}')
     world.isolate(world.us)

@@ -15,7 +15,6 @@ async def narrow(world, name):
     await world.advance(15)
 
 
-@pytest.mark.integration
 def test_a_certificate_waits_for_a_narrow_node_only_if_it_may_have_the_text(in_world):
     @in_world
     async def _(world):

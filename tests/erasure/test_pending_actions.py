@@ -10,8 +10,6 @@ from hive.protocol.policy.held_writes import HeldWrite, HeldWriteV2
 from hive.protocol.ports import DropMeta, PutMeta
 from tests.erasure.erasure_world import BOTH, EDITS, FORGETS, SECRET, WRITES, scenario
 
-pytestmark = pytest.mark.integration
-
 
 def test_a_forget_drops_the_drafts_that_build_on_the_memory_on_both_nodes():
     @scenario

@@ -9,8 +9,6 @@ from hive.node.inventory.text_places import PLACES
 from hive.protocol.erasure.receipts import Progress
 from tests.node.api.offline import LAPTOP, disconnect, reconnect, run, set_policy, states, texts
 
-pytestmark = pytest.mark.integration
-
 APPROVAL = '[approval]\napprovers = ["acme"]\nactions = ["remember"]'
 
 

@@ -159,7 +159,6 @@ def test_a_subject_request_takes_the_scope_of_that_id_alone(hive, space, person)
     assert [each["id"] for each in hive.memories(namespace=space)] == [other]
 
 
-@pytest.mark.integration
 def test_another_organisation_can_carry_out_a_request_for_a_scope_or_a_split_name(hive):
     pieces = Collection(hive, "test.items", None, None)._split(item("a", large(at=POSITIONS[1])))
 

@@ -14,17 +14,8 @@ from tests.custody.key_stores import require
 ROOT = Path(__file__).parents[2]
 TOOLS = {"keys_in_hardware": ["softhsm2-util"]}
 SLOW = (*TOOLS, "shared_tasks")
-WITH_SEVERAL_PROCESSES = (
-    "disputed_finding",
-    "private_statistics",
-    "share_over_mcp",
-    "two_organisations",
-)
-TIERS = dict.fromkeys(SLOW, pytest.mark.slow) | dict.fromkeys(
-    WITH_SEVERAL_PROCESSES, pytest.mark.integration
-)
 EXAMPLES = [
-    pytest.param(path, marks=TIERS.get(path.stem, ()))
+    pytest.param(path, marks=[pytest.mark.slow] if path.stem in SLOW else [])
     for path in sorted(ROOT.glob("examples/*.py"))
     if path.stem != "local_federation"  # the others import it
 ]

@@ -44,7 +44,6 @@ def test_a_policy_warns_of_conversations_and_then_ends_capture(in_world, role):
     in_world(scenario, names=NAMES)
 
 
-@pytest.mark.integration
 def test_an_offline_capture_is_queued_and_sent_only_while_it_is_private(in_world):
     async def scenario(world):
         await world.stop("acme-2")
@@ -66,7 +65,6 @@ def test_an_offline_capture_is_queued_and_sent_only_while_it_is_private(in_world
     in_world(scenario, names=NAMES)
 
 
-@pytest.mark.integration
 def test_a_restore_lets_a_lost_message_return_and_no_erased_one(in_world, tmp_path):
     async def scenario(world):
         await world.call("acme-1", "backup", path=str(tmp_path / "backup"))

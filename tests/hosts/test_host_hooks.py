@@ -41,7 +41,6 @@ def test_a_task_gets_its_memory_also_around_pasted_text(project):
         assert project.hook(prompt) == []
 
 
-@pytest.mark.integration
 @pytest.mark.skipif(not WIKIPEDIA.exists(), reason="../shared/data/recall is absent")
 def test_most_tasks_and_few_other_prompts_are_served_among_500_notes(project):
     lines = Path(__file__).with_name("prompts.txt").read_text().splitlines()[1:]

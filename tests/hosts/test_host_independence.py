@@ -9,8 +9,6 @@ from hive.node import config
 from hive.node.home import Home
 from tests.hosts.people import Person, eventually, texts_on_disk
 
-pytestmark = pytest.mark.integration
-
 
 @pytest.fixture
 def colleagues(tmp_path, forked_nodes):

@@ -223,7 +223,6 @@ def test_an_edit_gives_the_value_and_keeps_every_comment(old, new, comment):
     assert changed.count("note") == text.count("note")
 
 
-@pytest.mark.integration
 def test_an_install_creates_the_agent_and_proves_what_it_wrote(served, user, monkeypatch):
     laptop = Laptop(served.home)
     assert len(laptop.ask("mcp", "install", "cursor")["checks"]) == 2

@@ -12,7 +12,6 @@ from cli.mcp.connection import LocalNode
 from tests.cli.shell import Laptop
 
 
-@pytest.mark.integration
 def test_only_a_node_that_mcp_started_is_replaced(tmp_path):
     def age(**fields):
         """Makes the running node look like another release, and returns its process id."""

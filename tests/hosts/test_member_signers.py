@@ -1,14 +1,10 @@
 """The members of a new team sign freshness statements for each other."""
 
-import pytest
-
 from hive.trust.records import FreshnessRecord
 from hive.trust.roles import FRESHNESS_SIGNER
 from hive.trust.verification.state import TrustState
 from simulations.nodes import operators
 from tests.hosts.team import Clone
-
-pytestmark = pytest.mark.integration
 
 STALE_S = 45
 

@@ -92,7 +92,6 @@ def test_no_copy_clone_or_successor_gets_the_project(tmp_path, has_birth_times, 
     assert entry_of(repository(original)).name != name
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("origin", ["", "https://example.org/acme/health"])
 def test_a_namespace_with_the_folders_name_is_read_and_never_shared(in_world, tmp_path, origin):
     here = {"repository": repository_of(str(repository(tmp_path / "health", origin))).as_argument()}

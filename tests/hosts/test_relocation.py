@@ -7,7 +7,6 @@ from simulations.nodes import operators
 from tests.hosts.team import come_to_rest
 
 SHARED = "commons/shop"
-integration = pytest.mark.integration
 
 
 def test_the_first_id_reads_updates_and_erases_a_shared_memory(team):
@@ -69,7 +68,6 @@ def test_stopping_and_resuming_copy_only_what_changed(team):
         assert await bob.seen() == expected
 
 
-@integration
 def test_a_key_keeps_its_newer_value_and_the_older_id_reaches_it(team):
     @team
     async def scenario(world, ann, bob):
@@ -87,7 +85,6 @@ def test_a_key_keeps_its_newer_value_and_the_older_id_reaches_it(team):
         assert not await ann.has_on_disk("zqport")
 
 
-@integration
 def test_disputes_invalidations_and_links_follow(team):
     @team
     async def scenario(world, ann, bob):
@@ -115,7 +112,6 @@ def test_disputes_invalidations_and_links_follow(team):
             assert len((await bob.read("kg_query", entity="shop"))["links"]) == 1
 
 
-@integration
 def test_an_expiry_and_a_retention_period_end_every_copy(team):
     @team
     async def scenario(world, ann, bob):
@@ -140,7 +136,6 @@ def test_an_expiry_and_a_retention_period_end_every_copy(team):
             await bob.call("get", id=later)
 
 
-@integration
 def test_erasing_what_partners_kept_leaves_the_private_memory(team):
     @team
     async def scenario(world, ann, bob):
@@ -165,7 +160,6 @@ def test_erasing_what_partners_kept_leaves_the_private_memory(team):
         assert not await ann.has_on_disk("zqmine")
 
 
-@integration
 def test_a_restore_after_sharing_keeps_what_the_backup_holds(team):
     @team
     async def scenario(world, ann, bob):
@@ -181,7 +175,6 @@ def test_a_restore_after_sharing_keeps_what_the_backup_holds(team):
         assert await ann.texts(shared) == ["Deploy on Tuesday"]
 
 
-@integration
 def test_a_machine_that_missed_the_start_forgets_updates_and_shares_too(team):
     @team
     async def scenario(world, ann, bob, desk):
@@ -205,7 +198,6 @@ def test_a_machine_that_missed_the_start_forgets_updates_and_shares_too(team):
         assert await bob.texts() == await ann.seen() == ["a new note", "port 2"]
 
 
-@integration
 def test_a_relocation_outlasts_an_outage_and_a_crash_but_not_a_stop(team):
     @team
     async def scenario(world, ann, bob):
@@ -225,7 +217,6 @@ def test_a_relocation_outlasts_an_outage_and_a_crash_but_not_a_stop(team):
         assert await bob.seen() == ["shared late", "zqnever"]
 
 
-@integration
 def test_an_erasure_request_to_a_partner_is_not_relocated(team):
     @team
     async def scenario(world, ann, bob):
@@ -236,7 +227,6 @@ def test_an_erasure_request_to_a_partner_is_not_relocated(team):
         assert not await bob.seen()
 
 
-@integration
 def test_a_subject_erasure_takes_the_shared_versions_of_a_private_match(team):
     @team
     async def scenario(world, ann, bob):

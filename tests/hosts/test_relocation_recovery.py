@@ -7,8 +7,6 @@ from hive.api.calls.call import OPERATOR, Call, SharedState
 from hive.errors import Conflict
 from tests.hosts.team import come_to_rest
 
-pytestmark = pytest.mark.integration
-
 
 def test_a_backup_from_before_sharing_revives_no_erased_memory(team):
     @team

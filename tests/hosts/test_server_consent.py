@@ -14,7 +14,6 @@ from tests.hosts.team import Clone
 from tests.hosts.test_team_server import add_server
 
 
-@pytest.mark.integration
 def test_a_joiner_must_confirm_again_if_a_partner_is_a_server(in_world):
     async def scenario(world):
         async def bind(agreed, confirm):
@@ -48,7 +47,6 @@ def test_a_joiner_must_confirm_again_if_a_partner_is_a_server(in_world):
     in_world(scenario, names=("acme-1",), is_upgraded=False)
 
 
-@pytest.mark.integration
 def test_a_preview_names_a_server_that_has_not_joined_yet(in_world):
     async def scenario(world):
         def call(operation, **arguments):

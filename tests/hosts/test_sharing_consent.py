@@ -5,8 +5,6 @@ import pytest
 from simulations.nodes import operators
 from tests.hosts.team import Clone, come_to_rest
 
-integration = pytest.mark.integration
-
 
 def test_an_invite_shares_what_its_preview_lists_and_no_chat(team):
     @team
@@ -29,7 +27,6 @@ def test_an_invite_shares_what_its_preview_lists_and_no_chat(team):
         assert not any(world.files_containing(bob.node, text) for text in ("zqchat", "zqstate"))
 
 
-@integration
 @pytest.mark.parametrize("shared", ["back", "front"])
 def test_two_repositories_in_one_namespace_share_only_their_own(team, shared):
     @team
@@ -46,7 +43,6 @@ def test_two_repositories_in_one_namespace_share_only_their_own(team, shared):
             assert await clone.seen() == ["back", "front", "of either"]
 
 
-@integration
 @pytest.mark.parametrize("is_founder", [True, False])
 def test_a_home_on_a_new_disk_writes_privately_until_it_is_confirmed(team, is_founder):
     @team
@@ -74,7 +70,6 @@ def test_a_home_on_a_new_disk_writes_privately_until_it_is_confirmed(team, is_fo
         assert await partner.seen() == ["theirs", "zqlater", "zqlater note"]
 
 
-@integration
 def test_a_backup_from_before_the_invite_does_not_resume_sharing(team):
     @team
     async def scenario(world, ann, bob):
@@ -93,7 +88,6 @@ def test_a_backup_from_before_the_invite_does_not_resume_sharing(team):
         assert await ann.seen() == ["Use tabs", "zqlater alone", "zqlater together"]
 
 
-@integration
 def test_a_new_machine_writes_privately_before_it_has_caught_up(team):
     @team
     async def scenario(world, ann, bob):
@@ -109,7 +103,6 @@ def test_a_new_machine_writes_privately_before_it_has_caught_up(team):
         assert not world.files_containing(bob.node, "zqlater")
 
 
-@integration
 def test_what_a_machine_queued_after_a_stop_elsewhere_stays_private(team):
     @team
     async def scenario(world, ann, bob, desk):
@@ -129,7 +122,6 @@ def test_what_a_machine_queued_after_a_stop_elsewhere_stays_private(team):
         assert not world.node(desk.node).outbox.entries
 
 
-@integration
 def test_a_repository_that_has_only_a_path_keeps_its_project_while_an_invite_is_open(team):
     @team
     async def scenario(world, ann, bob):

@@ -7,8 +7,6 @@ from hive.federation.project_invites import ProjectInvite
 from hive.node import config
 from tests.hosts.team import come_to_rest
 
-integration = pytest.mark.integration
-
 
 async def stall_of(person):
     return (await person.call("project"))["stall"]
@@ -45,7 +43,6 @@ def test_writes_that_wait_for_three_days_are_reported_also_after_a_restart(team)
         assert not await stall_of(ann)
 
 
-@integration
 def test_queued_writes_wait_and_an_own_second_machine_is_no_partner(team):
     @team
     async def scenario(world, ann, bob, desk):
@@ -68,7 +65,6 @@ def test_queued_writes_wait_and_an_own_second_machine_is_no_partner(team):
         assert "the founder's node renews" in await stall_of(bob)
 
 
-@integration
 @pytest.mark.parametrize("is_shared", [False, True])
 def test_a_changed_origin_is_reported_until_the_project_is_continued(team, is_shared):
     @team
@@ -85,7 +81,6 @@ def test_a_changed_origin_is_reported_until_the_project_is_continued(team, is_sh
         assert await bob.seen() == (["before", "meanwhile"] if is_shared else [])
 
 
-@integration
 def test_a_node_that_has_just_started_waits_for_a_partner_only_if_it_answers(team):
     @team
     async def scenario(world, ann, bob):
@@ -105,7 +100,6 @@ def test_a_node_that_has_just_started_waits_for_a_partner_only_if_it_answers(tea
             await bob.call("project", wait_s=5)
 
 
-@integration
 @pytest.mark.parametrize("days", [0, 100], ids=["valid", "expired"])
 def test_inviting_a_member_again_restores_contact_after_both_addresses_changed(team, days):
     @team

@@ -111,7 +111,6 @@ def content_for(name, numbers):
     return "\n".join(json.dumps({"text": text} | extras[n % 4]) for text, n in pairs)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("seed", range(2))
 def test_random_edits_give_the_same_memories_as_with_an_older_node(load, client, tmp_path, seed):
     def memories(namespace):

@@ -131,7 +131,6 @@ def test_a_row_of_units_is_reported(parsed, first, count):
     assert any("units" in reason for reason in document.left_out) == (count == 2)
 
 
-@pytest.mark.integration
 def test_a_small_file_cannot_expand_without_bound(parsed, monkeypatch):
     aliases = "a: &a " + "x" * 400 + "\nb: [" + "*a," * 100 + "]"
     assert texts(parsed("a.md", f"---\n{aliases}\n---\nc")) == [aliases, "c"]
@@ -188,7 +187,6 @@ def test_an_import_whose_links_would_be_refused_writes_no_memory(parsed, tmp_pat
         assert not list(client.memories())
 
 
-@pytest.mark.integration
 def test_an_import_that_exceeds_a_quota_writes_none_of_its_batches(parsed, tmp_path):
     def export(count):
         records = ({"text": f"{n} {'x' * 2_500}", "indexed": False} for n in range(count))

@@ -4,7 +4,6 @@ import shutil
 from functools import partial
 from types import SimpleNamespace
 
-import pytest
 import trio
 
 from hive.importers.files import read
@@ -13,8 +12,6 @@ from hive.importers.writing import Importer
 from tests.importers.spaces import run, write
 from tests.node.api.offline import texts
 from tests.state.test_moved_state import LAPTOP, OFFICE, follow, move
-
-pytestmark = pytest.mark.integration
 
 
 def notes(day):

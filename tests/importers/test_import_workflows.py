@@ -157,7 +157,6 @@ def test_a_jsonl_export_imports_again(space):
         assert [ours[key] for key in full] == [theirs[key] for key in full]
 
 
-@pytest.mark.integration
 def test_concurrent_commands_wait_for_the_store(tmp_path):
     run(home := tmp_path / "home", "init", "--upgraded")
     command = [sys.executable, "-m", "hive.cli", "remember", "--home", home]

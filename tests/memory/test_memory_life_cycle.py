@@ -170,7 +170,6 @@ def test_the_index_equals_the_pure_function_in_any_order_of_arrival(replica, wri
     assert [x for x in stored if x.has_body] == [x for x in expected.versions if x.has_body]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("text_of", [str, lambda number: "same"], ids=["puts", "edits"])
 def test_the_work_of_a_put_and_a_read_does_not_grow_with_the_versions(replica, text_of):
     write, steps, last = Writer(), {}, None

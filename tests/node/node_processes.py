@@ -14,10 +14,12 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
+import psutil
 from node_world import eventually
 
 from hive.client.client import Client, connect
 from hive.node.home import Home
+from tests.cpu_times import LAUNCHERS
 
 _LAUNCHER = Path(__file__).with_name("node_launcher.py")
 
@@ -86,6 +88,7 @@ class Launcher:
             stdout=subprocess.PIPE,
             env=os.environ | searched,
         )
+        LAUNCHERS[self._process.pid] = psutil.Process(self._process.pid)
         self._said: list[list[str]] = []
         self.gone: dict[int, int] = {}
         self._count = 0
@@ -106,6 +109,7 @@ class Launcher:
     def close(self) -> None:
         assert self._process.stdin is not None
         self._process.stdin.close()
+        del LAUNCHERS[self._process.pid]
         self._process.wait(60)
         self._reader.join()
         assert self._process.stdout is not None

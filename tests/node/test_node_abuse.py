@@ -103,7 +103,6 @@ def test_failed_dials_are_counted_under_one_name_whatever_peers_claim(tmp_path: 
     run(main)
 
 
-@pytest.mark.integration
 def test_outboxes_share_a_limit_and_a_quiet_peer_still_gets_its_frames(
     tmp_path: Path,
 ) -> None:
@@ -341,7 +340,6 @@ def test_a_replayed_enrolment_request_gets_no_new_record(tmp_path: Path) -> None
     run(main)
 
 
-@pytest.mark.integration
 def test_a_stream_closes_when_the_peers_record_expires(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]

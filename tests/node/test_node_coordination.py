@@ -17,8 +17,6 @@ from hive.errors import (
 from hive.protocol.coordination import orderer, transfer
 from simulations.nodes.coordination.templates import NAMESPACE, coordinate
 
-integration = pytest.mark.integration
-
 
 @pytest.fixture
 def coordinated(in_world):
@@ -65,7 +63,6 @@ def test_a_condition_and_a_claim_have_one_winner_among_three_organisations(coord
         assert len(await race("claim", name="k")) == 1
 
 
-@integration
 def test_updates_and_batches_are_ordered(coordinated):
     @coordinated
     async def _(world, call):
@@ -85,7 +82,6 @@ def test_updates_and_batches_are_ordered(coordinated):
             await call("bell-1", "get", key="c")
 
 
-@integration
 def test_expiry_and_a_forget_by_id_free_a_key(coordinated):
     @coordinated
     async def _(world, call):
@@ -99,7 +95,6 @@ def test_expiry_and_a_forget_by_id_free_a_key(coordinated):
         assert len(won) == 1
 
 
-@integration
 def test_a_claim_is_its_holders_until_it_ends(coordinated):
     @coordinated
     async def _(world, call):
@@ -121,7 +116,6 @@ def test_a_claim_is_its_holders_until_it_ends(coordinated):
             await world.call("acme-1", "claim", name="t", namespace="acme")
 
 
-@integration
 def test_a_claim_is_listed_and_ended_only_in_its_organisation(coordinated):
     @coordinated
     async def _(world, call):
@@ -138,7 +132,6 @@ def test_a_claim_is_listed_and_ended_only_in_its_organisation(coordinated):
         assert (await call("bell-1", "claim", name="t"))["fence"] > fence
 
 
-@integration
 def test_a_successor_knows_every_key_and_a_cut_off_orderer_refuses(coordinated, monkeypatch):
     monkeypatch.setattr(transfer, "PART_BYTES", 256)
 
@@ -159,7 +152,6 @@ def test_a_successor_knows_every_key_and_a_cut_off_orderer_refuses(coordinated, 
         assert (await call("bell-1", "get", key="j", org="bell"))["text"] == "j"
 
 
-@integration
 def test_a_reverted_replica_does_not_take_over_with_its_old_table(coordinated):
     @coordinated
     async def _(world, call):
@@ -177,7 +169,6 @@ def test_a_reverted_replica_does_not_take_over_with_its_old_table(coordinated):
         assert not await winners(world.running, call, "claim", name="second")
 
 
-@integration
 def test_keys_outlive_a_restart_of_all_nodes_after_weeks(coordinated):
     @coordinated
     async def _(world, call):
@@ -189,7 +180,6 @@ def test_keys_outlive_a_restart_of_all_nodes_after_weeks(coordinated):
         assert (await call("cora-1", "get", key="k"))["text"] == "kept"
 
 
-@integration
 def test_a_full_table_refuses_before_anything_is_written(coordinated, monkeypatch):
     monkeypatch.setattr(orderer, "PAGE_ENTRY_COUNT_MAX", 0)
 
@@ -200,7 +190,6 @@ def test_a_full_table_refuses_before_anything_is_written(coordinated, monkeypatc
         assert not (await call("bell-1", "list"))["memories"]
 
 
-@integration
 def test_keys_keep_their_values_when_coordination_is_turned_on_and_off(coordinated):
     @coordinated
     async def _(world, _):
@@ -213,7 +202,6 @@ def test_keys_keep_their_values_when_coordination_is_turned_on_and_off(coordinat
         await call("acme-1", "remember", text="alone", if_version=last["id"])
 
 
-@integration
 def test_a_key_does_not_wait_for_approval(coordinated):
     @coordinated
     async def _(world, _):
@@ -223,7 +211,6 @@ def test_a_key_does_not_wait_for_approval(coordinated):
             await world.call("acme-2", "remember", text="x", key="k", namespace="acme/jobs")
 
 
-@integration
 def test_an_organisation_that_only_holds_a_namespace_cannot_change_its_table(coordinated):
     from hive.protocol.coordination.messages import Change, Status, Verb
     from hive.protocol.coordination.service import Order
@@ -239,7 +226,6 @@ def test_an_organisation_that_only_holds_a_namespace_cannot_change_its_table(coo
         assert "cora-1" not in orderers["acme/jobs"]
 
 
-@integration
 def test_elsewhere_get_shows_a_conflict_until_the_next_write(coordinated):
     @coordinated
     async def _(world, _):
@@ -258,7 +244,6 @@ def test_elsewhere_get_shows_a_conflict_until_the_next_write(coordinated):
             assert "conflicts" not in await call("acme-1", "get")
 
 
-@integration
 def test_a_restarted_replica_waits_for_the_other_until_that_is_revoked(coordinated):
     @coordinated
     async def _(world, _):
@@ -274,7 +259,6 @@ def test_a_restarted_replica_waits_for_the_other_until_that_is_revoked(coordinat
         assert (await call("get"))["text"] == "kept"
 
 
-@integration
 def test_keys_outlive_the_revocation_of_every_replica(coordinated, monkeypatch):
     monkeypatch.setattr("hive.protocol.coordination.replica.REPLICA_COUNT", 1)
 
@@ -289,7 +273,6 @@ def test_keys_outlive_the_revocation_of_every_replica(coordinated, monkeypatch):
         assert (await call("acme-1", "get"))["text"] == "kept"
 
 
-@integration
 def test_listings_omit_a_version_that_another_organisation_replaced(coordinated):
     @coordinated
     async def _(world, call):
@@ -321,7 +304,6 @@ def test_listings_omit_a_version_that_another_organisation_replaced(coordinated)
         assert "may have been replaced" in page["warnings"][0]
 
 
-@integration
 def test_the_hint_to_coordinate_fits_an_existing_or_pending_policy(coordinated):
     @coordinated
     async def _(world, call):

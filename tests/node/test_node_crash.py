@@ -6,7 +6,6 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 
-import pytest
 from node_processes import Process
 from node_world import eventually, seconds
 
@@ -30,7 +29,6 @@ def write_until_it_dies(client: Client, number: int, acknowledged: dict[str, str
         acknowledged.update(zip(ids, texts, strict=True))
 
 
-@pytest.mark.integration
 def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
@@ -61,7 +59,6 @@ def test_a_node_killed_twenty_times_loses_no_acknowledged_write(
         assert set(acknowledged) <= held or len(acknowledged) > 10_000
 
 
-@pytest.mark.integration
 def test_a_node_killed_while_saving_its_indexes_finds_everything_again(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

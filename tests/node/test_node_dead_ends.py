@@ -7,8 +7,6 @@ import pytest
 from hive.errors import Refused
 from hive.protocol.ports import PutMeta
 
-pytestmark = pytest.mark.integration
-
 
 async def restore(world, node):
     world.node(node).store.apply([PutMeta("place", b"another disk")])

@@ -49,7 +49,6 @@ async def embedded(node):
     await until(lambda: work.percent == 100 and not work.failure, "embedding")
 
 
-@pytest.mark.integration
 def test_writes_and_recall_go_on_through_every_fault(home, server, flags, monkeypatch):
     faults = {
         "down": "not answer",
@@ -92,7 +91,6 @@ def test_writes_and_recall_go_on_through_every_fault(home, server, flags, monkey
     assert KEY.encode() not in bytes_under(home.path)
 
 
-@pytest.mark.integration
 def test_a_new_model_embeds_old_memories_once_and_no_text_blocks_it(home, server, flags):
     async def main():
         default = {**flags, "embedder": "wordllama", "embedder_url": "", "embedder_model": ""}
@@ -119,7 +117,6 @@ def test_a_new_model_embeds_old_memories_once_and_no_text_blocks_it(home, server
     run(main)
 
 
-@pytest.mark.integration
 def test_foreign_and_resident_text_goes_out_only_where_allowed(tmp_path, server):
     realm = found(tmp_path, ("acme", "bell"))
     ours, theirs = realm.member("acme"), realm.member("bell")
@@ -155,7 +152,6 @@ def test_foreign_and_resident_text_goes_out_only_where_allowed(tmp_path, server)
     run(main)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("fault", ["nulls", "crash"])
 def test_one_text_and_a_low_rate_limit_do_not_stop_the_embedding(home, server, fault):
     server.is_limited = True  # every other request gets 429

@@ -252,7 +252,6 @@ async def a_flood_of_children_leaves_room_for_others(acme, bell, corp):
     assert honest in column((await acme.get(id=root))["cited_by"], "id")
 
 
-@pytest.mark.integration
 def test_a_retraction_flags_the_memories_that_depend_on_it(tmp_path):
     check(
         tmp_path,
@@ -332,7 +331,6 @@ async def links_follow_a_memory_through_updates(acme, bell, corp):
     assert link in column((await corp.search(text="lock closes"))["links"], "id")
 
 
-@pytest.mark.integration
 def test_recall_and_lookups_use_the_graph(tmp_path):
     check(
         tmp_path,
@@ -386,7 +384,6 @@ async def reads_outlast_the_graph_index(acme, bell, corp):
     assert "disk full" in (await corp.get(id=id))["evidence_incomplete"]
 
 
-@pytest.mark.integration
 def test_watches_report_only_relevant_events_and_reads_survive_a_graph_index_failure(tmp_path):
     check(tmp_path, a_watch_hears_only_what_is_relevant, reads_outlast_the_graph_index)
 
@@ -449,7 +446,6 @@ async def private_ids_stay_with_their_holders(acme, bell, corp):
     assert secret.encode() not in b"".join(seen)
 
 
-@pytest.mark.integration
 def test_federated_queries_gather_evidence_without_leaking_private_ids(tmp_path, monkeypatch):
     # A holder loads its model for its first answer, which takes seconds on a busy machine.
     monkeypatch.setattr("hive.api.graph.watching.REMOTE_TIMEOUT_S", FAR["timeout_s"])

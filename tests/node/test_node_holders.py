@@ -72,7 +72,6 @@ def test_forgetting_or_updating_another_organisations_memory_exits_3(nodes):
         assert b"has sunk" not in bytes_under(node.home)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("reason", [UNICODE_15, "de\u0301ja\u0300 vu"])
 def test_a_forget_erases_everywhere_whatever_the_normal_form_of_its_reason(reason, tmp_path):
     """The draft bypasses the writer's normalisation, like that of another interpreter."""

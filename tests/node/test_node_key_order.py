@@ -25,7 +25,6 @@ from simulations.nodes.coordination.templates import NAMESPACE, coordinate
 from tests.node.test_node_own_authority import configure
 from tests.privacy.privacy_world import grant
 
-pytestmark = pytest.mark.integration
 JOBS = "acme/jobs"
 ALL = ["remember", "recall", "supersede", "forget_own", "forget_any"]
 

@@ -38,7 +38,6 @@ def is_on_disk(home, text):
     return any(text.encode() in file.read_bytes() for file in files)
 
 
-@pytest.mark.integration
 def test_concurrent_puts_converge_and_an_expiry_erases_every_version_everywhere(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     homes = [realm.member("acme"), realm.member("bell")]
@@ -85,7 +84,6 @@ def test_concurrent_puts_converge_and_an_expiry_erases_every_version_everywhere(
     assert not any(is_on_disk(home, "secret-") or is_on_disk(home, " secret") for home in homes)
 
 
-@pytest.mark.integration
 def test_a_late_joiner_asks_for_no_expired_body(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     one, late = realm.member("acme"), realm.member("bell")

@@ -119,7 +119,6 @@ def test_a_port_in_use_is_reported_and_the_store_is_released(tmp_path: Path, sta
         assert hive.remember("otters hold hands")["sequence"] == 1
 
 
-@pytest.mark.integration
 def test_a_node_starts_though_one_of_its_interfaces_is_down(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member("acme"), realm.member("bell")]
@@ -136,7 +135,6 @@ def test_a_node_starts_though_one_of_its_interfaces_is_down(tmp_path: Path) -> N
     run(main)
 
 
-@pytest.mark.integration
 def test_a_command_that_only_writes_loads_no_index_and_the_next_recall_finds_it(
     tmp_path: Path,
 ) -> None:
@@ -156,7 +154,6 @@ def test_a_command_that_only_writes_loads_no_index_and_the_next_recall_finds_it(
         assert hive.recall("otters")["hits"][0]["text"] == "otters hold hands"
 
 
-@pytest.mark.integration
 def test_status_and_peers_show_which_namespaces_are_provided_and_by_whom(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
 
@@ -208,7 +205,6 @@ def test_doctor_does_not_call_a_healthy_node_stale_just_after_its_start(tmp_path
             assert (doctor["refuses_writes"], doctor["findings"]) == (False, [])
 
 
-@pytest.mark.integration
 def test_an_isolated_node_recalls_and_reports_how_long_it_has_been_isolated(
     tmp_path: Path, skew: Skew
 ) -> None:

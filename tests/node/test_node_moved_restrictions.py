@@ -15,7 +15,6 @@ from hive.node import config
 from hive.policy.decisions import DENY, Decision
 from simulations.nodes import homes
 
-pytestmark = pytest.mark.integration
 BELL = ("bell-1", "bell-2")
 
 

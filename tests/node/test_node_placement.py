@@ -78,7 +78,6 @@ def test_joiner_and_invite_can_choose_the_cell_and_two_cells_form_one_federation
     run(main)
 
 
-@pytest.mark.integration
 def test_a_node_that_would_join_a_full_cell_is_placed_in_another_of_its_cluster(
     tmp_path: Path,
 ) -> None:

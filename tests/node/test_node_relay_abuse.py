@@ -64,7 +64,6 @@ def stall(world, name):
     return taken
 
 
-@pytest.mark.integration
 def test_a_relay_cannot_redeem_an_invite_or_forge_its_answer(in_three):
     """Threat (malicious peer): A relay redeems an invite or forges its answer.
     Defence: Both directions are encrypted with the secret, which the relay never gets.
@@ -164,7 +163,6 @@ def test_a_relay_passes_on_only_known_kinds_by_one_hop_at_a_limited_rate(in_thre
         assert replies.index(ForwardRefusal(BUSY).to_body()) == 4
 
 
-@pytest.mark.integration
 def test_open_requests_are_bounded_at_the_relay_and_at_the_target(in_three, monkeypatch):
     monkeypatch.setattr(link_requests, "OPEN_COUNT_MAX", 3)
     monkeypatch.setattr(limits, "SERVED_PER_ORG_COUNT_MAX", 5)

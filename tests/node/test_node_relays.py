@@ -58,7 +58,6 @@ def test_a_member_invites_and_the_root_holder_approves_although_neither_can_be_d
     in_world(scenario, names=THREE)
 
 
-@pytest.mark.integration
 def test_errors_name_the_node_that_is_off_and_a_waiting_joiner_continues(in_world):
     async def scenario(world):
         await hide_all_but_relay(world)
@@ -92,7 +91,6 @@ def test_errors_name_the_node_that_is_off_and_a_waiting_joiner_continues(in_worl
     in_world(scenario, names=THREE)
 
 
-@pytest.mark.integration
 def test_two_hidden_root_holders_expel_their_relay_and_no_invite_lists_it(in_world):
     async def scenario(world):
         await hide_all_but_relay(world)
@@ -107,7 +105,6 @@ def test_two_hidden_root_holders_expel_their_relay_and_no_invite_lists_it(in_wor
     in_world(scenario, names=THREE)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("days", [75, 800])
 def test_hidden_root_holders_renew_the_federation_also_after_it_expired(in_world, days):
     async def scenario(world):
@@ -126,7 +123,6 @@ def test_hidden_root_holders_renew_the_federation_also_after_it_expired(in_world
     in_world(scenario, names=THREE)
 
 
-@pytest.mark.integration
 def test_a_reachable_node_that_expired_is_renewed_by_its_hidden_issuer(in_world):
     async def scenario(world):
         await world.hide("acme-1")
@@ -141,7 +137,6 @@ def test_a_reachable_node_that_expired_is_renewed_by_its_hidden_issuer(in_world)
     in_world(scenario, names=("acme-1", "acme-2"))
 
 
-@pytest.mark.integration
 def test_a_node_whose_hidden_issuer_is_off_is_told_so_and_not_refused(in_world):
     async def scenario(world):
         await hide_all_but_relay(world)
@@ -156,7 +151,6 @@ def test_a_node_whose_hidden_issuer_is_off_is_told_so_and_not_refused(in_world):
     in_world(scenario, names=THREE)
 
 
-@pytest.mark.integration
 def test_a_grant_that_was_signed_while_the_relay_was_off_reaches_a_member_that_is_on_later(
     in_world,
 ):
@@ -176,7 +170,6 @@ def test_a_grant_that_was_signed_while_the_relay_was_off_reaches_a_member_that_i
     in_world(scenario, names=THREE)
 
 
-@pytest.mark.integration
 def test_a_second_node_rotates_syncs_and_is_restored_through_a_relay(in_world):
     @in_world
     async def scenario(world):

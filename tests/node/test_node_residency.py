@@ -90,7 +90,6 @@ def test_neither_bytes_nor_ids_reach_a_node_of_another_region(tmp_path: Path) ->
     run(main)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_a_memory_cites_a_blinded_id_if_its_parent_is_restricted_to_fewer_regions(
     is_twin: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
@@ -120,7 +119,6 @@ def test_a_memory_cites_a_blinded_id_if_its_parent_is_restricted_to_fewer_region
     run(main)
 
 
-@pytest.mark.integration
 def test_nodes_in_the_allowed_regions_store_each_others_provider_records(tmp_path: Path) -> None:
     realm = found(tmp_path)
     homes = [bound(realm, org, f"{SPACE}=eu-west+ap-south") for org in ("acme", "bell", "corp")]
@@ -137,7 +135,6 @@ def test_nodes_in_the_allowed_regions_store_each_others_provider_records(tmp_pat
     run(main)
 
 
-@pytest.mark.integration
 def test_nodes_with_different_residency_tables_refuse_and_doctor_says_why(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [bound(realm, "acme", f"{SPACE}=eu-west+us-east"), bound(realm, "bell")]

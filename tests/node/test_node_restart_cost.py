@@ -12,7 +12,6 @@ from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.ports import DropMeta, Truncate
 from hive.protocol.state import marks
 
-pytestmark = pytest.mark.integration
 COUNT = 24
 
 

@@ -37,7 +37,6 @@ def assert_listed(processes, *texts):
         eventually(lambda each=each: listed(each) == sorted(texts), f"{texts}", PATIENCE_S)
 
 
-@pytest.mark.integration
 def test_a_node_that_writes_offline_after_a_snapshot_revert_loses_nothing(pair, start, tmp_path):
     a, b = pair
     data, snapshot = a.home.store / "data.mdb", tmp_path / "snapshot.mdb"

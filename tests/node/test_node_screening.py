@@ -8,8 +8,6 @@ from hive.errors import NotPermitted
 
 TOKEN = "ghp_" + "aB3" * 12
 
-pytestmark = pytest.mark.integration
-
 
 async def propose_refusal(world):
     source = 'namespace = "commons"\nrefuse_credentials = true'

@@ -8,8 +8,6 @@ from hive.errors import StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.protocol.recovery.branches import BranchFetcher
 
-pytestmark = pytest.mark.integration
-
 
 async def texts(world, node):
     return sorted(each["text"] for each in (await world.call(node, "list"))["memories"])

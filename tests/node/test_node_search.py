@@ -1,6 +1,5 @@
 """Recall on whole nodes: flooding, updates and erasure."""
 
-import pytest
 import trio
 from click.testing import CliRunner
 from node_world import bytes_under, living
@@ -28,7 +27,6 @@ def ranking(found):
     return [(hit["id"], hit["score"]) for hit in found["hits"]]
 
 
-@pytest.mark.integration
 def test_a_flood_from_another_organisation_does_not_bury_the_answer(tmp_path):
     question = "Which pump was replaced in May?"
     one, two = (home.path for home in found_homes(tmp_path, ["acme", "bell"]))

@@ -10,8 +10,6 @@ from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.trust.records import DAY_MS
 from simulations.nodes import homes, operators
 
-pytestmark = pytest.mark.integration
-
 
 @pytest.fixture
 def run(in_world):

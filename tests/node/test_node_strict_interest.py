@@ -23,7 +23,6 @@ def test_a_strict_interest_must_name_prefixes():
         NodeConfig(strict_interest=True)
 
 
-@pytest.mark.integration
 def test_reads_and_writes_outside_it_say_so_and_do_not_widen_it(tmp_path):
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
@@ -68,7 +67,6 @@ def test_reads_and_writes_outside_it_say_so_and_do_not_widen_it(tmp_path):
     run(scene)
 
 
-@pytest.mark.integration
 def test_writes_from_before_the_setting_are_delivered_and_can_be_forgotten(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     acme, bell = realm.member("acme"), realm.member("bell")
@@ -87,7 +85,6 @@ def test_writes_from_before_the_setting_are_delivered_and_can_be_forgotten(tmp_p
     run(scene)
 
 
-@pytest.mark.integration
 def test_revoking_at_such_a_node_keeps_the_writes_that_it_does_not_store(tmp_path):
     acme = found(tmp_path, ("acme",), threshold=1).member("acme")
 

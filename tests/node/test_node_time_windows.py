@@ -9,7 +9,6 @@ from hive.node.orgs.last_contact import CONTACT_META
 from hive.protocol.ports import PutMeta
 from simulations.nodes import homes
 
-pytestmark = pytest.mark.integration
 NAMES = ("acme-1", "bell-1", "bell-2")
 
 

@@ -93,7 +93,6 @@ def logged(process: Process, event: str) -> list[dict[str, str]]:
     return [line for line in lines if line["event"] == event]
 
 
-@pytest.mark.integration
 def test_nodes_of_two_versions_replicate_in_both_directions(start: Start) -> None:
     old, new, newer = start(OLD, "acme"), start(NEW, "bell"), start(NEW, "corp")
     with old.client() as one, new.client() as other, newer.client() as third:
@@ -142,7 +141,6 @@ def test_a_node_that_needs_an_upgrade_is_logged_once_an_hour(skew: Skew) -> None
     assert 2 <= lines.getvalue().count("versions_apart") <= 3
 
 
-@pytest.mark.integration
 def test_a_node_below_the_minimum_version_is_refused_and_both_sides_log_it(start: Start) -> None:
     first, old = start(NEW, "acme"), start(OLD, "bell")
     beyond = start(BEYOND, "corp")

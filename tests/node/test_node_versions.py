@@ -66,7 +66,6 @@ def test_an_earlier_version_takes_no_stance_once_the_latest_has_expired(in_world
             await a(stance, id=first["id"], because="tried it")
 
 
-@pytest.mark.integration
 def test_a_later_policy_does_not_revive_what_an_expiry_replaced(in_world):
     @in_world
     async def _(world):
@@ -159,7 +158,6 @@ def test_every_id_of_a_key_names_its_latest_value(in_world):
         assert await listed(a, include_superseded=True) == []
 
 
-@pytest.mark.integration
 def test_a_cut_off_version_does_not_make_the_one_before_it_current(in_world):
     @in_world
     async def _(world):
@@ -190,7 +188,6 @@ def test_a_cut_off_version_does_not_make_the_one_before_it_current(in_world):
         assert (await b("get", **KEY))["state"] == "current"
 
 
-@pytest.mark.integration
 def test_a_concurrent_put_is_listed_once_the_later_one_is_forgotten(in_world):
     @in_world
     async def _(world):
@@ -211,7 +208,6 @@ def test_a_concurrent_put_is_listed_once_the_later_one_is_forgotten(in_world):
         assert await listed(bell) == await listed(a) == ["earlier"]
 
 
-@pytest.mark.integration
 def test_an_expiry_beyond_a_policys_cut_erases_no_earlier_version_elsewhere(in_world):
     @in_world
     async def _(world):

@@ -1,9 +1,6 @@
 """The only voter returns from a disk snapshot."""
 
-import pytest
 
-
-@pytest.mark.integration
 def test_a_routine_proposal_after_a_revert_does_not_fork_the_log(in_world):
     @in_world
     async def _(world):

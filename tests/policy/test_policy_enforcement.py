@@ -94,7 +94,6 @@ def test_a_lease_that_ends_during_the_disk_write_withholds_the_acknowledgement(w
     assert (code(answer), len(answer.already)) == ("no_lease", 1)
 
 
-@pytest.mark.integration
 def test_narrowing_hands_over_the_only_copy_then_erases_and_widening_does_not_fork(world):
     world.enact("acme/x")
     world.isolate(world.us)
@@ -200,7 +199,6 @@ def test_retention_erases_bodies(world):
     world.until(lambda: not holds(world.eu, ids))
 
 
-@pytest.mark.integration
 def test_replicas_agree_on_a_writer_that_ignores_its_lease(world):
     """Threat (malicious peer): Writing under a replaced policy.
     Defence: Replicas void deltas dated after the activation.
@@ -311,7 +309,6 @@ def test_a_node_of_protocol_4_is_sent_nothing_under_a_policy(world):
     )
 
 
-@pytest.mark.integration
 def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):
     cut = world.write(world.us, "acme/x").ids
     handed_over = world.write(world.eu, "acme/x").ids

@@ -47,7 +47,6 @@ def anchored(node):
     ]
 
 
-@pytest.mark.integration
 def test_every_node_purges_it_and_a_replica_that_returns_revives_nothing(world):
     """Threat (malicious peer): Reviving a retired namespace.
     Defence: Its tombstone refuses every delta.

@@ -74,7 +74,6 @@ def heal(world):
             world.join_all(world.eu, node)
 
 
-@pytest.mark.integration
 def test_a_backdated_forget_erases_nothing_in_any_order_of_arrival(world):
     """Threat (malicious peer): Backdating a write or forget to avoid a policy.
     Defence: It has no effect unless the log heads at the policy's start include it.
@@ -151,7 +150,6 @@ def test_a_replica_without_a_lease_applies_no_forget(world):
     assert not late.store.has(backdated.id)
 
 
-@pytest.mark.integration
 def test_a_partitioned_node_keeps_what_a_new_policy_holds(world):
     world.enact("acme/x")
     target = written(world, world.us)
@@ -177,7 +175,6 @@ def test_what_a_partitioned_node_wrote_stays_if_the_new_policy_allows_it(world):
     world.until(lambda: holds(world.eu, [apart.id]))
 
 
-@pytest.mark.integration
 def test_the_anchors_of_a_silent_node_count(world):
     world.enact("acme/x")
     world.eu.peer.policy.watermarks._entries = lambda prefixes: ()  # as if only `us` held the log
@@ -211,7 +208,6 @@ def test_policies_from_before_the_upgrade_get_a_watermark_that_keeps_their_histo
     assert len(contents(late)) == 4
 
 
-@pytest.mark.integration
 def test_a_long_history_that_the_new_policy_refuses_survives_a_handover_and_a_join(world):
     world.enact("acme/x")
     batches = [[f"otter {batch} {each}" for each in range(60)] for batch in range(5)]

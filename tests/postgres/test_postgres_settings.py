@@ -29,7 +29,6 @@ def test_a_malformed_url_is_refused_without_quoting_it(url):
     assert "hunter2" not in "".join(said)
 
 
-@pytest.mark.integration
 def test_a_full_embedded_index_points_to_postgres_and_loses_nothing(tmp_path, monkeypatch):
     home = initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True).path
     monkeypatch.setenv("HIVE_SEARCH_MEMORY_MIB_MAX", "1")

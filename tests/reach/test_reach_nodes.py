@@ -92,7 +92,6 @@ def test_recall_merges_filters_and_stores_nothing(tmp_path):
     run(main)
 
 
-@pytest.mark.integration
 def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
     async def main():
         async with AsyncExitStack() as stack:
@@ -127,7 +126,6 @@ def test_copies_endings_and_floods_are_judged_across_holders(tmp_path):
     run(main)
 
 
-@pytest.mark.integration
 def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
     async def main():
         async with AsyncExitStack() as stack:
@@ -212,7 +210,6 @@ async def govern(realm, voter, nodes):
     await until(lambda: peers[0].core.access.gate.has_lease("acme/eu", clocks.read()), "a lease")
 
 
-@pytest.mark.integration
 def test_the_example_policies_hold_across_regions_and_organisations(tmp_path):
     async def main():
         realm = found(tmp_path, ("acme", "bell"))

@@ -81,7 +81,6 @@ def refusal(reason, prefix=""):
     return Response(1, ((prefix, reason),))
 
 
-@pytest.mark.integration
 def test_one_holder_is_asked_and_nothing_is_subscribed_to(world):
     more = world.write(world.eu, "acme/x", *(f"otter {n}" for n in range(70))).ids
     gathered = world.gather()
@@ -208,7 +207,6 @@ def test_one_organisation_cannot_fill_the_holder(world):
     assert outcomes(world.gather()) == {"acme-eu": "ok"}
 
 
-@pytest.mark.integration
 def test_a_holder_that_is_no_contact_is_found_in_the_dht(world, monkeypatch):
     monkeypatch.setattr(type(world.thin.peer.replication), "is_mesh", False)
     world.run(25)

@@ -1,12 +1,9 @@
 """P12 under faults. Its mutants run with the others."""
 
-import pytest
-
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
 
 
-@pytest.mark.integration
 def test_reports_match_the_traffic_and_the_disks():
     outcome = run(case_of(load("reach"), 1))
     assert outcome.violations == ()

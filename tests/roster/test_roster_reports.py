@@ -15,7 +15,6 @@ async def review(world, node="bell-1"):
     return states, found["warnings"]
 
 
-@pytest.mark.integration
 def test_an_access_review_lists_nodes_that_are_off_expired_or_revoked(in_world):
     @in_world
     async def scenario(world):
@@ -34,7 +33,6 @@ def test_an_access_review_lists_nodes_that_are_off_expired_or_revoked(in_world):
         assert (states["acme-2"], UNCONFIRMED_LOG in warnings) == ("revoked", True)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("has_log", [False, True])
 def test_reports_disclose_a_node_that_was_stolen_while_the_author_was_off(in_world, has_log):
     @partial(in_world, is_upgraded=has_log)

@@ -115,7 +115,6 @@ def test_a_question_to_another_holder_carries_every_field_that_a_caller_sets(fie
     assert (received == wanted) == (CASES[field].arguments is not None)
 
 
-@pytest.mark.integration
 def test_reads_and_forgets_of_queued_writes_honour_every_field(in_world):
     async def scenario(world):
         call = partial(world.call, LAPTOP)

@@ -188,7 +188,6 @@ print("ready", flush=True); input()
         os.kill(child.pid, signal.SIGKILL)
 
 
-@pytest.mark.integration
 def test_tail_is_replayed_after_a_kill(tmp_path: Path) -> None:
     killed(tmp_path, "feed(1, 50); p.snapshot(); feed(51, 70); p.flush(); feed(71, 80)")
     again = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
@@ -203,7 +202,6 @@ def test_tail_is_replayed_after_a_kill(tmp_path: Path) -> None:
     again.close()
 
 
-@pytest.mark.integration
 def test_forgetting_survives_a_kill(tmp_path: Path) -> None:
     killed(tmp_path, "feed(1, 50); p.snapshot(); feed(51, 60); p.forget([3, 55, 70])")
     again = SearchIndex(tmp_path, EMBEDDER, APPROXIMATE)
@@ -219,7 +217,6 @@ def test_forgetting_survives_a_kill(tmp_path: Path) -> None:
     last.close()
 
 
-@pytest.mark.integration
 def test_a_torn_record_of_forgetting_is_cut_off(tmp_path: Path) -> None:
     killed(tmp_path, "feed(1, 10); p.snapshot(); p.forget([3, 4])")
     log = tmp_path / "forgotten"

@@ -230,7 +230,6 @@ def test_loaded_index_goes_on_growing(tmp_path: Path) -> None:
     assert len(list(tmp_path.iterdir())) == 3
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("config", [SCANNED, VectorsConfig(exact_items_max=20)])
 def test_who_forgets_as_much_as_it_learns_keeps_no_more_than_twice_what_lives(
     tmp_path: Path, config: VectorsConfig, monkeypatch: pytest.MonkeyPatch

@@ -32,7 +32,6 @@ def test_an_impossible_setting_is_refused(setting):
         with_settings(load("five-years"), setting)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("scenario", "step", "mutated", "result", "promise"),
     [

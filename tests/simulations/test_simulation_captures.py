@@ -27,7 +27,6 @@ def scripted(*steps):
     return replace(case_of(load("captures"), 0), script=script)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "check", [x if "outbox" in x else pytest.param(x, marks=pytest.mark.release) for x in CHECKS]
 )
@@ -39,7 +38,6 @@ def test_a_run_fails_without_the_check(check, monkeypatch):
     assert [each.promise for each in run(case).violations] == [promise]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("promise", "function", "result"),
     [

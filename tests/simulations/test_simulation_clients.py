@@ -140,7 +140,6 @@ def test_in_the_model_a_queued_version_is_its_authors_and_a_queued_forget_is_eve
     assert model.kept_texts() >= {"a", "b", "c"}
 
 
-@pytest.mark.integration
 def test_a_planted_defect_is_found_shrunk_and_replayed(tmp_path, monkeypatch):
     def simulate(*words):
         done = CliRunner().invoke(main, ["simulate", *map(str, words), "--json"])
@@ -162,7 +161,6 @@ def test_a_planted_defect_is_found_shrunk_and_replayed(tmp_path, monkeypatch):
     ]
 
 
-@pytest.mark.integration
 def test_text_that_an_erasure_pass_leaves_in_a_file_is_found(monkeypatch):
     call = World.call
 
@@ -175,7 +173,6 @@ def test_text_that_an_erasure_pass_leaves_in_a_file_is_found(monkeypatch):
     assert "zq0001qz in " in found.text
 
 
-@pytest.mark.integration
 def test_replicas_agree_on_a_cut_off_forget_without_an_operator(monkeypatch):
     monkeypatch.setattr("simulations.nodes.world.SETTLE_S_MAX", 20)
     case = scripted("""
@@ -245,7 +242,6 @@ MUTANTS = {
 }
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("check", MUTANTS)
 def test_a_mutant_fails_the_check(monkeypatch, check):
     target, mutant, script = MUTANTS[check]
@@ -366,7 +362,6 @@ FOUND = {
 }
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("name", FOUND)
 def test_the_nodes_agree_with_the_model_when(name):
     outcome = run(scripted(FOUND[name]))
@@ -374,7 +369,6 @@ def test_the_nodes_agree_with_the_model_when(name):
     assert "steps skipped" not in outcome.sometimes
 
 
-@pytest.mark.integration
 def test_a_forget_that_awaits_approval_during_a_restore_is_requested_again(monkeypatch):
     erased, check = [], Reader.check_all
 

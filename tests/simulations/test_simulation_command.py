@@ -67,7 +67,6 @@ def test_wrong_input_is_refused_with_a_hint(tiny: Path, tmp_path: Path) -> None:
         assert said in done.stderr
 
 
-@pytest.mark.integration
 def test_a_sweep_summarises_resumes_and_runs_some_seeds_twice(tiny: Path, tmp_path: Path) -> None:
     rows = tmp_path / "rows.jsonl"
     arguments = ("sweep", tiny, "--seeds", "0:3", "--rows", rows, "--workers", 1)
@@ -256,7 +255,6 @@ def _with(outcome: Outcome, violations: tuple[Violation, ...]) -> Outcome:
     return replace(outcome, violations=violations)
 
 
-@pytest.mark.integration
 def test_a_seed_gives_the_same_history_across_processes_and_hash_seeds(tiny: Path) -> None:
     script = (
         "from simulations.sweeps.trial import *; from simulations.sweeps.scenario import load; "

@@ -8,13 +8,7 @@ from simulations.sweeps.trial import case_of, run
 
 @pytest.mark.parametrize(
     ("name", "destroyed"),
-    [
-        ("quorum:3", 2),
-        *(
-            pytest.param(*each, marks=pytest.mark.integration)
-            for each in [("local", 0), ("regions:2", 2), ("audit", 1)]
-        ),
-    ],
+    [("quorum:3", 2), ("local", 0), ("regions:2", 2), ("audit", 1)],
 )
 def test_acknowledged_writes_survive(name, destroyed):
     settings = {"durability.classes": f'["{name}"]', "durability.writes": "6"}

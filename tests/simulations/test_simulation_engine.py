@@ -57,7 +57,6 @@ steps = st.lists(st.tuples(st.integers(0, 300), st.integers(0, 3)), max_size=4)
 first = st.lists(st.tuples(st.integers(0, 500), st.integers(0, 3), st.integers(0, 3), steps))
 
 
-@pytest.mark.integration
 @given(first, st.sampled_from([1, 7, 128]), st.lists(st.integers(0, 600), max_size=4))
 def test_the_calendar_queue_orders_events_like_a_heap(
     given_events: list[tuple[int, int, int, list[tuple[int, int]]]], page_us: int, ends: list[int]

@@ -76,7 +76,6 @@ def flips(at_us: int) -> list[Fault]:
     ]
 
 
-@pytest.mark.integration
 def test_no_node_returns_a_body_with_a_flipped_bit() -> None:
     """Threat (insider or accident): Bit flip.
     Defence: Damaged entries are skipped, then repaired.
@@ -88,7 +87,6 @@ def test_no_node_returns_a_body_with_a_flipped_bit() -> None:
     assert outcome.converged_us is not None
 
 
-@pytest.mark.integration
 def test_returning_a_corrupted_body_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("hive.protocol.recall.commitment_of", _Anything)
     outcome = after(*flips(20 * SECOND_US))
@@ -96,7 +94,6 @@ def test_returning_a_corrupted_body_is_detected(monkeypatch: pytest.MonkeyPatch)
     assert "corrupted on its disk" in outcome.violations[0].text
 
 
-@pytest.mark.integration
 def test_a_corrupted_body_does_not_block_the_replication_of_its_log() -> None:
     """The only copies are corrupted during a partition. Others then take the headers alone."""
     alone = Cut(sources=(0,), destinations=(1, 2, 3))
@@ -125,7 +122,6 @@ class _Anything:
         return 0
 
 
-@pytest.mark.integration
 def test_a_torn_record_is_skipped_and_an_empty_store_is_refilled() -> None:
     torn = TornRecord(
         name="torn record", at_us=12 * SECOND_US, for_us=8 * SECOND_US, node=1, number=0
@@ -140,7 +136,6 @@ def test_a_torn_record_is_skipped_and_an_empty_store_is_refilled() -> None:
     assert outcome.converged_us is not None
 
 
-@pytest.mark.integration
 def test_a_torn_record_does_not_decode_and_its_index_is_whole() -> None:
     trial = Trial(small())
     trial.run()
@@ -156,7 +151,6 @@ def test_a_torn_record_does_not_decode_and_its_index_is_whole() -> None:
     assert [store.lines(name, 0, 1 << 64, 1_000) for name in namespaces] == lines  # type: ignore[arg-type]
 
 
-@pytest.mark.integration
 def test_builds_of_two_versions_converge_and_agree_on_the_older() -> None:
     newer = OtherBuild(
         name="newer build",
@@ -254,7 +248,6 @@ def test_sessions_are_heavy_tailed() -> None:
     assert max(ups) > 15 * mean
 
 
-@pytest.mark.integration
 def test_a_flash_crowd_is_half_of_the_nodes_joining_for_the_first_time() -> None:
     crowd = drawn("flash crowd", 9, 1)
     assert len({fault.node for fault in crowd}) == 4
@@ -286,7 +279,6 @@ class _Versions:
     told = failed = answered
 
 
-@pytest.mark.integration
 def test_a_build_below_the_version_floor_connects_only_after_its_upgrade() -> None:
     older = OtherBuild(
         name="older build",
@@ -303,7 +295,6 @@ def test_a_build_below_the_version_floor_connects_only_after_its_upgrade() -> No
     assert outcome.converged_us is not None
 
 
-@pytest.mark.integration
 def test_an_eclipsed_node_receives_nothing_and_converges_afterwards() -> None:
     text = SMALL.replace("nodes = 4", "nodes = 6").replace("inject_s = 20", "inject_s = 70") + LIARS
     quiet = Trial(small(text=text))
@@ -319,7 +310,6 @@ def test_an_eclipsed_node_receives_nothing_and_converges_afterwards() -> None:
     assert outcome.sometimes["reconciled deltas"] > 0
 
 
-@pytest.mark.integration
 def test_an_eclipse_needs_byzantine_nodes() -> None:
     outcome = after(
         Surrounded(name="surrounded node", at_us=8 * SECOND_US, for_us=SECOND_US, node=1)
@@ -327,7 +317,6 @@ def test_an_eclipse_needs_byzantine_nodes() -> None:
     assert "surrounded by liars" not in outcome.sometimes
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(("survivors", "is_failing", "kept"), [(0, 0, 0), (1, 0, 1), (1, 1, 0)])
 def test_power_is_lost_in_the_middle_of_a_write(survivors: int, is_failing: int, kept: int) -> None:
     cut = Crash(

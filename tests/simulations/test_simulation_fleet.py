@@ -110,7 +110,6 @@ def test_cells_apart_have_one_history_in_any_portions_and_processes() -> None:
     assert run_fleet(SMALL, 3, 12, RunOptions(portion_peers=48)).digest != alone.digest
 
 
-@pytest.mark.integration
 def test_a_run_goes_on_from_its_checkpoint_and_gives_the_same_report(tmp_path: Path) -> None:
     manner = RunOptions(portion_peers=16, checkpoint=tmp_path / "fleet.jsonl")
     whole = run_fleet(SMALL, 2, 12, manner)
@@ -126,7 +125,6 @@ def test_a_run_goes_on_from_its_checkpoint_and_gives_the_same_report(tmp_path: P
     assert len(resumed) == 1 + 3
 
 
-@pytest.mark.integration
 def test_another_build_does_not_go_on_from_a_checkpoint(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -173,7 +171,6 @@ class Dying:
     def result(self) -> None: ...
 
 
-@pytest.mark.integration
 def test_a_worker_that_dies_is_told_with_its_seed(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(runner, "FleetPart", Dying)
     with pytest.raises(StateError, match=r"seed 7: a worker died with exit code 3"):
@@ -203,7 +200,6 @@ def test_a_kept_sketch_is_the_sketch() -> None:
     ]
 
 
-@pytest.mark.integration
 def test_a_dead_peer_is_noticed_in_its_own_cell_only() -> None:
     fleet = Fleet(replace(SMALL, is_apart=True), b"deaths")
     fleet.run(5 * SECOND_US)
@@ -276,7 +272,6 @@ def test_objects_bytes_and_real_signatures_give_one_history() -> None:
     assert [delivered for _, delivered in histories] == [4 * 49 + 50]
 
 
-@pytest.mark.integration
 def test_a_forged_signature_holds_in_no_mode() -> None:
     for mode in Mode:
         fleet = Fleet(SMALL, b"forged", mode=mode)

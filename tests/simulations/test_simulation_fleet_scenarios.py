@@ -35,7 +35,6 @@ def measured(outcome):
     return figures
 
 
-@pytest.mark.integration
 def test_a_fleet_and_peers_agree_on_delivery_over_a_users_matrix(tmp_path):
     (matrix := tmp_path / "rtt.txt").write_text("0 300\n300 0\n")
     for level in ("fleet", "peers"):
@@ -56,7 +55,6 @@ def test_cells_start_formed_and_a_seed_repeats():
     assert run(short).digest == run(short).digest
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "event",
     [
@@ -75,7 +73,6 @@ def test_a_fleet_catches_up_after_a_fault(event):
         assert outcome.sometimes["restarted"]
 
 
-@pytest.mark.integration
 def test_holders_of_a_private_namespace_find_each_other_across_cells(monkeypatch):
     monkeypatch.setattr(world, "REMOTE_CONTACT_COUNT", 2)
     orgs = str([f"org-{number}" for number in range(11)])
@@ -99,13 +96,11 @@ def test_a_fleet_refuses_by_name_what_it_cannot_model(setting, value):
         case(**{setting: value})
 
 
-@pytest.mark.integration
 def test_a_cell_above_the_products_limit_is_refused():
     with pytest.raises(ConfigError, match="513 nodes, and hive allows 512"):
         run(case(nodes="513", clusters="1", regions='["north"]'))
 
 
-@pytest.mark.integration
 def test_a_fleet_survives_every_drawn_fault_that_it_accepts():
     assert set(FAULTS) <= set(DRAWS)
     outcome = run(case(inject_s="30", **{f"faults.{name}": "1" for name in FAULTS}))
@@ -113,7 +108,6 @@ def test_a_fleet_survives_every_drawn_fault_that_it_accepts():
     assert set(outcome.faults) == set(FAULTS)
 
 
-@pytest.mark.integration
 def test_first_writes_of_new_agents_cross_once_and_no_relay_fetches_records():
     settings = {"nodes": "12", "warm_s": "20", "inject_s": "3", "write_rate": "3"}
     figures = measured(run(case(new_agent_percent="100", shared_namespaces="3", **settings)))

@@ -58,7 +58,6 @@ def test_a_corrupted_datagram_arrives_and_is_rejected() -> None:
     assert outcome.sometimes["dropped: not_authentic"] > 10
 
 
-@pytest.mark.integration
 def test_a_duplicated_datagram_arrives_and_is_dropped_as_a_replay() -> None:
     outcome = under(Duplicate(rate_ppm=1_000_000, delay_us=20_000))
     assert outcome.violations == ()

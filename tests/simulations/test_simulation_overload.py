@@ -2,8 +2,6 @@
 
 from types import SimpleNamespace
 
-import pytest
-
 from hive.node.facades.network import Network
 from hive.node.monitoring.topology import state_of
 from hive.protocol.membership.messages import Standing
@@ -12,8 +10,6 @@ from hive.wire.clock import SECOND_US
 from simulations.peers.faults.catalogue import Crash, Leaving, Processor
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.trial import Trial, case_of
-
-pytestmark = pytest.mark.integration
 
 
 def started(settings):

@@ -196,7 +196,6 @@ def test_a_stopped_node_refuses_writes_and_does_not_delay_the_others():
     assert refusals == {2: 0, 3: 1, 4: 0}
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("keys", "least_ms"),
     [({"fault": "partition"}, 3_000), ({"fault": "delay", "delay_ms": 900}, 1_010)],
@@ -206,7 +205,6 @@ def test_delivery_waits_for_the_last_running_holder(keys, least_ms):
     assert data["delivery"]["later"]["max_ms"] > least_ms
 
 
-@pytest.mark.integration
 def test_a_replacement_is_a_new_node_and_loses_what_only_the_old_one_had():
     events = event(fault="partition", region="ap", at_s=2, for_s=2)
     trial = Trial(
@@ -222,7 +220,6 @@ def test_a_replacement_is_a_new_node_and_loses_what_only_the_old_one_had():
     assert outcome.to_plain()["measurements"]["delivery"]["never_delivered"] == 1
 
 
-@pytest.mark.integration
 def test_each_node_counts_its_own_signature_checks_whatever_the_process_has_cached():
     case = case_with("[governance]\nvoters = 1\noperations = 4")
     first, second = run(case).measurements, run(case).measurements
@@ -230,7 +227,6 @@ def test_each_node_counts_its_own_signature_checks_whatever_the_process_has_cach
     assert min(first.signatures_verified_per_node.values()) >= 4
 
 
-@pytest.mark.integration
 def test_a_run_prints_its_figures_and_reports_each_second(tmp_path):
     (tmp_path / "three.toml").write_text(THREE)
     ticks = []
@@ -243,7 +239,6 @@ def test_a_run_prints_its_figures_and_reports_each_second(tmp_path):
     assert all(text in printed for text in figures.values())
 
 
-@pytest.mark.integration
 def test_whole_nodes_measure_everything_but_signatures():
     async def script(session):
         session.world.set_line("bell-1", delay_ms=200)

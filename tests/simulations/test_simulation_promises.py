@@ -8,8 +8,6 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import replace
 
-import pytest
-
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.core import Effects
@@ -51,7 +49,6 @@ def make_late(world: World) -> None:
         world.wraps[node.number] = lambda peer, node: TellsLate(peer, node, world)
 
 
-@pytest.mark.integration
 def test_a_revocation_that_reaches_everybody_late_breaks_p4_though_the_world_converges() -> None:
     outcome = Trial(case_of(parse(SMALL, "small"), 1), alter=make_late).run()
     assert outcome.converged_us is not None
@@ -101,7 +98,6 @@ def run_around(around: type[Wrapped]) -> Trial:
     return trial
 
 
-@pytest.mark.integration
 def test_a_revocation_that_no_node_stored_does_not_count_as_exercised() -> None:
     assert run_around(Wrapped).world.sometimes["agent revoked"] == 1
     assert "agent revoked" not in run_around(HearsNoIssuer).world.sometimes
@@ -116,14 +112,12 @@ def test_a_revocation_that_all_have_lost_again_breaks_p4() -> None:
     assert "is missing a revocation" in trial.promises.unconverged()
 
 
-@pytest.mark.integration
 def test_acknowledging_before_the_sync_breaks_p8_without_a_power_loss() -> None:
     assert not run_around(Wrapped).promises.violations
     broken = run_around(AnswersFirst).promises.violations
     assert {each.promise for each in broken} == {"P8"}
 
 
-@pytest.mark.integration
 def test_keeping_headers_without_bodies_breaks_p8_and_p9() -> None:
     broken = run_around(ErasesAll).promises.violations
     assert {each.promise for each in broken} == {"P8", "P9"}
@@ -137,7 +131,6 @@ def test_a_node_alone_is_compared_with_nobody() -> None:
     assert checked["P8"] > 0
 
 
-@pytest.mark.integration
 def test_table_sizes_are_checked_only_on_nodes_that_got_hostile_input() -> None:
     assert Trial(case_of(parse(SMALL, "small"), 1)).run().checked["P13"] == 0
     liars = SMALL + '[liars]\ncount = 1\nkinds = ["flood"]\n'
@@ -146,7 +139,6 @@ def test_table_sizes_are_checked_only_on_nodes_that_got_hostile_input() -> None:
     assert Trial(case_of(parse(changed, "small"), 1)).run().checked["P13"] > 0
 
 
-@pytest.mark.integration
 def test_a_table_is_found_in_any_attribute() -> None:
     trial = Trial(case_of(parse(SMALL, "small"), 1))
     trial.run()
@@ -156,7 +148,6 @@ def test_a_table_is_found_in_any_attribute() -> None:
     assert largest_table(machine) == (5_000, "core.budgets.odd")
 
 
-@pytest.mark.integration
 def test_the_tables_of_the_datagram_machine_are_checked_too() -> None:
     trial = Trial(case_of(parse(SMALL + "[faults]\ncorruption = 1\n", "small"), 1))
     assert not trial.run().violations

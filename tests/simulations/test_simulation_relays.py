@@ -2,15 +2,12 @@
 
 from dataclasses import replace
 
-import pytest
-
 from hive.node.relay.forwarder import Forwarder
 from simulations.nodes.script import parse_script
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
 
 
-@pytest.mark.integration
 def test_a_request_that_is_never_relayed_violates_n2(monkeypatch):
     script = parse_script(["1 bell-1 relayed flow=enrol fault=crash count=1 ms=1"])
     case = replace(case_of(load("relays"), 0), script=script)

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import pytest
-
 from hive.wire.clock import SECOND_US
 from simulations.peers.faults.disk_faults import ClonedNode, DamagedEntries
 from simulations.peers.world.workload import Remember, Revoke
@@ -24,7 +22,6 @@ def test_a_seal_cuts_off_an_entry_that_does_not_decode() -> None:
     assert "entry repaired from a peer" not in outcome.sometimes
 
 
-@pytest.mark.integration
 def test_damage_is_repaired_while_a_node_and_two_copies_are_revoked() -> None:
     cloned = ClonedNode(
         name="cloned node", at_us=4_500_000, for_us=2 * SECOND_US, node=3, depth=2, is_revoked=True

@@ -398,7 +398,6 @@ def test_compare_exits_1_where_a_figure_moved(tmp_path: Path) -> None:
 # Measuring.
 
 
-@pytest.mark.integration
 def test_measure_writes_rows_resumes_and_the_report_shows_them(tmp_path: Path) -> None:
     arguments = ("measure", "engine", "--to", tmp_path, "--set", "seconds=1")
     first = simulate(*arguments, "--set", "entities=20", "--seeds", "0:2", "--json")
@@ -466,7 +465,6 @@ def test_a_study_gives_one_history_a_seed_and_its_section_has_plots(
     assert "<svg" in text.html
 
 
-@pytest.mark.integration
 def test_a_death_is_noticed_after_it_and_nobody_dies_twice() -> None:
     """With 14 members the stride of 7 repeats a victim. Under loss, live members are suspected."""
     for settings in ({"members": 14, "kills": 4, "loss": 0.0}, {**THIRD_LOST, "kills": 5}):
@@ -482,7 +480,6 @@ def test_an_undetected_crash_has_no_detection_time() -> None:
     assert "first verdict p50 s" not in found
 
 
-@pytest.mark.integration
 def test_sampling_a_trial_every_second_does_not_change_its_history() -> None:
     small = {"nodes": "3", "warm_s": "4", "inject_s": "12", "writes": "4"}
     small["regions"] = '["eu"]'  # one cell: a run may end before a restarted node rejoins a ring
@@ -504,7 +501,6 @@ def test_a_dead_worker_is_a_row_that_says_so_and_is_not_tried_again(tmp_path: Pa
     assert ExperimentRun([task], tmp_path / "rows.jsonl").waiting == []
 
 
-@pytest.mark.integration
 def test_what_another_build_measured_is_measured_anew(tmp_path: Path) -> None:
     (task,) = tasks_of("engine", range(1), {"entities": ["5"], "seconds": ["1"]})
     older = {**work(task), "build": "another", "digest": "older"}

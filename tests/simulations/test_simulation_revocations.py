@@ -56,7 +56,6 @@ def test_a_verb_of_another_scenario_is_refused(line, has_revocations):
         parse_script([f"1 bell-1 {line}"], has_revocations=has_revocations)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_mutant_is_caught(monkeypatch, name):
     lines, mutated, result, promise = MUTANTS[name]
@@ -69,7 +68,6 @@ def test_a_mutant_is_caught(monkeypatch, name):
     assert [each.promise for each in run(case).violations] == [promise]
 
 
-@pytest.mark.integration
 def test_a_node_follows_a_move_after_a_repeated_revocation():
     verbs = *RESTORE[:3], "lose-disk days=2 confirm=operator", "move"
     steps = [f"{number} bell-1 {verb}" for number, verb in enumerate(verbs, 1)]

@@ -90,7 +90,6 @@ MUTANTS = {
 }
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("check", MUTANTS)
 def test_a_defect_in_sharing_fails_the_check(monkeypatch, check):
     target, mutant, script = MUTANTS[check]
@@ -124,7 +123,6 @@ FOUND = {
 }
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("name", FOUND)
 def test_hosts_agree_with_the_model_when(name):
     report = run(FOUND[name])

@@ -61,7 +61,6 @@ def test_the_template_of_a_built_in_scenario_is_that_scenario() -> None:
     assert "not a built-in scenario" in simulate("template", "no-such").stderr
 
 
-@pytest.mark.integration
 def test_the_template_runs_as_written_and_overwrites_nothing(tmp_path: Path) -> None:
     path = tmp_path / "mine.toml"
     assert simulate("template", "-o", path).exit_code == 0

@@ -3,8 +3,6 @@
 from functools import partial
 from unittest.mock import Mock
 
-import pytest
-
 from simulations.nodes import world as worlds
 from simulations.nodes.templates import load_or_build, shared_in
 
@@ -24,7 +22,6 @@ def test_only_a_template_with_the_same_shape_and_global_setup_is_reused(tmp_path
     assert build.call_count == len(requests) + 1
 
 
-@pytest.mark.integration
 def test_a_stored_template_gives_the_same_run_as_a_new_one(tmp_path, monkeypatch):
     monkeypatch.setattr(worlds, "_template", worlds._template.__wrapped__)
     fingerprints = set()

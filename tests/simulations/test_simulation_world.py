@@ -48,7 +48,6 @@ def test_small_worlds_keep_every_guarantee(seed: int) -> None:
     assert outcome.checked["P1"] > 0
 
 
-@pytest.mark.integration
 def test_a_case_gives_the_same_history_when_loaded_from_its_file() -> None:
     case = small(5)
     again = parse_case(case.to_json())
@@ -80,7 +79,6 @@ def test_every_fault_round_trips_through_a_case_file() -> None:
     assert {fault.name for fault in faults} == set(DRAWS)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("lie", LIES)
 def test_a_liar_of_each_kind_lies_and_honest_nodes_keep_their_promises(lie: str) -> None:
     text = SMALL.replace("all = 0.2", "") + f'[liars]\ncount = 1\nkinds = ["{lie}"]\n'
@@ -91,7 +89,6 @@ def test_a_liar_of_each_kind_lies_and_honest_nodes_keep_their_promises(lie: str)
     assert outcome.sometimes[f"lie: {lie}"] > 0
 
 
-@pytest.mark.integration
 def test_a_promise_that_is_not_built_never_counts_as_kept() -> None:
     outcome = run(small(0))
     for promise in PROMISES:
@@ -272,7 +269,6 @@ def test_a_case_that_cannot_be_run_is_refused_with_its_line(
     assert refused.value.hint
 
 
-@pytest.mark.integration
 def test_constant_loss_continues_after_healing() -> None:
     lossy = with_settings(parse(SMALL, "small"), {"loss": "0.5", "all": "0", "converge_s": "1"})
     trial = Trial(case_of(lossy, 1))
@@ -337,7 +333,6 @@ def test_nodes_are_placed_in_cells_and_keep_them_with_a_new_identity() -> None:
     assert last.identity.record.record.cell == cells[-1]
 
 
-@pytest.mark.integration
 def test_super_peers_of_whole_peers_meet_in_the_rings_above_their_cells() -> None:
     scenario = with_settings(
         load("cells"), {"nodes": "12", "warm_s": "12", "inject_s": "1", "faults.crash": "0"}
@@ -358,6 +353,5 @@ def rows(outcome: Outcome) -> str:
     return json.dumps(outcome.to_plain())
 
 
-@pytest.mark.integration
 def test_an_outcome_is_one_row_of_json() -> None:
     assert json.loads(rows(run(small(2))))["violations"] == []

@@ -153,7 +153,6 @@ def test_revocations_cut_off_what_the_issuer_has_not_seen(in_world):
             await revoked.networking.listener.streams.dial(bell.tls_address, bell.own.inception)
 
 
-@pytest.mark.integration
 def test_after_a_jump_records_are_renewed_and_forgotten_text_leaves_the_files(in_world):
     @in_world
     async def _(world):

@@ -13,7 +13,6 @@ from hive.protocol.state.table_storage import table_name
 from simulations.nodes.coordination.templates import NAMESPACE
 from tests.node.test_node_key_order import JOBS, coordinate_both, states, value
 
-pytestmark = pytest.mark.integration
 OPEN = "job: repair the pump in hall two"
 KEYS = [f"done/{number}" for number in range(12)]
 

@@ -6,8 +6,6 @@ import shutil
 from collections import Counter
 from pathlib import Path
 
-import pytest
-
 from hive.api.erasure.names import ERASERS
 from hive.node.inventory import text_places
 from hive.node.inventory.declarations import INVENTORY
@@ -55,7 +53,6 @@ def test_the_manual_has_the_current_inventory():
     assert with_inventory(page) == page, "run: python docs/generate.py"
 
 
-@pytest.mark.integration
 def test_a_restore_keeps_subject_cases_and_says_what_it_drops(in_world, tmp_path):
     async def scenario(world):
         await world.call("acme-1", "remember", text="Call Anna Schmidt")

@@ -11,7 +11,6 @@ from hive.moving.erasures import Erasures
 from simulations.nodes import homes
 from tests.node.api.offline import states, texts
 
-pytestmark = pytest.mark.integration
 OFFICE, LAPTOP = "acme-1", "acme-2"
 
 

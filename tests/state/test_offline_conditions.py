@@ -5,8 +5,6 @@ import pytest
 from hive.errors import Conflict
 from tests.node.api.offline import disconnect, reconnect, run, states
 
-pytestmark = pytest.mark.integration
-
 
 def test_an_offline_write_of_the_stale_value_wins_or_is_reported():
     @run

@@ -36,7 +36,6 @@ def writer() -> Iterator[subprocess.Popen[str]]:
         process.stdin.close()
 
 
-@pytest.mark.integration
 def test_a_killed_writer_loses_nothing_acknowledged(
     tmp_path: Path, writer: subprocess.Popen[str]
 ) -> None:

@@ -47,7 +47,6 @@ TREES = st.recursive(
 )
 
 
-@pytest.mark.integration
 @settings(max_examples=800, deadline=None)
 @given(st.binary(max_size=300))
 def test_any_bytes_decode_or_raise_malformed_frame(untrusted: bytes) -> None:

@@ -35,7 +35,6 @@ def recovered(folder: Path, name: str, rotation_count: int) -> str:
     return done(f"keys recover first.keys --only {name} {secret(folder)} {HOME}").stderr
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("name", ["agent-me", "node"])
 def test_recovering_a_key_after_two_rotations_warns_that_it_is_unusable(
     backup: Path, name: str
@@ -60,7 +59,6 @@ def test_recovering_a_current_key_prints_no_warning(backup: Path) -> None:
     assert recovered(backup, "agent-me", 0) == ""
 
 
-@pytest.mark.integration
 def test_a_key_backup_covers_derived_agents_that_are_issued_after_it(folder: Path) -> None:
     done(f"init --upgraded {HOME}")
     for name in ("ada", "bob"):

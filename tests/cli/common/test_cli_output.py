@@ -8,7 +8,6 @@ import subprocess
 import sys
 from pathlib import Path
 
-import pytest
 from click.testing import CliRunner
 
 from cli.common.output import as_json, outline, table
@@ -57,7 +56,6 @@ def test_a_name_cannot_forge_a_table_row_or_field() -> None:
     assert "\x1b" not in told
 
 
-@pytest.mark.integration
 def test_json_is_utf_8_with_terminal_controls_escaped_in_any_locale(tmp_path: Path) -> None:
     told = {"text": "caf\u00e9 \u65e5\u672c \x9b2J \u202egnp", "file": os.fsdecode(b"caf\xe9")}
     document = as_json(told)

@@ -4,8 +4,6 @@ import base64
 import shutil
 from dataclasses import replace
 
-import pytest
-
 from hive.client.client import connect
 from hive.node import clocks
 from hive.protocol.authoring import Authoring
@@ -61,7 +59,6 @@ def test_bad_charters_change_nothing(laptop, tmp_path):
     assert not laptop.ask("governance", "status")["enabled"]
 
 
-@pytest.mark.integration
 def test_a_voter_keeps_voting_through_key_rotations(laptop):
     laptop.ask("governance", "enable")
     for _ in range(3):
@@ -70,7 +67,6 @@ def test_a_voter_keeps_voting_through_key_rotations(laptop):
     assert laptop.ask("governance", "verify")["entries"] >= index
 
 
-@pytest.mark.integration
 def test_a_cloned_laptop_does_not_vote_until_it_is_reset(laptop, tmp_path):
     laptop.ask("governance", "enable")
     copy = Laptop(shutil.copytree(laptop.home, tmp_path / "copy"))

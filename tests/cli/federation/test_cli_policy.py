@@ -97,7 +97,6 @@ def test_bad_files_exit_2_with_line_and_hint(org, tmp_path):
     assert not org.ask("governance", "status")["enabled"]
 
 
-@pytest.mark.integration
 def test_settings_convert_and_are_not_loosened_by_accident(org, monkeypatch):
     monkeypatch.setenv("HIVE_RESIDENCY", "org/eu/hr=eu-west")
     monkeypatch.setenv("HIVE_RETENTION", "org=30")

@@ -55,7 +55,6 @@ def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_
         assert not check(store)
 
 
-@pytest.mark.integration
 def test_an_older_backup_revives_a_retired_namespace_only_in_another_home(tmp_path):
     laptop, rescue, backup = Laptop(tmp_path / "home"), Laptop(tmp_path / "new"), tmp_path / "old"
     laptop.ask("init", "--org", "acme")
@@ -96,7 +95,6 @@ def test_a_retired_namespace_leaves_postgres(tmp_path, postgres_server, postgres
     assert not is_in_files(postgres_server, postgres_url, b"otter 1")
 
 
-@pytest.mark.integration
 def test_compact_deletes_old_records_and_the_history_still_verifies(tmp_path, monkeypatch):
     def record_count():
         with LmdbStore(laptop.home / "store") as store:

@@ -19,7 +19,6 @@ def org(tmp_path):
     return laptop
 
 
-@pytest.mark.integration
 def test_the_doctor_advises_the_upgrade_until_it_is_made(org):
     assert "hive upgrade" in str(org.ask("doctor")["advice"])
     status = org.ask("upgrade", "--dry-run")
@@ -105,7 +104,6 @@ def test_a_forget_by_id_erases_a_held_memory(org, monkeypatch):
         assert not hive.call("cut_off_list")["entries"]
 
 
-@pytest.mark.integration
 def test_a_federation_can_start_upgraded_and_its_first_policy_follows_the_upgrade(tmp_path):
     org, policy = Laptop(tmp_path / "home"), tmp_path / "policy.toml"
     org.ask("init", "--org", "acme", "--upgraded")

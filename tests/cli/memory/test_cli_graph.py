@@ -22,7 +22,6 @@ def objects(answer):
     return [link["object"] for link in answer["links"]]
 
 
-@pytest.mark.integration
 def test_queries_filter_by_valid_time_and_as_of_time(ask, laptop):
     ask("kg link Ada at Mill --valid-from 1955 --valid-until 1970")
     again = ask("kg link Ada at Mill --valid-from 2020 --observed-by registry")
@@ -55,7 +54,6 @@ def test_aliases_merges_and_splits(ask, laptop):
     assert not ask("kg paths Ada Leeds")["paths"]
 
 
-@pytest.mark.integration
 def test_import_checks_first_can_be_repeated_and_reads_an_export(ask, laptop, folder):
     good = "subject,relation,object,valid_from,valid_until\n"
     good += "".join(f"hub,r,n{number},1960,\n" for number in range(1_100))
@@ -91,7 +89,6 @@ def test_the_index_forgets_and_recovers(ask, laptop, folder):
     assert not ask("kg query Ada --home other")["links"]
 
 
-@pytest.mark.integration
 def test_lineage_verifies_offline_and_names_the_first_broken_item(ask, laptop, folder):
     source = ask("remember 'pressure reading'")["id"]
     fact = ask(f"kg link {source[:12]} about pump --parent {source}")["id"]
@@ -130,14 +127,12 @@ def test_lineage_verifies_offline_and_names_the_first_broken_item(ask, laptop, f
     assert b"pressure" not in (folder / "later.bundle").read_bytes()
 
 
-@pytest.mark.integration
 def test_the_benchmark_runs(laptop):
     line = "bench graph --set link_count=200 --set query_count=2 --json"
     report = json.loads(laptop.type(*line.split()).stdout)
     assert [each["depth"] for each in report["latencies"]] == [3, 5]
 
 
-@pytest.mark.integration
 def test_an_import_over_its_quota_writes_no_batch(ask, laptop, folder, monkeypatch):
     def imported(count):
         rows = (f"hub,r,{number} {'x' * 200}\n" for number in (*range(count), *range(300)))

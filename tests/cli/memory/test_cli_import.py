@@ -254,7 +254,6 @@ def test_after_a_restore_an_import_brings_what_the_backup_lacks(home: Path, tmp_
     assert sorted(entry["text"] for entry in entries) == ["Four.", "One.", "Three.", "Two."]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("edit", [["Gate at noon."], ["Gate at nine."], []])
 def test_after_a_restore_an_import_repeats_the_lost_edit(home, tmp_path, edit):
     def import_note(*paragraphs):
@@ -282,7 +281,6 @@ def texts(home: Path) -> list[str]:
     return sorted(entry["text"] for entry in asked(home, "log")["entries"] if entry["text"])
 
 
-@pytest.mark.integration
 def test_an_import_after_a_restore_does_not_revive_forgotten_memories(
     home: Path, tmp_path: Path
 ) -> None:
@@ -377,7 +375,6 @@ def test_memories_that_differ_in_a_tag_or_a_nul_alone_are_all_imported(
     assert texts(home) == ["a", "a", "a", "a\0b"]
 
 
-@pytest.mark.integration
 def test_an_import_that_is_killed_goes_on_where_it_stopped(home: Path, tmp_path: Path) -> None:
     path = tmp_path / "many.txt"
     path.write_text("\n\n".join(f"Fact number {number}." for number in range(1_500)))

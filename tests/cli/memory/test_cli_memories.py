@@ -5,7 +5,6 @@ import pytest
 from hive.graph.model import format_time
 
 
-@pytest.mark.integration
 def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     fields = ("--title", "P7\x1b[2J", "--confidence", "0", "--metadata", '{"n": 1}', "-t", "old")
     id = laptop.ask("remember", "pump in May", *fields)["id"]

@@ -1,10 +1,6 @@
 """Credential screening in commands and imports."""
 
-import pytest
-
 TOKEN = "ghp_" + "aB3" * 12
-
-pytestmark = pytest.mark.integration
 
 
 def test_an_import_names_the_line_and_a_refused_one_writes_nothing(laptop, tmp_path, monkeypatch):

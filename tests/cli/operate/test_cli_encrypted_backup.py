@@ -67,7 +67,6 @@ def test_a_full_destination_leaves_no_partial_backup(laptop, tmp_path, monkeypat
     assert not list(laptop.home.glob("store.*"))
 
 
-@pytest.mark.integration
 def test_every_truncation_and_changed_byte_is_reported_as_damage(tmp_path, monkeypatch):
     monkeypatch.setattr(encrypted_backup, "CHUNK_BYTES", 8)
     files = {"data.mdb": b"twenty bytes of data", "empty": b""}

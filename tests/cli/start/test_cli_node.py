@@ -43,7 +43,6 @@ def process_of(home: Path) -> int:
     return int((home / "node.pid").read_text(encoding="ascii"))
 
 
-@pytest.mark.integration
 def test_a_detached_node_serves_survives_a_second_start_and_stops(home: Path) -> None:
     up = json.loads(typed(home, "up", "--detach", "--json").stdout)
     assert (up["pid"], up["node"]) == (process_of(home), "laptop")
@@ -72,7 +71,6 @@ def test_what_was_acknowledged_is_there_after_kill_9(home: Path) -> None:
     assert told in shown.stdout
 
 
-@pytest.mark.integration
 def test_a_foreground_node_prints_its_addresses_and_exits_on_sigterm(home: Path) -> None:
     with subprocess.Popen(
         [*HIVE, "up", "--json", "--home", str(home)],
@@ -103,7 +101,6 @@ def test_a_port_in_use_is_reported_and_leaves_nothing_behind(home: Path, tmp_pat
     assert typed(other, "remember", "The store is free").returncode == 0
 
 
-@pytest.mark.integration
 def test_a_node_starts_even_if_its_pid_file_cannot_be_written(home: Path) -> None:
     (home / "node.pid").symlink_to(home / "no such folder" / "node.pid")
     up = typed(home, "up", "--detach")
@@ -119,7 +116,6 @@ def test_a_corrupt_pid_file_does_not_mask_the_real_error(home: Path) -> None:
     assert (second.returncode, "in use by process" in second.stderr) == (5, True), second.stderr
 
 
-@pytest.mark.integration
 def test_a_hive_package_in_the_working_directory_is_not_imported(
     home: Path, tmp_path: Path
 ) -> None:
@@ -148,7 +144,6 @@ def test_a_detached_node_reports_a_startup_error_despite_an_unwritable_log(home:
     assert "data.mdb" in failed.stderr
 
 
-@pytest.mark.integration
 def test_an_os_error_is_reported_with_a_hint(home: Path) -> None:
     (home / "node.log").mkdir()
     failed = typed(home, "up", "--detach")
@@ -178,7 +173,6 @@ def test_a_non_local_listen_address_names_the_settings_to_change(home: Path) -> 
     assert "`listen`" in failed.stderr
 
 
-@pytest.mark.integration
 def test_a_clone_waiting_for_its_issuer_is_reported_as_offline(home: Path, tmp_path: Path) -> None:
     copy = tmp_path / "copy"
     shutil.copytree(home, copy)

@@ -4,8 +4,6 @@ import json
 import subprocess
 import sys
 
-import pytest
-
 import hive
 
 UNUSED = {
@@ -22,7 +20,6 @@ print(json.dumps(list(sys.modules)))
 """
 
 
-@pytest.mark.integration
 def test_the_http_server_starts_without_fastapi_and_the_mcp_sdk():
     program = "import sys, hive.server.http.listener; print(*sys.modules)"
     modules = subprocess.check_output([sys.executable, "-c", program], text=True).split()

@@ -74,7 +74,6 @@ def run_of(count: int, parents: int = 0) -> Joined:
     return made
 
 
-@pytest.mark.integration
 @given(count=st.integers(2, 64), parents=st.integers(0, 3))
 @settings(deadline=None, max_examples=40)
 def test_a_run_and_its_separate_deltas_have_the_same_ids_and_proofs(

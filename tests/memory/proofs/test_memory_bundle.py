@@ -322,7 +322,6 @@ def test_bundle_checks_use_the_same_step_numbers_and_reason_codes_as_ingress() -
         assert refusals.REASONS[code].step == number
 
 
-@pytest.mark.integration
 def test_a_bundle_over_the_limits_is_not_written() -> None:
     """Otherwise an export could succeed and produce a file that nobody can verify."""
     long = [n.to_bytes(4) * (ENVELOPE_BYTES_MAX // 4) for n in range(1, 1_000)]

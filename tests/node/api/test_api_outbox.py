@@ -40,7 +40,6 @@ def test_writes_of_an_expired_laptop_survive_a_crash_and_keep_their_ids():
         assert "queued" not in await laptop("remember", text="Back at the desk")
 
 
-@pytest.mark.integration
 def test_what_cannot_be_queued_is_refused_at_once(monkeypatch):
     @run
     async def _(world, laptop, office):
@@ -56,7 +55,6 @@ def test_what_cannot_be_queued_is_refused_at_once(monkeypatch):
         assert await states(laptop) == {}
 
 
-@pytest.mark.integration
 def test_neither_a_retry_nor_a_reverted_disk_repeats_a_write():
     @run
     async def _(world, laptop, office):
@@ -71,7 +69,6 @@ def test_neither_a_retry_nor_a_reverted_disk_repeats_a_write():
         assert (await texts(laptop), await states(laptop)) == (["Only once"], {})
 
 
-@pytest.mark.integration
 def test_a_conflict_is_reported_and_keeps_both_texts():
     @run
     async def _(world, laptop, office):
@@ -99,7 +96,6 @@ def test_a_conflict_is_reported_and_keeps_both_texts():
         assert [each["text"] for each in history] == ["lime", "green", "blue", "red"]
 
 
-@pytest.mark.integration
 def test_every_kind_of_erasure_reaches_queued_drafts():
     @run
     async def _(world, laptop, office):
@@ -132,7 +128,6 @@ def test_every_kind_of_erasure_reaches_queued_drafts():
         assert not [name for name in world.names if world.files_containing(name, "zebrafish")]
 
 
-@pytest.mark.integration
 def test_a_queued_forget_hides_at_once_and_later_erases_concurrent_versions():
     @run
     async def _(world, laptop, office):
@@ -156,7 +151,6 @@ def test_a_queued_forget_hides_at_once_and_later_erases_concurrent_versions():
         assert await texts(office, include_superseded=True) == ["Ask at the desk"]
 
 
-@pytest.mark.integration
 def test_a_policy_adopted_while_offline_applies_to_queued_writes_and_keeps_their_text():
     @run
     async def _(world, laptop, office):
@@ -184,7 +178,6 @@ def test_a_policy_adopted_while_offline_applies_to_queued_writes_and_keeps_their
         assert (await states(laptop), world.files_containing(LAPTOP, "zebrafish")) == ({}, [])
 
 
-@pytest.mark.integration
 def test_queued_writes_of_an_agent_revoked_while_offline_are_refused():
     @run
     async def _(world, laptop, office):
@@ -198,7 +191,6 @@ def test_queued_writes_of_an_agent_revoked_while_offline_are_refused():
         assert await texts(office) == ["Before"]
 
 
-@pytest.mark.integration
 def test_an_update_postpones_its_own_expiry_but_not_one_that_was_set_elsewhere():
     @run
     async def _(world, laptop, office):
@@ -214,7 +206,6 @@ def test_an_update_postpones_its_own_expiry_but_not_one_that_was_set_elsewhere()
         assert await states(laptop) == {"refused": 1}
 
 
-@pytest.mark.integration
 def test_the_outbox_drains_in_order_while_an_agent_keeps_writing():
     @run
     async def _(world, laptop, office):

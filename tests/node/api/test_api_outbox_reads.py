@@ -8,8 +8,6 @@ from hive.errors import Conflict, NotFound, StateError
 from hive.wire.randomness import Stream
 from tests.node.api.offline import disconnect, reconnect, run, set_policy, states, texts
 
-pytestmark = pytest.mark.integration
-
 KEYS = ("a/1", "a/2", "b/1")
 FIELDS = ("text", "tags", "key", "expires_at_ms", "invalidated_from_ms")
 

@@ -31,7 +31,6 @@ def home(tmp_path: Path) -> Home:
     return Home(tmp_path / "home")
 
 
-@pytest.mark.integration
 def test_a_program_that_forgets_to_close_still_exits_and_closes_its_store(home: Home) -> None:
     command = [sys.executable, "-W", "error", "-c", FORGETFUL, str(home.path)]
     done = subprocess.run(command, capture_output=True, text=True, timeout=60)

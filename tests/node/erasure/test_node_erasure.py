@@ -118,7 +118,6 @@ def test_without_a_running_node_the_command_itself_erases(home):
     assert states(laptop.ask("forget", "--status", id)) == {"laptop": "erased"}
 
 
-@pytest.mark.integration
 def test_the_next_command_erases_what_has_expired(home, skew):
     configure(home, 'retention = ["home=1"]')
     with connect(home.path) as client:

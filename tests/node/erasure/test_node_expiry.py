@@ -52,7 +52,6 @@ def is_on_disk(home: Home, text: str) -> bool:
     return any(text.encode() in file.read_bytes() for file in files)
 
 
-@pytest.mark.integration
 def test_after_expiry_and_compaction_a_late_joiner_verifies_the_whole_log(
     tmp_path: Path, skew: Skew, prompt: None
 ) -> None:

@@ -186,7 +186,6 @@ def test_three_organisations_answer_a_request_and_one_certificate_proves_it(tmp_
     assert counts == {"acme": 4, "bell": 3, "corp": 3}
 
 
-@pytest.mark.integration
 def test_a_request_in_commons_reveals_nothing_to_an_organisation_without_the_data(tmp_path):
     """acme keeps a copy of bell/crm and may not write there. corp holds only commons."""
     realm = found(tmp_path, threshold=1)

@@ -74,7 +74,6 @@ async def remember(node: Living, text: str) -> str:
     return str((await node.call("remember", text=text, agent="me", namespace=where))["id"])
 
 
-@pytest.mark.integration
 def test_one_agent_writes_on_two_machines_without_a_fork(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
@@ -109,7 +108,6 @@ def _take_agent(original: Home, other: Home) -> None:
     other.open_keyring(None).recover(file, SECRET)
 
 
-@pytest.mark.integration
 def test_a_clone_of_the_issuers_home_gets_a_new_identity_and_the_original_keeps_its_own(
     tmp_path: Path,
 ) -> None:
@@ -193,7 +191,6 @@ def test_an_original_and_its_clones_have_distinct_identities(
         assert hive.status()["node"]["peer"] in seen
 
 
-@pytest.mark.integration
 def test_a_node_restored_from_an_outdated_backup_starts_new_logs(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
@@ -232,7 +229,6 @@ def test_a_restored_laptop_takes_a_new_identity_when_it_opens(tmp_path: Path) ->
         assert hive.recall("before")["hits"][0]["text"] == "before"
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("renewal_count", [0, 1, 2, 5])
 def test_a_key_backup_from_the_first_day_restores_a_laptop_years_later(
     tmp_path: Path, skew: Skew, renewal_count: int
@@ -281,7 +277,6 @@ def test_a_backup_from_before_a_key_rotation_is_restored_with_the_newer_keys(
         assert hive.recall("before")["hits"][0]["text"] == "before"
 
 
-@pytest.mark.integration
 def test_a_member_restored_from_before_its_rotation_enrols_at_the_issuer(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
 
@@ -323,7 +318,6 @@ def test_writes_to_an_older_store_that_was_put_back_are_indexed(tmp_path: Path) 
         }
 
 
-@pytest.mark.integration
 def test_a_copy_that_never_goes_online_refuses_writes_with_a_hint(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")

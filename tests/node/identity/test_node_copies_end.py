@@ -65,7 +65,6 @@ def test_copies_of_a_revoked_node_get_no_later_memories(
     assert "enrolled_from_copy" not in findings(a)
 
 
-@pytest.mark.integration
 def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
     tmp_path: Path,
 ) -> None:
@@ -119,7 +118,6 @@ def test_a_restored_node_survives_revoking_its_former_identity(tmp_path: Path) -
     assert shows(copy, remember(copy, "still writable"), "still writable")
 
 
-@pytest.mark.integration
 def test_a_federated_recall_labels_a_holder_that_has_the_same_name_as_the_asking_node(
     tmp_path: Path,
 ) -> None:

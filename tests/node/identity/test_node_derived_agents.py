@@ -268,7 +268,6 @@ def test_a_node_with_issue_agent_renews_an_expiring_agent_on_use(tmp_path, skew)
     run(main)
 
 
-@pytest.mark.integration
 def test_rotating_a_node_keeps_the_agents_that_it_issued(tmp_path, monkeypatch):
     monkeypatch.setattr(agents, "COMMIT_COUNT", 2)
     realm = found(tmp_path, ("acme",))

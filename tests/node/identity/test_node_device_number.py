@@ -81,7 +81,6 @@ def test_the_same_inode_on_another_disk_is_a_copy(home, renumber, monkeypatch, b
     assert is_copy(home)
 
 
-@pytest.mark.integration
 def test_a_copy_of_the_only_voter_is_told_the_command_that_works(home):
     add_policy(home)
     copy = copied(home, "copy")

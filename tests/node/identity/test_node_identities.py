@@ -140,7 +140,6 @@ def test_a_laptop_created_with_its_clock_ahead_works_once_that_time_is_reached(
         assert hive.remember("in time")["sequence"] == 1
 
 
-@pytest.mark.integration
 def test_a_laptop_keeps_writing_when_it_reaches_the_date_that_its_wrong_clock_showed(
     tmp_path: Path, skew: Skew
 ) -> None:
@@ -283,7 +282,6 @@ def test_repeated_renewal_checks_renew_only_once(tmp_path: Path, skew: Skew) -> 
     run(main)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("hours", [13, 25])
 def test_the_issuer_renews_a_member_even_after_its_record_expired(
     tmp_path: Path, skew: Skew, hours: int
@@ -312,7 +310,6 @@ def test_the_issuer_renews_a_member_even_after_its_record_expired(
     run(after)
 
 
-@pytest.mark.integration
 def test_streams_and_logs_continue_after_a_node_key_rotation(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     homes = [realm.member(org) for org in ("acme", "bell")]
@@ -349,7 +346,6 @@ def _is_introduced(by: Living, other: Living) -> bool:
     return verify(own.key, PeerRecord.LABEL, opened.digest, known.signed.signature)
 
 
-@pytest.mark.integration
 def test_a_revoked_node_is_disconnected_everywhere_within_a_minute(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme_home, bell_home = realm.member("acme"), realm.member("bell")

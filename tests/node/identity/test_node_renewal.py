@@ -234,7 +234,6 @@ def _has(envelopes: list[bytes], record: RecordId) -> bool:
     return any(parse_untrusted(envelope).id == record for envelope in envelopes)
 
 
-@pytest.mark.integration
 @pytest.mark.real_time  # TLS checks certificates against the real clock
 def test_streams_reopen_under_renewed_records_without_loss(
     tmp_path: Path, skew: Skew, monkeypatch: pytest.MonkeyPatch
@@ -282,7 +281,6 @@ def _streams(node: Living) -> list[RecordId]:
     return [peer.node_record_id for peer in links.ends()]
 
 
-@pytest.mark.integration
 def test_a_laptop_that_slept_for_a_day_writes_again_within_seconds(
     tmp_path: Path, skew: Skew
 ) -> None:

@@ -40,7 +40,6 @@ async def state_of(node: Living, id: str) -> str:
     return str((await node.call("show", id=id))["state"])
 
 
-@pytest.mark.integration
 def test_an_offline_peer_learns_of_a_forget_although_its_author_node_was_restored(
     tmp_path: Path,
 ) -> None:
@@ -122,7 +121,6 @@ def test_an_invite_used_after_the_backup_stays_used(tmp_path: Path) -> None:
     run(main)
 
 
-@pytest.mark.integration
 def test_a_restored_node_does_not_seal_logs_whose_end_it_may_lack(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -53,7 +53,6 @@ async def invited(folder: Path) -> AsyncIterator[tuple[Living, Living, Home]]:
             yield one, two, home
 
 
-@pytest.mark.integration
 def test_an_invited_node_and_its_agent_rotate_and_renew_through_the_issuer(
     tmp_path: Path,
 ) -> None:
@@ -92,7 +91,6 @@ def test_a_peer_can_first_meet_a_node_after_its_rotation(tmp_path: Path) -> None
     run(main)
 
 
-@pytest.mark.integration
 def test_nothing_acknowledged_is_lost_while_keys_rotate(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
@@ -116,7 +114,6 @@ def test_nothing_acknowledged_is_lost_while_keys_rotate(tmp_path: Path) -> None:
     run(main)
 
 
-@pytest.mark.integration
 def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -136,7 +133,6 @@ def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
     run(main)
 
 
-@pytest.mark.integration
 def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -155,7 +151,6 @@ def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key
     run(main)
 
 
-@pytest.mark.integration
 def test_without_the_issuer_a_rotation_changes_nothing_and_says_what_it_needs(
     tmp_path: Path,
 ) -> None:
@@ -242,7 +237,6 @@ class Thief:
         return countersigned(self.issuer_service, letter)
 
 
-@pytest.mark.integration
 def test_a_revoked_agent_cannot_return_with_its_precommitted_key(tmp_path: Path) -> None:
     """Threat (key thief): Returning with a stolen successor key.
     Defence: The issuer refuses remote rotation of a revoked identity.
@@ -261,7 +255,6 @@ def test_a_revoked_agent_cannot_return_with_its_precommitted_key(tmp_path: Path)
     run(main)
 
 
-@pytest.mark.integration
 def test_a_remote_rotation_changes_only_the_keys(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, two, _):
@@ -291,7 +284,6 @@ def test_a_remote_rotation_changes_only_the_keys(tmp_path: Path) -> None:
     run(main)
 
 
-@pytest.mark.integration
 def test_a_newly_rotated_key_can_revoke_only_its_predecessor_and_only_once(
     tmp_path: Path,
 ) -> None:
@@ -317,7 +309,6 @@ def test_a_newly_rotated_key_can_revoke_only_its_predecessor_and_only_once(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_keyring_thief_cannot_remove_memories_with_an_empty_seal(
     tmp_path: Path,
 ) -> None:
@@ -340,7 +331,6 @@ def test_a_keyring_thief_cannot_remove_memories_with_an_empty_seal(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_foreign_revocation_of_an_old_key_does_not_prevent_the_real_one(
     tmp_path: Path,
 ) -> None:
@@ -371,7 +361,6 @@ def test_a_foreign_revocation_of_an_old_key_does_not_prevent_the_real_one(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_retired_agent_cannot_rotate(tmp_path: Path) -> None:
     async def main() -> None:
         async with invited(tmp_path) as (one, _, _):

@@ -63,7 +63,6 @@ def test_the_second_use_of_an_invite_is_refused_and_logged(tmp_path: Path) -> No
     run(main)
 
 
-@pytest.mark.integration
 def test_a_joiner_connects_to_the_inviter_whatever_its_ports_and_interfaces(tmp_path: Path) -> None:
     """Streams use a separate port, and the joiner has only IPv6."""
     realm = found(tmp_path, ("acme",))

@@ -129,7 +129,6 @@ def gapped(page):
     return replace(page, tails=tuple(((), last) for _, last in page.tails), has_more=False)
 
 
-@pytest.mark.integration
 def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_second_node(
     tmp_path, monkeypatch
 ):

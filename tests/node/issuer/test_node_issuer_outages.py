@@ -69,7 +69,6 @@ async def refused(node, code, operation, **arguments):
         await node.call(operation, **arguments)
 
 
-@pytest.mark.integration
 @pytest.mark.real_time  # runs a command
 def test_a_standby_renews_nodes_and_agents_and_keeps_them_fresh(tmp_path, skew):
     skew.ms = -3 * DAY_MS  # TLS uses the real clock, so the outage must end at the real time
@@ -116,7 +115,6 @@ def test_an_expired_record_allows_local_reads_for_a_grace_period_but_no_writes(t
     run(main)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("name", ["two", "two-agent"])
 def test_a_revocation_issued_while_the_node_was_offline_ends_its_grace_period(tmp_path, skew, name):
     async def main():
@@ -160,7 +158,6 @@ def enrol_bell(realm):
     return realm.member("bell")
 
 
-@pytest.mark.integration
 def test_without_freshness_an_organisation_writes_only_private_data(tmp_path, skew):
     realm = found(tmp_path, ("acme",))
     acme, bell = realm.member("acme"), enrol_bell(realm)
@@ -186,7 +183,6 @@ def test_without_freshness_an_organisation_writes_only_private_data(tmp_path, sk
     run(main)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("moved", ["port", "host"])
 def test_an_expired_node_finds_its_issuer_at_a_new_address(tmp_path, skew, moved):
     async def main():

@@ -63,7 +63,6 @@ def test_a_large_rotation_waits_for_the_upgrade_and_then_keeps_every_write(tmp_p
     run(main)
 
 
-@pytest.mark.integration
 def test_the_issuer_takes_the_pages_of_another_nodes_rotation(tmp_path: Path):
     realm = found(tmp_path, ("acme",))
 
@@ -88,7 +87,6 @@ def test_the_issuer_takes_the_pages_of_another_nodes_rotation(tmp_path: Path):
     run(main)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("kind", ["issuer", "org"])
 def test_a_node_that_its_revocation_ends_still_hands_over_the_pages(tmp_path: Path, kind: str):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)

@@ -60,7 +60,7 @@ def test_a_new_node_is_ready_only_after_its_first_catch_up_even_across_a_restart
         assert "warnings" not in await world.call("acme-2", "get", key="door")
 
 
-@pytest.mark.parametrize("is_upgraded", [True, pytest.param(False, marks=pytest.mark.integration)])
+@pytest.mark.parametrize("is_upgraded", [True, False])
 def test_a_lost_node_is_named_after_a_restart_until_it_is_retired(in_world, is_upgraded):
     @partial(in_world, is_upgraded=is_upgraded)
     async def _(world):
@@ -120,7 +120,6 @@ def test_a_nearly_full_quota_is_reported(in_world, monkeypatch):
         assert "node_quota_filling" not in await findings(world, "bell-1")
 
 
-@pytest.mark.integration
 def test_the_advised_commands_end_the_dependence_on_the_founders_node(in_world):
     @in_world
     async def _(world):

@@ -3,11 +3,8 @@
 import re
 import shutil
 
-import pytest
-
 from hive.federation.renewal import postdated_issuers, renewed_issuer
 
-pytestmark = pytest.mark.integration
 NAMES = ("acme-1", "bell-1")
 
 

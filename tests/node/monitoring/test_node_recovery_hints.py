@@ -186,7 +186,6 @@ def test_another_node_recovers_from_a_lost_disk(laptop: Home, start: Start) -> N
 # Without peers.
 
 
-@pytest.mark.integration
 def test_an_emptied_store_without_peers_is_restored_from_a_backup(laptop: Home) -> None:
     ask(laptop, "backup", backup := laptop.path.with_name("backup"))
     _emptied(laptop)
@@ -195,7 +194,6 @@ def test_an_emptied_store_without_peers_is_restored_from_a_backup(laptop: Home) 
     require_working(laptop)
 
 
-@pytest.mark.integration
 def test_without_peers_a_damaged_entry_is_restored_from_a_backup_or_forgotten(laptop: Home) -> None:
     ask(laptop, "backup", backup := laptop.path.with_name("backup"))
     lost = remember(laptop, "only here")
@@ -218,7 +216,6 @@ def test_a_damaged_backup_points_to_another(laptop: Home) -> None:
     require_working(laptop)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("name", ["invites", "governance/position"])
 def test_damaged_metadata_is_discarded(laptop: Home, name: str) -> None:
     with disk_of(laptop) as disk:
@@ -227,7 +224,6 @@ def test_damaged_metadata_is_discarded(laptop: Home, name: str) -> None:
     require_working(laptop)
 
 
-@pytest.mark.integration
 def test_a_store_with_damaged_pages_keeps_what_can_be_read(laptop: Home) -> None:
     ask(laptop, "forget", secret := remember(laptop, "forgotten before"))
     remember(laptop, "a" * 9_000)
@@ -260,7 +256,6 @@ def test_damaged_or_missing_keys_are_recovered(
     require_working(laptop)
 
 
-@pytest.mark.integration
 def test_a_header_that_is_lost_everywhere_does_not_prevent_backups(laptop: Home) -> None:
     lost = remember(laptop, "the head of the log")
     with disk_of(laptop) as disk:
@@ -312,7 +307,6 @@ def test_a_damaged_ssh_agent_key_file_is_written_again(
     assert shows(laptop, remember(laptop, "by the scribe", "--agent", "scribe"), "by the scribe")
 
 
-@pytest.mark.integration
 @pytest.mark.usefixtures("ssh_keys")
 def test_errors_say_how_to_fix_renamed_and_duplicated_key_files(laptop: Home) -> None:
     for name in ("node.key", "agent-me.key", "agent-scribe.outside"):
@@ -340,7 +334,6 @@ def test_lost_settings_come_from_a_backup(laptop: Home) -> None:
     assert TEXT in typed(laptop, "list").stdout
 
 
-@pytest.mark.integration
 def test_damaged_indexes_and_tokens_can_be_deleted(laptop: Home) -> None:
     ask(laptop, "kg", "link", "boiler", "is_in", "cellar")
     ask(laptop, "kg", "query", "boiler")

@@ -48,7 +48,6 @@ async def agreed_refusal(node: Living) -> Refused:
     return caught.value
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(("days", "has_policy"), [(60, False), (60, True), (500, False)])
 def test_a_laptop_can_resume_writing_after_a_write_dated_in_the_future(
     laptop: Laptop, skew: Skew, days: int, has_policy: bool
@@ -156,7 +155,6 @@ def test_reports_predict_the_refusal_of_a_policy(laptop: Laptop, rules: str, rea
     run(main)
 
 
-@pytest.mark.integration
 def test_a_freshness_refusal_names_the_unreachable_issuer_nodes(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")

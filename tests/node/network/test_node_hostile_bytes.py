@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from pathlib import Path
 
-import pytest
 from node_processes import Process
 from node_world import eventually, found
 
@@ -30,7 +29,6 @@ def junk(count: int, largest: int) -> Iterator[bytes]:
         yield bytes([number % 8]) + piece[1:] if number % 2 and piece else piece
 
 
-@pytest.mark.integration
 def test_twenty_thousand_random_datagrams_are_counted_and_dropped(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:
@@ -75,7 +73,6 @@ def anything_over_tls(target: tuple[str, int]) -> None:
             stream.sendall(length.to_bytes(4, "big") + piece)
 
 
-@pytest.mark.integration
 def test_garbage_on_the_stream_port_is_counted_and_dropped(
     tmp_path: Path, start: Callable[..., Process]
 ) -> None:

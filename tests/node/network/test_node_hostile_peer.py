@@ -117,7 +117,6 @@ async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:
     await until(lambda: bell.holds(written), "acme goes on")
 
 
-@pytest.mark.integration
 def test_a_fork_is_proven_to_all_peers_and_ended_by_a_key_rotation(
     tmp_path: Path,
 ) -> None:
@@ -152,7 +151,6 @@ def test_a_fork_is_proven_to_all_peers_and_ended_by_a_key_rotation(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_delta_from_ten_minutes_ahead_is_refused_and_not_kept(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path)
     homes = [realm.member(org) for org in ("acme", "bell", "corp")]

@@ -60,7 +60,6 @@ def test_a_write_on_a_resting_link_is_delivered_at_once(tmp_path: Path) -> None:
     run(main)
 
 
-@pytest.mark.integration
 def test_two_nodes_stay_fresh_for_minutes_without_a_stream(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme", "bell"))
 
@@ -81,7 +80,6 @@ def test_two_nodes_stay_fresh_for_minutes_without_a_stream(tmp_path: Path, skew:
     run(main)
 
 
-@pytest.mark.integration
 def test_a_resting_link_to_a_restarted_node_is_reestablished(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme", "bell"))
     acme, bell = realm.member("acme"), realm.member("bell")
@@ -100,7 +98,6 @@ def test_a_resting_link_to_a_restarted_node_is_reestablished(tmp_path: Path) -> 
     run(main)
 
 
-@pytest.mark.integration
 def test_a_revoked_node_learns_of_it_over_a_resting_link_and_is_disconnected(
     tmp_path: Path,
 ) -> None:

@@ -37,7 +37,6 @@ def test_a_partner_behind_nat_can_claim_after_another_made_the_first_claim(in_wo
         assert lease(world).term == term
 
 
-@pytest.mark.integration
 def test_a_holder_that_is_no_replica_takes_over_if_only_it_is_reachable(in_world):
     @partial(in_world, setup=coordinate, names=("acme-1", "bell-1", "bell-2", "bell-3", "cora-1"))
     async def _(world):

@@ -182,7 +182,6 @@ def test_a_wildcard_listener_announces_the_interface_that_reaches_its_named_seed
     run(main)
 
 
-@pytest.mark.integration
 def test_a_seed_that_moved_is_found_by_name_although_it_knows_no_peers(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -206,7 +205,6 @@ def test_a_seed_that_moved_is_found_by_name_although_it_knows_no_peers(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_node_killed_soon_after_its_first_contact_finds_its_peers_again(tmp_path: Path) -> None:
     """The first node has no seeds, and the others do not know its new address."""
     realm = founded(tmp_path, ("acme", "bell"), 1)
@@ -221,7 +219,6 @@ def test_a_node_killed_soon_after_its_first_contact_finds_its_peers_again(tmp_pa
     run(main)
 
 
-@pytest.mark.integration
 def test_doctor_reports_a_node_that_reaches_none_of_its_peers(tmp_path: Path, skew: Skew) -> None:
     realm = founded(tmp_path, ("acme", "bell"), 1)
 
@@ -242,7 +239,6 @@ def test_doctor_reports_a_node_that_reaches_none_of_its_peers(tmp_path: Path, sk
     run(main)
 
 
-@pytest.mark.integration
 def test_one_forged_dns_answer_does_not_isolate_a_node_for_ever(
     tmp_path: Path, names: Names, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -302,7 +298,6 @@ def test_the_peer_cache_prefers_live_peers_and_covers_every_organisation(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_seed_that_answers_from_another_of_its_addresses_is_accepted(tmp_path: Path) -> None:
     """The kernel chooses the source address on hosts with aliases, and on most with IPv6."""
     realm = founded(tmp_path, ("acme", "bell"), 1)
@@ -319,7 +314,6 @@ def test_a_seed_that_answers_from_another_of_its_addresses_is_accepted(tmp_path:
     run(main)
 
 
-@pytest.mark.integration
 def test_a_node_finds_a_seed_whose_name_has_moved(tmp_path, names, monkeypatch):
     monkeypatch.setattr(listener, "CHECK_INTERVAL_S", 3_600)
     realm = founded(tmp_path, ("acme", "bell"), 1)

@@ -4,7 +4,6 @@ import pytest
 
 from hive.errors import StateError
 
-pytestmark = pytest.mark.integration
 OPTIONS = {"names": ("acme-1", "bell-1", "bell-2"), "is_upgraded": False}
 
 

@@ -6,7 +6,6 @@ from hive.errors import Refused
 from hive.protocol.authoring import Authoring
 from simulations.nodes import homes
 
-pytestmark = pytest.mark.integration
 NAMES = ("acme-1", "bell-1", "bell-2")
 BELL = NAMES[1:]
 

@@ -44,7 +44,6 @@ def fill(client: Client) -> tuple[list[str], HiveError]:
     raise AssertionError("it never filled")
 
 
-@pytest.mark.integration
 def test_a_full_store_refuses_writes_but_reads_and_forgets_until_its_cap_is_raised(
     home: Home,
 ) -> None:
@@ -129,7 +128,6 @@ def test_a_disk_quota_refuses_writes_and_the_node_resumes_once_there_is_space(
     assert "Traceback" not in process.stderr
 
 
-@pytest.mark.integration
 def test_a_full_file_system_refuses_writes_and_the_node_resumes_once_there_is_space(
     small_disk: Path, start: Start
 ) -> None:

@@ -151,7 +151,6 @@ def test_an_eavesdropper_who_reaches_the_port_cannot_disturb_a_session(
     run(_converse, record(monkeypatch), (realm.member("acme"), realm.member("bell")))
 
 
-@pytest.mark.integration
 def test_replay_of_every_recorded_datagram_after_a_restart_changes_nothing(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -62,7 +62,6 @@ async def issue(world, count):
     return [each["name"] for each in items]
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     ("durability", "client_count", "limits"),
     [
@@ -92,7 +91,6 @@ def test_commits_frames_and_reads_per_write(in_world, counts, durability, client
     in_world(scenario, names=NAMES)
 
 
-@pytest.mark.integration
 def test_a_quorum_write_survives_the_loss_of_its_push(in_world, monkeypatch):
     send = Links.send
 
@@ -110,7 +108,6 @@ def test_a_quorum_write_survives_the_loss_of_its_push(in_world, monkeypatch):
     in_world(scenario, names=NAMES)
 
 
-@pytest.mark.integration
 def test_a_reply_does_not_grow_with_revocations_or_renewals(in_world):
     async def scenario(world):
         before = await write(world)

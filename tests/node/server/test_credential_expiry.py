@@ -39,7 +39,6 @@ def test_a_task_token_ends_with_its_lifetime_its_parent_and_its_agent(skewed, sk
         client.list()
 
 
-@pytest.mark.integration
 def test_the_client_renews_a_record_that_expired_long_ago(skew, tmp_path):
     with serving(tmp_path / "home") as served:
         agent = enrol(served, tmp_path, "sleeper")

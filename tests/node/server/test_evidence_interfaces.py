@@ -53,7 +53,6 @@ def test_the_command_line_shows_disputes_confirmations_and_invalidations(served,
     assert 'May 2023" as 2023-05-01' in typed("recall", "winch in May 2023")
 
 
-@pytest.mark.integration
 def test_disputes_can_be_written_and_watched_through_every_interface(served):
     hive = served.operator
     claim = hive.remember("The ballast tank is dry")["id"]

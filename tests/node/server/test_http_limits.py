@@ -111,7 +111,6 @@ def test_other_protocols_leave_the_server_running(served, data):
     assert served.http.get("/healthz").is_success
 
 
-@pytest.mark.integration
 def test_abandoned_and_unread_requests_free_their_slot(tmp_path, monkeypatch):
     monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
     monkeypatch.setattr(connection, "SEND_S", 1)
@@ -203,7 +202,6 @@ def write_certificate(path, until=2120):
     )
 
 
-@pytest.mark.integration
 def test_hive_up_serves_https_reloads_and_stops_with_a_connection_open(tmp_path, monkeypatch):
     def hang_up():
         """Rotates the log, sends SIGHUP and returns the new log."""

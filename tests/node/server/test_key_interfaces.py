@@ -61,7 +61,6 @@ def test_stored_responses_keep_neither_key_nor_text(served):
         assert (again.status_code, "private" in again.text) == (200, False)
 
 
-@pytest.mark.integration
 def test_a_claim_is_the_same_through_every_interface(served):
     def run(*words):
         return CliRunner().invoke(cli, ["claim", "task", *map(str, words), "--home", served.home])

@@ -96,7 +96,6 @@ def test_a_bundle_enters_ingress_in_batches_of_bounded_size(served, ids, monkeyp
     assert max(counts) < sum(counts) == COUNT
 
 
-@pytest.mark.integration
 @given(st.binary(max_size=50), st.text(max_size=50), st.lists(st.integers(-9, 9), max_size=40))
 def test_slicing_changes_no_result(content, text, numbers):
     with pytest.MonkeyPatch.context() as patch:

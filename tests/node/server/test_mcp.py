@@ -56,7 +56,6 @@ async def error_of(client, tool, /, **arguments):
     return result.content[0].text
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize(
     "way", ["http", "legacy", "stdio", pytest.param("url", marks=pytest.mark.slow)]
 )
@@ -178,7 +177,6 @@ def test_another_organisation_with_the_same_name_is_still_untrusted(served):
         assert [each["untrusted"] for each in shown[key]] == [False, True]
 
 
-@pytest.mark.integration
 def test_stdio_answers_bad_lines_and_finishes_after_end_of_input(served):
     def line(id, method, **params):
         return json.dumps({"jsonrpc": "2.0", "id": id, "method": method, "params": params}).encode()
@@ -203,7 +201,6 @@ def test_stdio_answers_bad_lines_and_finishes_after_end_of_input(served):
     assert served.rows == before + 1
 
 
-@pytest.mark.integration
 def test_stdio_calls_get_the_same_response_without_the_sdk_and_can_be_cancelled(served):
     id = served.operator.remember('A "quoted"\nline: é \U0001f41d')["id"]
     command, pipe = [*HIVE, "mcp", "--home", served.home, "--profile", "full"], subprocess.PIPE
@@ -276,7 +273,6 @@ def test_the_typescript_client_works_on_both_transports(served, way):
     )
 
 
-@pytest.mark.integration
 def test_an_unknown_agent_is_reported(served):
     command = [*HIVE, "mcp", "--home", served.home, "--agent", "nobody"]
     done = subprocess.run(command, input="", capture_output=True, text=True, check=False)

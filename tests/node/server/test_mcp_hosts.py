@@ -257,7 +257,6 @@ def line(id, method, **params):
     return json.dumps(message) + "\n"
 
 
-@pytest.mark.integration
 def test_the_handshake_imports_no_node_code_and_a_late_cancellation_loses_no_answer(served):
     # With a URL nothing is started, so every import is one that the handshake or a call needs.
     command = [HIVE[0], "-X", "importtime", *HIVE[1:], "mcp", "--url", served.url, "-n", "late"]
@@ -292,7 +291,6 @@ def test_the_handshake_imports_no_node_code_and_a_late_cancellation_loses_no_ans
     )
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("profile", ["lean", "full"])
 def test_the_handshake_equals_the_sdks(served, profile):
     def replies(version, *first):

@@ -166,7 +166,6 @@ def test_no_result_exceeds_the_cap(lean, served):
     assert json.loads("".join(each.get("metadata_json", "") for each in parts)) == worst["metadata"]
 
 
-@pytest.mark.integration
 def test_results_show_disputes_copies_and_invalidations_between_organisations(tmp_path):
     realm = found(tmp_path, ("acme", "bell"), threshold=1)
     with (

@@ -8,8 +8,6 @@ from hive import Client, NotPermitted, Refused, TransportError
 from hive.client.signing.links import SigningLink
 from tests.node.api.guarded import forbid
 
-pytestmark = pytest.mark.integration
-
 
 @pytest.fixture(scope="module")
 def served(tmp_path_factory):

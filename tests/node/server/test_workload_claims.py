@@ -104,7 +104,6 @@ def test_key_redirects_are_followed_within_a_limit(served, issuer):
     assert served.operator.workload_add(**moved)["key_count"] == 1
 
 
-@pytest.mark.integration
 def test_hosts_are_sent_to_the_issuer_with_a_login_page(issuer, tmp_path):
     path = "/.well-known/oauth-protected-resource/mcp"
     with serving(tmp_path / "home") as served, running_issuer() as login:

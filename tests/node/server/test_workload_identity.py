@@ -118,7 +118,6 @@ def test_unknown_keys_do_not_flood_the_key_server(served, issuer, monkeypatch):
     assert issuer.requests == requests
 
 
-@pytest.mark.integration
 def test_cached_keys_survive_a_key_server_outage_and_a_restart(
     issuer, uncached, monkeypatch, tmp_path
 ):

@@ -2,7 +2,6 @@
 
 from unittest.mock import Mock
 
-import pytest
 from consensus_world import Governed
 
 from hive.protocol.commands import AdmitRecords
@@ -62,7 +61,6 @@ def test_a_partitioned_writer_neither_delays_nor_changes_final_answers():
     hive.until(lambda: all(hive.past(n, at_ms) == Past(True, {id}) for n in hive.nodes))
 
 
-@pytest.mark.integration
 def test_writes_from_before_governance_was_enabled_count_as_on_time_and_stay_private():
     hive = Governed(voters=0)
     acme, bell, _ = hive.nodes

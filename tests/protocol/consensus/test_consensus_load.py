@@ -172,7 +172,6 @@ def test_leases_last_while_the_voter_takes_six_seconds_to_answer():
     assert traffic.frames["gov-read"] < 60
 
 
-@pytest.mark.integration
 def test_twelve_nodes_that_are_short_of_cpu_keep_writing_under_a_policy():
     hive = federation(12, has_policy=True)
     index = hive.log(hive.nodes[0]).index
@@ -182,7 +181,6 @@ def test_twelve_nodes_that_are_short_of_cpu_keep_writing_under_a_policy():
     assert len(entries_after(hive, index)) < 25
 
 
-@pytest.mark.integration
 def test_writes_work_soon_after_an_overload_that_outlasted_every_lease():
     hive = federation(8, has_policy=True)
     hive.nodes[0].cost_us = SECOND_US

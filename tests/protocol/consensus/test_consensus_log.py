@@ -70,7 +70,6 @@ def test_a_voter_whose_disk_fails_acknowledges_nothing():
     hive.until(lambda: hive.increment(leader).ok)
 
 
-@pytest.mark.integration
 def test_nine_voters_survive_the_loss_of_a_region():
     hive = Governed(nodes=9, voters=9, faults=1)
     region = hive.leader().identity.region
@@ -83,7 +82,6 @@ def test_nine_voters_survive_the_loss_of_a_region():
     assert hive.increment(first).is_unavailable
 
 
-@pytest.mark.integration
 def test_all_voters_are_replaced_and_a_late_node_follows_by_snapshot():
     hive = Governed(nodes=5, voters=1)
     old, *new, late = hive.nodes

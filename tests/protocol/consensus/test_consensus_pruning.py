@@ -58,7 +58,6 @@ def stored(hive, node, kind):
     return [n for n in numbers if node.store.meta(f"governance/{kind}/{n}")]
 
 
-@pytest.mark.integration
 def test_final_answers_survive_the_upgrade_pruning_and_a_restart():
     hive = Governed(voters=1)
     voter, writer, reader = hive.nodes
@@ -87,7 +86,6 @@ def test_final_answers_survive_the_upgrade_pruning_and_a_restart():
     assert [len(roots.spans(each).spans) for each in listings] == [1, 1, 1]
 
 
-@pytest.mark.integration
 def test_a_returning_node_needs_an_archive_for_its_absence_until_it_becomes_a_voter(monkeypatch):
     monkeypatch.setattr(transfer, "CHUNK_BYTES", 256)
     hive = upgraded(Governed(voters=1))
@@ -113,7 +111,6 @@ def test_a_returning_node_needs_an_archive_for_its_absence_until_it_becomes_a_vo
     assert hive.log(voter).ledger.position.first > 1
 
 
-@pytest.mark.integration
 def test_a_new_archive_corrects_the_end_of_a_branch_that_it_is_still_fetching(monkeypatch):
     monkeypatch.setattr(finality, "PATIENT_ATTEMPTS", 99)  # only the writer anchors its log
     hive = upgraded(Governed(voters=1))
@@ -174,7 +171,6 @@ def test_an_invite_refuses_an_older_or_another_checkpoint():
             invited.check([ledger.load(1)], other)
 
 
-@pytest.mark.integration
 def test_a_withheld_branch_delays_only_its_prefix_until_its_node_is_revoked():
     hive = upgraded(Governed(voters=1))
     voter, liar, reader = hive.nodes
@@ -207,7 +203,6 @@ def test_a_withheld_branch_delays_only_its_prefix_until_its_node_is_revoked():
     assert reader.store.has(id)
 
 
-@pytest.mark.integration
 def test_a_node_keeps_few_branches_however_often_it_writes(monkeypatch):
     monkeypatch.setattr(reports, "NEW_HEAD_COUNT_MAX", 4)
     monkeypatch.setattr(reports, "BRANCH_HEAD_COUNT_MAX", 8)
@@ -223,7 +218,6 @@ def test_a_node_keeps_few_branches_however_often_it_writes(monkeypatch):
     assert sum(each.root.count for each in roots.table.live().values()) <= 3 * 12
 
 
-@pytest.mark.integration
 def test_a_node_on_an_abandoned_branch_follows_a_reset_that_its_peers_have_pruned():
     hive = upgraded(Governed(voters=1))
     voter, successor, follower = hive.nodes
@@ -276,7 +270,6 @@ def test_an_anchor_with_the_wrong_signer_does_not_cover_its_log():
     assert hive.anchoring(reader).finality.covered(head) == (0, False)
 
 
-@pytest.mark.integration
 def test_a_new_voter_reports_history_that_no_peer_has_until_an_archive_returns():
     hive = upgraded(Governed(voters=1))
     lost, successor, _ = hive.nodes

@@ -132,7 +132,6 @@ def test_one_message_cannot_raise_the_term_to_its_maximum():
     assert group.run(6).commit > 1
 
 
-@pytest.mark.integration
 def test_random_schedules_keep_one_leader_per_term_and_one_entry_per_index():
     commits = 0
     for seed in range(40):

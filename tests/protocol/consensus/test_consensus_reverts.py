@@ -1,6 +1,5 @@
 """The governance log when a store is reverted to a snapshot."""
 
-import pytest
 from consensus_world import Governed
 
 from hive.node.facades.diagnostics.holders import findings
@@ -42,7 +41,6 @@ def test_a_reverted_voter_refetches_its_entries_and_answers_become_final_again()
     hive.until(lambda: all(hive.past(node, at_ms).final for node in hive.nodes))
 
 
-@pytest.mark.integration
 def test_the_anchor_of_a_withdrawn_branch_does_not_prevent_finality():
     hive = Governed(nodes=3, voters=1, orgs=["acme"])
     voter, writer, witness = hive.nodes

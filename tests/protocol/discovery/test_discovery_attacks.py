@@ -156,7 +156,6 @@ def test_without_region_and_diversity_rules_sybils_block_most_reads(
     assert share_read(world, world.settle(300), 150, 75) <= 0.1
 
 
-@pytest.mark.integration
 def test_a_read_of_a_key_surrounded_by_sybils_sends_a_bounded_number_of_messages() -> None:
     world = World(63)
     people = world.settle(300)
@@ -172,7 +171,6 @@ def test_a_read_of_a_key_surrounded_by_sybils_sends_a_bounded_number_of_messages
 # The routing table.
 
 
-@pytest.mark.integration
 def test_brute_forced_ids_gain_at_most_two_entries_per_bucket() -> None:
     victim = make_contact(0)
     table = Table(victim.peer, DiscoveryConfig())

@@ -87,7 +87,6 @@ def test_defect_1_forged_values_are_neither_stored_nor_returned() -> None:
     assert [f.record for f in found.records] == [peer_record(author, sequence=1)]
 
 
-@pytest.mark.integration
 def test_defect_1_a_forgery_returned_by_nearby_sybils_changes_no_read() -> None:
     world, people = small(43)
     author = people[1]
@@ -264,7 +263,6 @@ def test_defect_6_a_read_repairs_a_stale_copy() -> None:
     assert [kept.opened.record.sequence for kept in held] == [2]
 
 
-@pytest.mark.integration
 def test_defect_6_replacements_are_at_most_k() -> None:
     world = World(24)
     observer = world.add(0)

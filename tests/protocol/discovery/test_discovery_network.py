@@ -113,7 +113,6 @@ def test_no_message_exceeds_a_datagram(crowd: tuple[World, list[Resident]]) -> N
     assert world.sent_bytes_max <= DATAGRAM_BYTES_MAX <= PAYLOAD_BYTES_MAX
 
 
-@pytest.mark.integration
 def test_every_read_finds_what_was_published_at_five_percent_loss(
     crowd: tuple[World, list[Resident]],
 ) -> None:
@@ -127,7 +126,6 @@ def test_every_read_finds_what_was_published_at_five_percent_loss(
     world.loss_percent = 0
 
 
-@pytest.mark.integration
 def test_lookups_stay_accurate_when_a_third_of_the_peers_are_dead() -> None:
     world = World(5)
     people = world.populate(120)
@@ -248,13 +246,11 @@ def small_history(seed: int) -> str:
     return world.trace
 
 
-@pytest.mark.integration
 def test_same_seed_gives_the_same_history() -> None:
     assert small_history(42) == small_history(42)
     assert small_history(42) != small_history(43)
 
 
-@pytest.mark.integration
 def test_history_does_not_depend_on_the_hash_seed() -> None:
     script = "from test_discovery_network import small_history; print(small_history(42))"
     root, traces = str(Path(__file__).parents[3]), []

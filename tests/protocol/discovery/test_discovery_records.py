@@ -123,7 +123,6 @@ def test_a_record_from_an_unknown_signer_is_read_as_unattested_and_not_cached() 
     assert len(reader.machine._service.store) == 0
 
 
-@pytest.mark.integration
 def test_reading_an_attested_record_does_not_cache_it() -> None:
     world, people = small(40)
     author = people[1]

@@ -72,7 +72,6 @@ def test_only_the_contact_that_mentioned_a_peer_is_queried(scene: Scene) -> None
     assert question_count == 1
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("says", ["nobody", "a wrong place", "nothing"])
 def test_a_full_lookup_follows_if_the_contact_gives_no_working_address(
     scene: Scene, says: str
@@ -96,7 +95,6 @@ def test_a_full_lookup_follows_if_the_contact_gives_no_working_address(
     assert question_count > 20
 
 
-@pytest.mark.integration
 def test_a_second_search_for_the_same_peer_is_not_started(scene: Scene) -> None:
     first, again = (
         scene.newcomer.machine.handle(
@@ -108,7 +106,6 @@ def test_a_second_search_for_the_same_peer_is_not_started(scene: Scene) -> None:
     assert again == [RecordFound(Token(1002), ())]
 
 
-@pytest.mark.integration
 def test_cancelling_a_search_answers_its_running_and_waiting_reads_and_no_others(scene):
     machine, peer, now = scene.newcomer.machine, scene.sought.peer, scene.world.clock()
     tokens = [Token(1_000 + number) for number in range(DiscoveryConfig().lookups_max + 2)]
@@ -122,7 +119,6 @@ def test_cancelling_a_search_answers_its_running_and_waiting_reads_and_no_others
     assert machine.is_reading(scene.teller.peer)
 
 
-@pytest.mark.integration
 def test_searches_are_limited_to_two_per_source_and_do_not_delay_other_reads(scene):
     world, newcomer = scene.world, scene.newcomer
     queries, running = newcomer.machine._queries, []
@@ -143,7 +139,6 @@ def test_searches_are_limited_to_two_per_source_and_do_not_delay_other_reads(sce
     assert max(sources.count(scene.teller.peer) for sources in running) == 2
 
 
-@pytest.mark.integration
 def test_a_find_also_returns_a_known_peer_that_is_not_in_the_routing_table(scene: Scene) -> None:
     kept, stranger = scene.teller, make_contact(777)
     kept.machine._service.contact_of = lambda peer: stranger if peer == stranger.peer else None
@@ -156,7 +151,6 @@ def test_a_find_also_returns_a_known_peer_that_is_not_in_the_routing_table(scene
     assert found.pointers[0] == stranger.pointer
 
 
-@pytest.mark.integration
 def test_a_find_does_not_return_a_suspected_peer_from_outside_the_routing_table(
     scene: Scene,
 ) -> None:

@@ -13,7 +13,6 @@ from simulations.engine.topology import Topology, TopologyConfig, default_one_wa
 from simulations.peers.components import gossip
 from simulations.peers.components.gossip_figures import SUPER_PEERS, CellsWorld
 
-pytestmark = pytest.mark.integration
 WIRE_MS = 160
 """The longest link takes 110 ms, plus jitter and the hops within two regions."""
 DELAY_US = 400 * MILLISECOND_US

@@ -103,7 +103,6 @@ def test_a_forged_copy_does_not_displace_a_deferred_delta() -> None:
     assert gate.is_live(good)
 
 
-@pytest.mark.integration
 def test_a_long_deferred_log_is_admitted_without_recursion() -> None:
     gate = Gate()
     pen = gate.pen()

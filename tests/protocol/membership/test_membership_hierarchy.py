@@ -109,7 +109,6 @@ def test_an_ordinary_member_sends_no_ring_traffic(settled: HierarchyNetwork) -> 
             assert not {Level.CLUSTER, Level.REGION} & {*node.bytes_sent}, name
 
 
-@pytest.mark.integration
 def test_a_newcomer_joins_no_ring_before_it_knows_its_cell() -> None:
     network = world(b"newcomers")
     for number in range(MEMBERS, 4 * MEMBERS):
@@ -121,7 +120,6 @@ def test_a_newcomer_joins_no_ring_before_it_knows_its_cell() -> None:
         assert node.hierarchy.is_super_peer or Level.CLUSTER not in node.bytes_sent, name
 
 
-@pytest.mark.integration
 def test_a_new_super_peer_joins_the_region_ring_only_if_elected() -> None:
     network = world(b"new cells")
     passed_over = []
@@ -137,7 +135,6 @@ def test_a_new_super_peer_joins_the_region_ring_only_if_elected() -> None:
     assert any(passed_over)
 
 
-@pytest.mark.integration
 def test_new_cell_members_delay_joining_a_ring_only_up_to_a_limit() -> None:
     network = world(b"slowly")
     place = Place("eu", "c1", "slow")
@@ -152,7 +149,6 @@ def test_new_cell_members_delay_joining_a_ring_only_up_to_a_limit() -> None:
     assert entered == [False] * (2 * WAITS_MAX - 1) + [True]
 
 
-@pytest.mark.integration
 def test_a_dead_super_peer_is_replaced_in_its_ring() -> None:
     network = world(b"fail-over")
     gone = sorted(speakers(network, 0))[0]
@@ -169,7 +165,6 @@ def test_a_dead_super_peer_is_replaced_in_its_ring() -> None:
         assert seen.standing(network.nodes[gone].identity.peer) == Standing.DEAD
 
 
-@pytest.mark.integration
 def test_rings_form_and_no_node_is_declared_dead_under_packet_loss() -> None:
     network = world(b"loss", loss_per_mille=50)
     network.run(60 * SECOND)
@@ -179,7 +174,6 @@ def test_rings_form_and_no_node_is_declared_dead_under_packet_loss() -> None:
         assert network.named(network.nodes[name].hierarchy.cluster_peers()) == ring
 
 
-@pytest.mark.integration
 def test_a_graceful_leave_is_seen_as_left_in_the_cell_and_the_ring() -> None:
     network = world(b"leave")
     name = sorted(speakers(network, 1))[0]
@@ -221,7 +215,6 @@ def test_a_summary_is_accepted_only_from_a_representative() -> None:
     assert told.outline.live_count == MEMBERS
 
 
-@pytest.mark.integration
 def test_a_cells_interests_reach_other_cells_in_its_summary() -> None:
     network = world(b"interest")
     token = b"t" * 16
@@ -238,7 +231,6 @@ def test_a_cells_interests_reach_other_cells_in_its_summary() -> None:
         assert hierarchy.shares_interest(CELLS[1])
 
 
-@pytest.mark.integration
 def test_a_restarted_super_peer_receives_its_cells_interests_again() -> None:
     network = world(b"interest")
     token = b"t" * 16
@@ -256,7 +248,6 @@ def test_a_restarted_super_peer_receives_its_cells_interests_again() -> None:
     assert told.tokens == (token,)
 
 
-@pytest.mark.integration
 def test_replies_about_representatives_are_rate_limited_per_peer() -> None:
     network = world(b"budget")
     asker = network.nodes["1.0"].identity.peer
@@ -293,7 +284,6 @@ def test_the_largest_ring_message_fits_a_datagram() -> None:
         assert ring_message_from_untrusted(message.to_body()) == message
 
 
-@pytest.mark.integration
 def test_a_super_peer_that_restarts_with_a_new_key_keeps_its_seat() -> None:
     network = world(b"rotated")
     first = min(speakers(network, 1))
@@ -316,7 +306,6 @@ def test_a_super_peer_that_restarts_with_a_new_key_keeps_its_seat() -> None:
         assert network.named(seen.super_peers(CELLS[1])) == speakers(network, 1)
 
 
-@pytest.mark.integration
 def test_a_node_that_moves_to_another_cell_loses_its_old_seat() -> None:
     network = world(b"moved")
     first = min(speakers(network, 1))

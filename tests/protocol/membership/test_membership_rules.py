@@ -304,7 +304,6 @@ def test_a_direct_ping_is_retried_before_helpers_are_asked() -> None:
     assert kinds[: LAN.ping_attempts + 1] == [*[Ping] * LAN.ping_attempts, PingRequest]
 
 
-@pytest.mark.integration
 def test_a_ping_flood_does_not_stop_a_dead_statement_from_spreading() -> None:
     network = cell_of(24, orgs=4)
     network.run(3 * SECOND)
@@ -318,7 +317,6 @@ def test_a_ping_flood_does_not_stop_a_dead_statement_from_spreading() -> None:
     assert {network.standing("n5", at) for at in others} == {Standing.DEAD}
 
 
-@pytest.mark.integration
 def test_a_ping_request_flood_does_not_exhaust_the_helpers() -> None:
     """Threat (malicious peer): Hiding a failure.
     Defence: Rate limits per requester for pings and indirect probes.

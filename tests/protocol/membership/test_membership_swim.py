@@ -276,7 +276,6 @@ def test_views_converge_after_a_partition_heals() -> None:
     assert all(node.swim.view.live_count == 12 for node in network.nodes.values())
 
 
-@pytest.mark.integration
 def test_a_healed_partition_is_noticed_despite_many_dead_members() -> None:
     network = cell(50)
     sides = ["n0", "n1"], ["n2", "n3", "n4"]
@@ -469,7 +468,6 @@ def test_two_runs_under_one_seed_give_the_same_trace() -> None:
     assert _trace() == _trace()
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("hash_seed", ["1", "2"])
 def test_the_trace_does_not_depend_on_the_hash_seed(hash_seed: str) -> None:
     here = Path(__file__).parent

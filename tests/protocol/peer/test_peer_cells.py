@@ -37,7 +37,6 @@ def settled() -> tuple[World, list[Node], list]:
     return world, nodes, agents
 
 
-@pytest.mark.integration
 def test_each_cell_knows_its_members_and_the_super_peers_form_the_ring(settled) -> None:
     _, nodes, _ = settled
     for number, node in enumerate(nodes):

@@ -104,7 +104,6 @@ def test_a_failed_disk_write_is_refused_and_nothing_is_replicated():
     assert len(set(world.digests())) == 1
 
 
-@pytest.mark.integration
 def test_a_relay_forwards_a_write_without_waiting_for_its_own_disk():
     federation = found("acme")
     world = World(federation)

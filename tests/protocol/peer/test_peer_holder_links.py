@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from itertools import combinations
 
-import pytest
-
 from hive.protocol.config import PeerConfig
 from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.membership.election import rank
@@ -30,7 +28,6 @@ def unelected_names(org, region, cell):
     ]
 
 
-@pytest.mark.integration
 def test_private_data_converges_although_every_super_peer_is_foreign():
     federation = found("acme", *FOREIGN, threshold=1)
     world, org = World(federation), federation.orgs["acme"]
@@ -71,7 +68,6 @@ def test_private_data_converges_although_every_super_peer_is_foreign():
     assert not any(node.store.namespaces() for node in foreign)
 
 
-@pytest.mark.integration
 def test_holders_that_started_on_two_sides_of_a_long_partition_meet_soon_after_it():
     federation = found("acme", *FOREIGN, threshold=1)
     world, org = World(federation), federation.orgs["acme"]

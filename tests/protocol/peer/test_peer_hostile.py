@@ -92,7 +92,6 @@ frames = st.one_of(
 )
 
 
-@pytest.mark.integration
 @hostile
 @given(frame=frames, kind=st.integers(0, 255), is_known=st.booleans())
 def test_no_frame_datagram_or_greeting_raises(frame: bytes, kind: int, is_known: bool) -> None:
@@ -119,7 +118,6 @@ def test_no_well_formed_frame_of_any_type_raises(cls: type[Record], data: st.Dat
     world.run(0.001)
 
 
-@pytest.mark.integration
 def test_a_flood_of_junk_leaves_a_peer_within_its_bounds() -> None:
     world, node = observed()
     peer = node.peer
@@ -132,7 +130,6 @@ def test_a_flood_of_junk_leaves_a_peer_within_its_bounds() -> None:
     assert peer.core.budgets.account_count < 50
 
 
-@pytest.mark.integration
 def test_large_revocations_that_arrive_before_their_issuer_do_not_overflow_a_frame() -> None:
     """They are accepted together once the issuer is known, and forwarded in several frames."""
     federation = found("acme", "bell", threshold=1)
@@ -251,6 +248,5 @@ def _trace(hash_seed: str) -> str:
     return ran.stdout.strip()
 
 
-@pytest.mark.integration
 def test_one_seed_gives_one_trace_of_effects_under_two_hash_seeds() -> None:
     assert _trace("1") == _trace("4242")

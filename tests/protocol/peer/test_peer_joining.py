@@ -49,7 +49,6 @@ def grown():
     return world, world.grow(8, SMALL)
 
 
-@pytest.mark.integration
 def test_a_joining_node_contacts_only_its_neighbourhood(grown):
     _, per_join = grown
     assert per_join[ev.Dial] <= 7 * K
@@ -76,7 +75,6 @@ def test_every_node_is_found_by_the_last_one(grown):
     world.run_until(lambda: all(map(node.peer.handshakes.contact, others)), 1)
 
 
-@pytest.mark.integration
 def test_a_joining_node_opens_no_streams_to_its_dht_contacts():
     world = Counted()
     world.grow(24, NO_RINGS)
@@ -111,7 +109,6 @@ def test_a_peer_record_is_looked_up_only_when_it_is_overdue(monkeypatch, delay_s
     assert sought == ([world.delayed] if is_sought else [])
 
 
-@pytest.mark.integration
 def test_the_search_for_a_peer_ends_when_the_peer_answers():
     world = Counted()
     world.grow(32, SMALL)

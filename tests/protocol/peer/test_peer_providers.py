@@ -237,7 +237,6 @@ def test_a_provider_record_is_renewed_before_it_expires_and_expires_with_its_sig
     assert record_at(two, SPACE) is None, "nobody republishes the record of a stopped node"
 
 
-@pytest.mark.integration
 def test_the_provider_record_of_a_namespace_that_is_no_longer_held_expires() -> None:
     world, one, two, agent = pair(ProviderConfig(life_us=3 * MINUTE_US))
     request = world.remember(one, agent, "otters", namespace=SPACE)
@@ -251,7 +250,6 @@ def test_the_provider_record_of_a_namespace_that_is_no_longer_held_expires() -> 
     assert record_at(two, SPACE) is None
 
 
-@pytest.mark.integration
 def test_peers_with_too_many_namespaces_advertise_different_subsets() -> None:
     world, one, two, agent = pair(ProviderConfig(provided_max=6))
     for number in range(20):
@@ -349,7 +347,6 @@ def test_prefixes_are_whole_segments() -> None:
     assert ProviderConfig().look_interval_us == 10 * SECOND_US
 
 
-@pytest.mark.integration
 def test_few_holders_publish_a_common_name_and_others_take_over_when_they_are_lost() -> None:
     federation = found("acme")
     world = World(federation)

@@ -79,7 +79,6 @@ def mesh(
     return world, nodes
 
 
-@pytest.mark.integration
 def test_freshness_statements_come_from_at_most_three_of_six_neighbours() -> None:
     world, nodes = mesh(7)
     world.run(50)
@@ -150,7 +149,6 @@ def test_a_silent_issuer_causes_no_stream_to_open() -> None:
     assert world.frame_count == 0
 
 
-@pytest.mark.integration
 def test_freshness_statements_are_requested_over_streams_if_datagrams_are_lost() -> None:
     world, nodes = mesh(4)
     victim = nodes[-1].peer.core.own.peer
@@ -268,7 +266,6 @@ def test_a_replica_check_by_datagram_is_answered_without_a_stream() -> None:
     ]
 
 
-@pytest.mark.integration
 def test_news_from_other_issuers_does_not_repeat_the_requests_for_a_dead_one() -> None:
     world = Overheard()
     skews_us = (0, 0, SECOND_US, 0)  # so that the two live issuers' statements travel apart
@@ -292,7 +289,6 @@ def test_news_from_other_issuers_does_not_repeat_the_requests_for_a_dead_one() -
     assert 0 < max(asked.values()) <= 2 * 3, "two neighbours ask, each once in an interval"
 
 
-@pytest.mark.integration
 def test_a_new_authors_record_is_sent_once_and_ahead_of_its_deltas() -> None:
     world, nodes = mesh(3, "scribe")
     world.loses = lambda effect: is_frame(effect) and not isinstance(effect, ev.SendFrame)

@@ -134,7 +134,6 @@ def test_permanently_different_replicas_soon_cost_100_bytes_per_probe() -> None:
     assert world.bytes_sent() <= 100 * len(probes)
 
 
-@pytest.mark.integration
 def test_recent_differences_cost_at_most_14_bytes_each() -> None:
     """The newest 1,000 of 10,000 deltas in 20 logs are missing. Their own bytes do not count."""
     one, two = Replica(peer(1)), Replica(peer(2))
@@ -373,7 +372,6 @@ RECORDED = recorded()
 _BLOBS = st.sampled_from(RECORDED + [message.to_body() for message in ONE_OF_EACH])
 
 
-@pytest.mark.integration
 @settings(max_examples=150, deadline=None)
 @given(
     script=st.lists(

@@ -69,7 +69,6 @@ SIX_CHAINS = chains(6, 12)
 Shares = Sequence[Sequence[int]]
 
 
-@pytest.mark.integration
 @settings(max_examples=60, deadline=None)
 @given(
     shares=st.lists(st.lists(st.integers(0, 12), min_size=6, max_size=6), min_size=3, max_size=3),
@@ -92,7 +91,6 @@ def test_three_replicas_with_arbitrary_log_prefixes_converge(
     assert held == sum(longest)
 
 
-@pytest.mark.integration
 @settings(max_examples=40, deadline=None)
 @given(
     forgotten=st.lists(st.integers(0, 23), max_size=6, unique=True),
@@ -253,7 +251,6 @@ def test_simultaneous_probes_lead_to_one_session() -> None:
     assert len(roots) == 1
 
 
-@pytest.mark.integration
 def test_many_namespaces_are_compared_over_several_sessions_with_pauses_between() -> None:
     config = ReconciliationConfig(session_messages_max=8, rest_per_namespace_us=100_000)
     world, one, two = pair_of(config)

@@ -175,7 +175,6 @@ def test_arbitrary_steps_decode_to_ascending_valid_bucket_numbers(
     assert all(number < 1 << (48 - 15) for number in numbers)
 
 
-@pytest.mark.integration
 def test_peeling_imports_nothing() -> None:
     """A lazy import while handling a message would block the node."""
     program = """

@@ -63,7 +63,6 @@ def test_an_organisation_over_its_quota_does_not_delay_the_repair_of_another(
     assert all(full.store.has(delta.id) for (delta,) in lost)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("common", [0, 200], ids=["heads", "ids"])
 def test_refused_logs_do_not_delay_another_log_in_their_namespace(common: int) -> None:
     """With many common logs, ids are compared instead of heads."""

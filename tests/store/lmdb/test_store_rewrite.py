@@ -82,7 +82,6 @@ def test_the_old_file_is_released_by_its_last_reader(filled):
     assert not is_mapped()
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("journal_bytes", [1, journal.BYTES_MAX])
 def test_reads_and_writes_continue(filled, monkeypatch, journal_bytes):
     monkeypatch.setattr(journal, "BYTES_MAX", journal_bytes)

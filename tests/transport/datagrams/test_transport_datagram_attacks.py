@@ -445,7 +445,6 @@ def test_renewing_an_unchanged_identity_starts_no_handshake() -> None:
     assert sent_to(alice.handle(IdentityRenewed(alice.identity)), bob.address)
 
 
-@pytest.mark.integration
 def test_random_bytes_are_dropped_and_counted() -> None:
     world, alice, bob = met()
     stream = Stream(b"seed", "garbage")
@@ -465,7 +464,6 @@ def test_random_bytes_are_dropped_and_counted() -> None:
     assert bob.heard == [b"still there?"]
 
 
-@pytest.mark.integration
 @settings(max_examples=300, deadline=None)
 @given(st.data())
 def test_mutated_conversations_never_raise_and_stay_bounded(data: st.DataObject) -> None:

@@ -159,7 +159,6 @@ NOTES = [{"prefix": "commons/notes", "actions": ["remember", "recall"]}]
 DEPUTY = [{"prefix": "commons/notes", "actions": ["remember", "recall", "issue_agent"]}]
 
 
-@pytest.mark.integration
 def test_a_node_with_issue_agent_manages_agents_within_its_own_rights(
     tmp_path: Path,
 ) -> None:
@@ -192,7 +191,6 @@ def test_a_node_with_issue_agent_manages_agents_within_its_own_rights(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
     tmp_path: Path,
 ) -> None:
@@ -228,7 +226,6 @@ def test_a_revoked_agent_key_is_not_renewed_by_another_signer(
     run(main)
 
 
-@pytest.mark.integration
 def test_a_node_without_the_right_cannot_issue_agents(tmp_path: Path) -> None:
     realm = found(tmp_path, ("acme",))
 
@@ -243,7 +240,6 @@ def test_a_node_without_the_right_cannot_issue_agents(tmp_path: Path) -> None:
     run(main)
 
 
-@pytest.mark.integration
 def test_a_node_renews_its_own_agents_while_the_issuer_is_down(tmp_path: Path, skew: Skew) -> None:
     realm = found(tmp_path, ("acme",))
     acme = realm.member("acme")
@@ -270,7 +266,6 @@ def test_a_node_renews_its_own_agents_while_the_issuer_is_down(tmp_path: Path, s
 # One agent on two machines.
 
 
-@pytest.mark.integration
 def test_an_agent_key_restored_on_a_second_machine_finds_its_record(
     tmp_path: Path,
 ) -> None:

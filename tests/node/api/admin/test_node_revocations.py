@@ -118,7 +118,6 @@ def test_doctor_explains_every_refusal_except_routine_ones(tmp_path: Path) -> No
     run(main)
 
 
-@pytest.mark.integration
 def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None:
     """An attacker with valid keys of bell asks acme's issuer to renew them."""
     realm = found(tmp_path, ("acme", "bell"))
@@ -152,7 +151,6 @@ def test_the_issuer_refuses_keys_of_another_organisation(tmp_path: Path) -> None
     run(main)
 
 
-@pytest.mark.integration
 def test_foreign_revocations_of_a_local_agent_do_not_crash_the_node(
     tmp_path: Path,
 ) -> None:

@@ -8,7 +8,6 @@ from hive.errors import NotFound, NotPermitted, NotYetDurable, Refused
 from tests.node.api.guarded import BASE, NAMES, NODE, PEER, forbid, set_policy
 
 
-@pytest.mark.integration
 def test_a_repeated_forget_waits_for_the_receipts_of_the_first(in_world):
     async def scenario(world):
         call = partial(world.call, NODE, namespace=BASE)

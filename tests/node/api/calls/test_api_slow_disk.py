@@ -7,8 +7,6 @@ from hive.api.errors import from_plain, to_plain
 from hive.errors import HiveError, NotYetDurable, Refused
 from tests.node.api.offline import LAPTOP, run, set_policy, texts
 
-pytestmark = pytest.mark.integration
-
 
 async def outlast_the_lease(world, call, *, voter_returns=False):
     """The result or error of a call during which the disk stalls and the voter is unreachable."""

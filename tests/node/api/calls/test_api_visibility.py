@@ -9,8 +9,6 @@ from hive import ConfigError, NotFound, NotYetReplicated
 from hive.client.failover import AsyncFailoverLink
 from hive.client.http import NotSent
 
-pytestmark = pytest.mark.integration
-
 HERE = {"namespace": "commons"}
 
 

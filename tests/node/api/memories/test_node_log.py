@@ -21,7 +21,6 @@ from hive.wire.ids import Digest
 LOGS_COUNT, EACH_COUNT = 12, 100
 
 
-@pytest.mark.integration
 def test_the_newest_of_many_logs_are_found_without_reading_them_all(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -164,7 +164,6 @@ def test_own_and_confirmed_writes_are_found_behind_a_backlog_of_their_namespace(
     run(scenario)
 
 
-@pytest.mark.integration
 def test_an_edit_of_a_forgotten_text_is_not_returned_while_the_graph_lags(
     in_world, steps, monkeypatch
 ):

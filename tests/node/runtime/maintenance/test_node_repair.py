@@ -151,7 +151,6 @@ def _indexes(disk: Disk, ids: dict[str, str]) -> None:
         disk.flip("chains", key, 11, 4)
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("damage", [_entries, _lost_entries, _forgets, _records, _indexes])
 def test_repair_replaces_what_is_damaged(pair: Pair, damage: Callable[..., Any]) -> None:
     with disk_of(pair.b) as disk:
@@ -182,7 +181,6 @@ def test_a_node_repairs_damage_automatically(pair: Pair) -> None:
     run(main)
 
 
-@pytest.mark.integration
 def test_a_peer_that_missed_a_forget_does_not_revive_the_text(pair: Pair) -> None:
     target = pair.ids["own middle"]
 
@@ -206,7 +204,6 @@ def test_a_peer_that_missed_a_forget_does_not_revive_the_text(pair: Pair) -> Non
     run(main)
 
 
-@pytest.mark.integration
 def test_a_damaged_head_refuses_writes_instead_of_forking(pair: Pair) -> None:
     with disk_of(pair.a) as disk:
         for key in disk.keys("chains"):

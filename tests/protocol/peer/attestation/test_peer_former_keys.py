@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from itertools import permutations
 
-import pytest
-
 from hive.memory.deltas.delta import Delta
 from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol.messages import Deltas, Forks, Records
@@ -55,7 +53,6 @@ def rotated() -> tuple[Federation, list[Record], list[Delta], list[Delta], ForkP
     return federation, records, former, later, fork_proof(one, other)
 
 
-@pytest.mark.integration
 def test_a_fork_by_a_rotated_key_removes_nothing_that_its_successor_wrote() -> None:
     """Threat (key thief): Forking with an old key.
     Defence: A fork proof affects only its own generation.
@@ -72,7 +69,6 @@ def test_a_fork_by_a_rotated_key_removes_nothing_that_its_successor_wrote() -> N
     assert list(digests.values()) == [[True] * 4]
 
 
-@pytest.mark.integration
 def test_rewriting_positions_that_a_seal_removed_is_no_fork_in_any_order() -> None:
     """A stolen session wrote, its revocation truncated the log, and the agent continued from
     there."""

@@ -150,7 +150,6 @@ def test_a_key_rewritten_after_a_revert_is_not_erased_by_a_forget_from_before_th
     cluster.assert_everywhere("new session")
 
 
-@pytest.mark.integration
 def test_restarts_during_the_repair_and_further_reverts_duplicate_nothing(cluster):
     snapshot = cluster.snapshot()
     cluster.remember("before")
@@ -171,7 +170,6 @@ def test_restarts_during_the_repair_and_further_reverts_duplicate_nothing(cluste
     cluster.assert_everywhere("before", "after", "on the withdrawn branch", "from the start")
 
 
-@pytest.mark.integration
 def test_branches_longer_than_a_page_heal_after_each_has_reached_another_peer(cluster):
     world, snapshot = cluster.world, cluster.snapshot()
     older, younger = ([f"{name} {n}" for n in range(140)] for name in ("older", "younger"))

@@ -161,7 +161,6 @@ def test_one_org_exceeding_its_revocation_limit_does_not_stop_other_orgs_writes(
         assert isinstance(node.answers[request], Authored)
 
 
-@pytest.mark.integration
 def test_a_steady_stream_of_revocations_does_not_stop_writes() -> None:
     """Each statement arrives after further revocations, so no node's current root matches it."""
     world, federation, nodes, _ = three()

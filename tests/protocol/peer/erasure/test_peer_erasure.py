@@ -64,7 +64,6 @@ def test_a_live_memory_gets_no_receipt_and_a_receipt_for_another_does_not_count(
     assert (answer.state, answer.receipt) == ("invalid_receipt", None)
 
 
-@pytest.mark.integration
 def test_holders_in_other_cells_are_reached_without_an_open_stream():
     federation = found("acme", threshold=1)
     world, ann = World(federation), federation.orgs["acme"].agent("ann")

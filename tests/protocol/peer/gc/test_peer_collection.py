@@ -127,7 +127,6 @@ def test_only_uncited_records_that_expired_30_days_ago_are_deleted_and_exports_s
         assert list(before.values()) == [2]
 
 
-@pytest.mark.integration
 def test_a_running_node_deletes_expired_records_and_frees_their_memory():
     world = Old()
     world.run(600)

@@ -87,7 +87,6 @@ def deliver(
     world._put(at_us, id_of(to), ev.DatagramOpened(id_of(sender), kind, payload))
 
 
-@pytest.mark.integration
 def test_forged_statements_cost_their_sender_and_honest_probes_are_still_answered() -> None:
     world, (victim, liar, other) = met()
     before = world.checks["acme-0"]
@@ -122,7 +121,6 @@ def test_repeatedly_waking_an_idle_link_causes_one_handshake_a_second() -> None:
     assert 4 <= opened <= 6
 
 
-@pytest.mark.integration
 def test_forged_dht_stores_cost_their_sender() -> None:
     world, (victim, liar, other) = met()
     before, own = world.checks["acme-0"], other.peer.core.own
@@ -137,7 +135,6 @@ def test_forged_dht_stores_cost_their_sender() -> None:
     assert victim.peer.core.budgets.health(id_of(other)) == FULL_HEALTH
 
 
-@pytest.mark.integration
 def test_dht_finds_are_answered_within_a_budget_of_requests_and_of_served_bytes() -> None:
     world, (victim, liar, _) = met()
     now = world.now(victim)
@@ -159,7 +156,6 @@ def test_dht_finds_are_answered_within_a_budget_of_requests_and_of_served_bytes(
     assert 0 < sent < 1_000
 
 
-@pytest.mark.integration
 def test_a_frame_by_datagram_without_a_link_is_charged() -> None:
     world, (victim, liar, _) = met()
     victim.peer.handle(ev.StreamClosed(id_of(liar)), world.now(victim))
@@ -193,7 +189,6 @@ def test_a_refutation_is_accepted_from_a_peer_without_budget() -> None:
     assert not [each for each in news if each.state == "dead"]
 
 
-@pytest.mark.integration
 def test_forwarding_a_statement_under_a_rotated_key_is_no_fault() -> None:
     world, nodes = met(each=3)
     behind, rotated, accuser, *_ = nodes

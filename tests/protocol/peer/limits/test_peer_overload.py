@@ -75,7 +75,6 @@ def test_rejoining_discovery_backs_off_without_answers(deaf) -> None:
     assert sum(asked[5:]) <= 20
 
 
-@pytest.mark.integration
 def test_requests_for_a_missing_peer_record_back_off() -> None:
     """Its answers are lost, which has the same effect as answering too late."""
     world = Busy(found("acme", "bell"))

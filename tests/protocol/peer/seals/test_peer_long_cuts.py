@@ -132,7 +132,6 @@ def scene() -> Scene:
     return found_scene
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("is_twin", [False, True], ids=["product", "twin"])
 def test_no_disk_write_removes_more_than_one_batch(
     scene: Scene, is_twin: bool, monkeypatch: pytest.MonkeyPatch
@@ -148,7 +147,6 @@ def test_no_disk_write_removes_more_than_one_batch(
     assert (max(scene.store.cut_counts) > TRUNCATION_BATCH_COUNT) is is_twin
 
 
-@pytest.mark.integration
 def test_a_truncation_continues_after_a_restart(scene: Scene) -> None:
     scene.revoke()
     assert scene.ends_on_disk() != {GOOD}
@@ -161,7 +159,6 @@ def test_a_truncation_continues_after_a_restart(scene: Scene) -> None:
     assert not third.peer.core.pending.cuts
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("has_begun", [False, True])
 def test_a_truncation_continues_when_the_disk_recovers(scene: Scene, has_begun: bool) -> None:
     scene.node.store_fails = not has_begun
@@ -175,7 +172,6 @@ def test_a_truncation_continues_when_the_disk_recovers(scene: Scene, has_begun: 
     assert scene.ends_on_disk() == {GOOD}
 
 
-@pytest.mark.integration
 def test_new_deltas_of_a_log_wait_for_its_truncation_to_finish(scene: Scene) -> None:
     federation, longest = scene.federation, scene.logs[0]
     node = federation.orgs["acme"].node("acme-1", EU, AT_MS - HOUR_MS)
@@ -192,7 +188,6 @@ def test_new_deltas_of_a_log_wait_for_its_truncation_to_finish(scene: Scene) -> 
     assert head.delta == renewed[-1].id
 
 
-@pytest.mark.integration
 @pytest.mark.parametrize("refused_end", [GOOD, 39], ids=["last bit", "bit before"])
 def test_a_retried_truncation_removes_nothing_that_was_written_since(
     scene: Scene, refused_end: int
@@ -250,7 +245,6 @@ def test_cut_off_deltas_are_not_recalled_while_they_are_still_on_disk() -> None:
     assert [hit.held.delta.header.author for hit in answer.hits] == [bob.record.inception]
 
 
-@pytest.mark.integration
 def test_a_short_log_reopens_while_a_longer_one_is_being_truncated(scene: Scene) -> None:
     """Otherwise truncating a million deltas would block other authors.
 
@@ -262,7 +256,6 @@ def test_a_short_log_reopens_while_a_longer_one_is_being_truncated(scene: Scene)
     assert [*scene.store.cut_last] == [scene.logs[0][0].header.chain]
 
 
-@pytest.mark.integration
 def test_the_stored_list_of_pending_truncations_is_empty_once_they_finish(scene: Scene) -> None:
     scene.revoke()
     noted: Any = scene.store.meta(CUTS_META)

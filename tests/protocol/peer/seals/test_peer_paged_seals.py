@@ -183,7 +183,6 @@ def test_a_bundle_needs_the_seal_page_that_covers_its_log():
     assert reasons(records) == ["seal_unknown", "seal_unknown"]
 
 
-@pytest.mark.integration
 def test_a_newcomer_gets_the_pages_after_the_revoker_has_gone():
     world, federation, (revoker, *rest), _ = three()
     at_ms = world.now(revoker).wall_us // 1_000
