@@ -19,6 +19,7 @@ MESSAGE_BYTES_MAX = 1 << 20
 DESCRIPTORS = range(250)
 """Those that a command can inherit. Late in a long test run, a new pipe has a high number."""
 LOADED_ON_DEMAND = (
+    "cryptography.x509",
     "hive.cli.memory.recall",
     "hive.cli.memory.remember",
     "hive.client.client",
@@ -26,6 +27,7 @@ LOADED_ON_DEMAND = (
     "hive.search.page",
     "hnswlib",
     "lmdb",
+    "pydantic_core",
     "simsimd",
     "tantivy",
 )
