@@ -23,7 +23,7 @@ that are marked as transcribed. A table that names no release describes this one
 To size a federation, see [Plan capacity](../operate/capacity.md).
 
 A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
-The *slow host* has two cores of a 2 GHz Intel Xeon. Compare times only within one run.
+The *slow host* has two cores of a 2 GHz Intel Xeon, and the *fast host* two of an AMD EPYC. Compare times only within one run.
 Simulated latencies are in virtual time, so they do not depend on the host."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "columns", "rows"}
