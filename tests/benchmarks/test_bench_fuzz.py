@@ -55,7 +55,9 @@ def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
         for each in vars(module).values()
         if isinstance(each, type) and issubclass(each, Record) and each.__module__ == name
     }
-    known |= {each.LABEL: each for cls in Component.__subclasses__() for each in cls.frames}
+    # Other tests define components too.
+    shipped = [cls for cls in Component.__subclasses__() if cls.__module__.startswith("hive.")]
+    known |= {frame.LABEL: frame for cls in shipped for frame in cls.frames}
     nonsense = RandomMessages(damage(), b"")
     made = [decoded(nonsense.datagram()[1]) for _ in range(500)]
     made += [decoded(nonsense.frame()) for _ in range(2_000)]

@@ -107,6 +107,7 @@ def test_an_overloaded_node_serves_a_modest_agent_and_stays_in_the_federation(tm
         for each in (loaded, peer):
             eventually(lambda each=each: each.capabilities()["can_write"], "the node is fresh")
         loaded.remember_many([{"text": f"pump {n} is checked"} for n in range(50)])
+        assert loaded.recall("pump")["hits"]  # or loading the model counts as one agent's use
         tokens = []
         for name in (f"agent-{n}" for n in range(1 + GREEDY_COUNT)):
             loaded.agent_issue(name=name)
@@ -121,9 +122,9 @@ def test_an_overloaded_node_serves_a_modest_agent_and_stays_in_the_federation(tm
         stack.callback(stop.set)
 
         def call(operation, **arguments):
-            """One call at a time is never more than an agent's share."""
+            """One call at a time is never more than an agent's share. Its wait depends on load."""
             assert not flooding.done(), flooding.exception()
-            headers = {"Connection": "close"}
+            headers = {"Connection": "close", "Prefer": "wait=60"}
             response = modest.post(f"/v1/{operation}", json=arguments, headers=headers)
             return response.raise_for_status().json()
 
