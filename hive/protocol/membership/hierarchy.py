@@ -518,11 +518,15 @@ class Hierarchy:
         """The peer's state in the cell or else in a ring; None if no local group tracks it.
 
         A peer that was contacted after it died in or left a ring is alive outside the ring. Only
-        its own cell tracks it then, so the result is None.
+        its own cell tracks it then, so the result is None. The same holds for a peer that left a
+        ring under flap damping: that is not reported, so nobody checks whether it still runs.
         """
         member = self.member(peer)
         if member is None or peer in self.cell.view or member.is_live:
             return None if member is None else member.standing
+        swims = self._rings.swims.values()
+        if member.standing == Standing.LEFT and any(swim.is_suppressed(peer) for swim in swims):
+            return None
         is_back = (self._contacted_at.get(peer) or 0) > member.changed_at
         return None if is_back else member.standing
 
