@@ -190,6 +190,20 @@ def test_a_graceful_leave_is_seen_as_left_in_the_cell_and_the_ring() -> None:
     assert name not in network.named(network.nodes[mate].hierarchy.super_peers())
 
 
+def test_a_node_that_left_a_ring_under_flap_damping_counts_as_untracked() -> None:
+    network = world(b"leave")
+    name = sorted(speakers(network, 1))[0]
+    peer = network.nodes[name].identity.peer
+    damped, other, _ = (network.nodes[node].hierarchy for node in sorted(speakers(network, 0)))
+    ring = damped.group(Level.CLUSTER)._cell
+    for _ in range(4):
+        ring.damping.flapped(peer, ring.now_us)
+    network.tell(name, LeaveRequested())
+    network.run(5 * SECOND)
+    assert damped.member(peer).standing == other.standing(peer) == Standing.LEFT
+    assert damped.standing(peer) is None
+
+
 def test_a_cluster_ring_does_not_admit_a_peer_of_another_cluster(settled: HierarchyNetwork) -> None:
     name = sorted(speakers(settled, 0))[0]
     stranger = settled.nodes["2.1"].identity
