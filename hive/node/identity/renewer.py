@@ -28,7 +28,7 @@ from hive.node.identity.records import (
 )
 from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
-from hive.node.issuer.messages import RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.node.issuer.messages import FIND_AGENT, RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.node.network.peer_cache import PeerCache
 from hive.node.trust import signing
 from hive.protocol.core import OwnNode
@@ -139,12 +139,23 @@ class Renewer:
 
     async def renew(self, letter: RenewalLetter) -> None:
         """Requests one renewal and accepts it. A refusal is logged."""
-        reply, errors = await self.request(letter, is_online=self._node.address is not None)
+        reply, errors = await self.request(letter, is_online=self._asks_other_nodes(letter))
         if reply is not None:
             await self.accept(reply)
         elif errors:
             reasons = [*map(str, errors)]
             self._node.log.write("warning", "renewal_unanswered", kind=letter.kind, reason=reasons)
+
+    def _asks_other_nodes(self, letter: RenewalLetter) -> bool:
+        """False while offline, and for the agents of a revoked node.
+
+        An agent's request does not name its node, so the issuer would grant it, and the agent could
+        read on the revoked node indefinitely.
+        """
+        node = self._node
+        if letter.kind in (RENEW_AGENT, FIND_AGENT) and node.records.is_revoked(node.own.record):
+            return False
+        return node.address is not None
 
     async def request(
         self, letter: RenewalLetter, *, is_online: bool = True

@@ -125,6 +125,8 @@ def test_a_revocation_issued_while_the_node_was_offline_ends_its_grace_period(tm
             async with living(second) as two:
                 await until(lambda: two.node.peer.core.trust.revocation_index, "the revocation")
                 await refused(two, "revoked|leaf_not_valid", "list", agent="two-agent")
+                await two.node.renewer.renew_what_is_due()
+                await refused(two, "revoked|leaf_not_valid", "list", agent="two-agent")
 
     run(main)
 
