@@ -176,6 +176,9 @@ async def check_other_reads(session: Session, step: Step) -> str:
                 quoted = (markers_in(_decoded(result)) - markers_in(arguments)) & gone
                 found = sorted(each.decode() for each in quoted)
                 session.expect("P11", step.node, f"forgotten text in {operation}", found, [])
+                # No disk is damaged here, so this would be a lost entry or a false alarm.
+                alarms = [text for text in result.get("warnings", ()) if "damaged entries" in text]
+                session.expect("P8", step.node, f"damage reported by {operation}", alarms, [])
 
     await when_stable(session, step.node, check)
     return "done"

@@ -1,4 +1,4 @@
-"""Each export says when a damaged entry may be missing from it."""
+"""Each export and subject search says when a damaged entry may be missing from it."""
 
 import shutil
 
@@ -10,7 +10,15 @@ def damage(laptop):
     data.write_bytes(data.read_bytes().replace(b"Schmidt", b"Schmidx"))
 
 
-@pytest.mark.parametrize("line", ["subject export Schmidt -o -", "kg export"])
+@pytest.mark.parametrize(
+    "line",
+    [
+        "subject export Schmidt -o -",
+        "kg export",
+        "subject find Schmidt",
+        "subject erase Schmidt --dry-run",
+    ],
+)
 def test_an_export_warns_of_a_damaged_link(laptop, line):
     laptop.ask("kg", "link", "Schmidt", "has", "otitis")
     assert "damaged entries" not in laptop.type(*line.split()).stderr
