@@ -24,6 +24,7 @@ from hive.api.cut_off.lookup import relatives_of
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
+from hive.api.exports import has_damage
 from hive.api.graph.arguments import scope_of
 from hive.api.memories.versions import version_ids
 from hive.api.relocated import all_copies
@@ -221,7 +222,7 @@ async def _scan(
         names = fields(held.delta) if is_visible else ()
         return match_of(call, held, names) if names else None
 
-    damaged: list[int] = []
+    damaged: list[bool] = []
     narrow = None if call.sees_everything and not prefix else call.namespaces(prefix)
     copies, found = call.node.places.copies(), list[Match]()
     pages = _candidates(call.node.store, narrow, copies, is_candidate, damaged)
@@ -229,8 +230,9 @@ async def _scan(
         if (page := await trio.to_thread.run_sync(next, pages, None)) is None:
             break
         found += filter(None, await paced_map(judge, page))
-    if sum(damaged) and call.sees_everything:
-        call.warnings.append(f"{sum(damaged)} damaged entries were not searched: {DAMAGED_HINT}")
+    warning = f"damaged entries were not searched, or only in part: {DAMAGED_HINT}"
+    if any(damaged) and call.sees_everything and warning not in call.warnings:
+        call.warnings.append(warning)
     return found[:count_max]
 
 
@@ -239,7 +241,7 @@ def _candidates(
     namespaces: Sequence[str] | None,
     copies: Iterator[Held],
     is_wanted: Callable[[bytes], bool],
-    damaged: list[int],
+    damaged: list[bool],
 ) -> Iterator[list[Held]]:
     """Pages of deltas, which may include other namespaces. Advance it in a worker thread."""
 
@@ -250,13 +252,14 @@ def _candidates(
     row, last = 0, store.last_row()
     heads = [head for name in namespaces or () for head in store.heads(name)]
     if namespaces is not None and sum(head.sequence for head in heads) * _NARROW_SHARE < last:
+        damaged.append(has_damage(store, namespaces))
         yield from pages(held for head in heads for held in views.log_of(store, head))
     else:
         while (
             row < last and (page := scan_bodies(store, row, PAGE_COUNT, is_wanted)).last_row > row
         ):
             row = page.last_row
-            damaged.append(page.damaged_count)
+            damaged.append(page.damaged_count > 0)
             yield page.hits
     yield from pages(copies)
 

@@ -157,6 +157,9 @@ async def subject_export(
         for name in sorted({each.namespace for each in selection.matches})
         if (regions := call.node.access.rules.regions(name))
     ]
+    # The search verifies the bodies, but does not notice a changed header or a lost entry.
+    if await trio.to_thread.run_sync(has_damage, call.node.store, call.namespaces(prefix)):
+        call.warnings.append(f"damaged entries may be missing from the export: {DAMAGED_HINT}")
     entries = await _entries(call, selection, _exported)
     return {"term": selection.term.text, "exported_at_ms": call.now_ms, **about, "entries": entries}
 
@@ -345,9 +348,6 @@ async def _select(
 
     excluded = {group[0].id for group in await paced_map(group_of, exclude)}
     selection.groups = [group for group in selection.groups if group[0].id not in excluded]
-    # The search verifies only its hits, so it misses an entry whose damage is within the term.
-    if await trio.to_thread.run_sync(has_damage, call.node.store, call.namespaces(prefix)):
-        call.warnings.append(f"damaged entries may be missing from the matches: {DAMAGED_HINT}")
     call.warnings += former_holder_warnings(call.node.home, call.node.store, call.node.own.org)
     call.warnings += await unerasable_places(call, term, prefix)
     call.warnings += project_warnings(call.node, term, prefix)

@@ -1,5 +1,6 @@
 """Each export and subject search says when a damaged entry may be missing from it."""
 
+import json
 import shutil
 
 import pytest
@@ -36,3 +37,20 @@ def test_an_export_by_id_reports_a_damaged_memory(laptop, tmp_path):
     assert (bundle["count"], bundle["damaged"]) == (1, 1)
     for format in ("bundle", "jsonl"):
         assert "hive repair" in laptop.type("export", damaged, "--format", format, "-o", "-").stderr
+
+
+@pytest.mark.parametrize("is_in_block", [True, False], ids=["block", "small namespace"])
+def test_a_subject_search_warns_of_damage_within_the_term(laptop, tmp_path, is_in_block):
+    texts = [f"Reading {number}" for number in range(40)]
+    flags = []
+    if is_in_block:
+        texts[20] = "Call Anna Schmidt"
+    else:
+        flags = ["--namespace", laptop.ask("remember", "Valve two sticks")["namespace"] + "/calls"]
+        laptop.ask("remember", "Call Anna Schmidt", *flags)
+    batch = tmp_path / "batch.jsonl"
+    batch.write_text("\n".join(json.dumps({"text": text}) for text in texts))
+    laptop.ask("import", str(batch))
+    assert "damaged entries" not in laptop.type("subject", "find", "Schmidt", *flags).stderr
+    damage(laptop)
+    assert laptop.type("subject", "find", "Schmidt", *flags).stderr.count("damaged entries") == 1

@@ -7,6 +7,7 @@ from dataclasses import field
 
 from hive.errors import StoreError
 from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.delta import commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.store.lmdb.blocks import count_in, is_block, place_of, run_in
 from hive.store.lmdb.entries import EntryReader
@@ -20,7 +21,7 @@ class ScannedPage:
     """The last row examined. It stays at the starting row if the log has no later one."""
     hits: list[Held] = field(default_factory=list)
     damaged_count: int = 0
-    """Entries that could not be examined, because they do not decode."""
+    """Entries and blocks that do not decode, or in which a body has changed on disk."""
 
 
 def scan_bodies(
@@ -43,8 +44,12 @@ def scan_bodies(
                         for nth, body in enumerate(run.columns.bodies)
                         if row + nth > after and is_wanted(body)
                     ]
-                elif (body := txn.get(key, db=tables.bodies)) and is_wanted(body):
-                    page.hits.append(entries.unpack(key, value))
+                    page.damaged_count += not run.matches_ids()
+                elif body := txn.get(key, db=tables.bodies):
+                    if is_wanted(body):
+                        page.hits.append(entries.unpack(key, value))
+                    # The row contains the encoded header, and with it the body's commitment.
+                    page.damaged_count += commitment_of(body) not in value
             except StoreError:
                 page.damaged_count += 1
             if page.last_row - after >= count:
