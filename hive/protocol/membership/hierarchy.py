@@ -19,6 +19,8 @@ from hive.protocol.membership.events import (
     Introduction,
     Joined,
     LeaveRequested,
+    MemberDied,
+    MemberLeft,
     PeerUnknown,
     Retired,
 )
@@ -327,8 +329,21 @@ class Hierarchy:
         if self._rings.is_dirty:
             self._rings.is_dirty = False
             self.change_count += 1
+            self._forget_superseded_contacts(found, now)
             found += self._elect_all(now)
         return found
+
+    def _forget_superseded_contacts(self, effects: Effects, now: Now) -> None:
+        """Forgets a contact that a departure followed at the same clock reading.
+
+        `standing` can then take any remaining contact with the departure's time for the later one.
+        """
+        for _, effect in effects:
+            if (
+                isinstance(effect, MemberDied | MemberLeft)
+                and self._contacted_at.get(effect.peer) == now.monotonic_us
+            ):
+                self._contacted_at.pop(effect.peer)
 
     def _elect_all(self, now: Now) -> Effects:
         """Joins or leaves each ring according to the elections.
@@ -527,7 +542,8 @@ class Hierarchy:
         swims = self._rings.swims.values()
         if member.standing == Standing.LEFT and any(swim.is_suppressed(peer) for swim in swims):
             return None
-        is_back = (self._contacted_at.get(peer) or 0) > member.changed_at
+        contacted_at = self._contacted_at.get(peer)
+        is_back = contacted_at is not None and contacted_at >= member.changed_at
         return None if is_back else member.standing
 
 

@@ -9,9 +9,9 @@ from hierarchy_network import HierarchyNetwork
 from membership_network import SECOND, now_at
 from nacl.signing import SigningKey
 
-from hive.protocol.machine import Send
-from hive.protocol.membership.events import LeaveRequested
-from hive.protocol.membership.messages import Standing
+from hive.protocol.machine import Send, Verified, Verify
+from hive.protocol.membership.events import Joined, LeaveRequested
+from hive.protocol.membership.messages import Gossip, Standing
 from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.ring_messages import (
     TOKENS_MAX,
@@ -202,6 +202,26 @@ def test_a_node_that_left_a_ring_under_flap_damping_counts_as_untracked() -> Non
     network.run(5 * SECOND)
     assert damped.member(peer).standing == other.standing(peer) == Standing.LEFT
     assert damped.standing(peer) is None
+
+
+@pytest.mark.parametrize("is_contact_later", [True, False])
+def test_of_a_contact_and_a_departure_at_the_same_time_the_later_counts(is_contact_later) -> None:
+    network = world(b"leave")
+    leaver = network.nodes[sorted(speakers(network, 1))[0]]
+    observer = network.nodes[sorted(speakers(network, 0))[0]].hierarchy
+    peer = leaver.identity.peer
+    ring = leaver.hierarchy.group(Level.CLUSTER)
+    network.tell(leaver.identity.name, LeaveRequested())
+    while ring.view.get(peer).standing != Standing.LEFT:
+        network.run(100)
+    now = now_at(network.now_us)
+    left = Gossip((ring.view.get(peer).proof,)).to_body()
+    effects = observer.received(Level.CLUSTER, peer, left, now)
+    (check,) = [effect for _, effect in effects if isinstance(effect, Verify)]
+    events = [Verified(check.token, (True,)), Joined(leaver.identity.introduction)]
+    for event in events if is_contact_later else reversed(events):
+        observer.tell(event, now)
+    assert observer.standing(peer) == (None if is_contact_later else Standing.LEFT)
 
 
 def test_a_cluster_ring_does_not_admit_a_peer_of_another_cluster(settled: HierarchyNetwork) -> None:
