@@ -8,11 +8,14 @@ from __future__ import annotations
 from collections import deque
 from dataclasses import replace
 
+import pytest
+
 from hive.protocol import events as ev
-from hive.protocol.commands import AdmitRecords
+from hive.protocol.commands import AdmitRecords, Authored, Declined
 from hive.protocol.core import Effects
 from hive.protocol.ports import DropBody, PutDelta, PutRecord, PutRun
 from hive.wire.clock import SECOND_US, Now
+from simulations.peers.governance.past import write
 from simulations.peers.invariants.guarantees import REVOKED_WITHIN_US
 from simulations.peers.invariants.table_sizes import ENTRY_COUNT_MAX, largest_table
 from simulations.peers.world.simulation import World
@@ -110,6 +113,32 @@ def test_a_revocation_that_all_have_lost_again_breaks_p4() -> None:
         batches = node.disk.history
         node.disk.put([tuple(w for w in b if not isinstance(w, PutRecord)) for b in batches])
     assert "is missing a revocation" in trial.promises.unconverged()
+
+
+@pytest.mark.parametrize(
+    ("is_committing", "checks_freshness", "answer", "broken"),
+    [(True, True, Authored, []), (False, True, Declined, []), (False, False, Authored, ["P4"])],
+)
+def test_freshness_is_judged_when_the_commit_starts(
+    monkeypatch, is_committing, checks_freshness, answer, broken
+) -> None:
+    """A node that is cut off pauses for a minute, before or during the commit of a write."""
+    trial = Trial(case_of(parse(SMALL.replace("revokes = 1", ""), "small"), 1))
+    trial.run()
+    world = trial.world
+    *others, node = world.nodes
+    for other in others:
+        world.stop(other)
+    if not checks_freshness:
+        monkeypatch.setattr(type(node.machine.core.freshness), "is_fresh", lambda *_: True)
+    request = world.ask(node, write(node, "commons", "otters"))
+    while is_committing and request not in node.decided_us and request not in node.answers:
+        world.run(world.now_us + 10)
+    assert request not in node.answers
+    node.free_us = world.now_us + 60 * SECOND_US
+    world.run(node.free_us + SECOND_US)
+    assert isinstance(node.answers[request], answer)
+    assert [violation.promise for violation in trial.promises.violations] == broken
 
 
 def test_acknowledging_before_the_sync_breaks_p8_without_a_power_loss() -> None:

@@ -195,7 +195,7 @@ class Guarantees:
                     text = f"{id.hex()[:16]} was acknowledged but is not on disk"
                     self.expect("P8", held is not None, node, text)
                     if held is not None:
-                        self._check_freshness(node, held.delta)
+                        self._check_freshness(node, request, held.delta)
                         self._rollbacks.acknowledged(node, held.delta)
             case Recalled():
                 for hit in answer.hits:
@@ -351,13 +351,15 @@ class Guarantees:
                 "P11", is_gone, node, f"{target.hex()[:16]} reappeared after being forgotten"
             )
 
-    def _check_freshness(self, node: Node, delta: Delta) -> None:
+    def _check_freshness(self, node: Node, request: int, delta: Delta) -> None:
+        """Judges the start of the commit. The node cannot refuse the write after that."""
         if node.number in self._faulty_clocks or not delta.receipt:
             return
         index = parse_receipt_untrusted(delta.receipt).receipt.freshness_index
         if self.ownership.owner(delta.header.namespace) is not None:
             index = max(index, self._own_issuer_heard_ms(node))
-        age_ms = (START_US + self._world.now_us) // MILLISECOND_US - index
+        decided_us = node.decided_us.get(request, self._world.now_us)
+        age_ms = (START_US + decided_us) // MILLISECOND_US - index
         text = f"wrote with revocation information {age_ms} ms old"
         self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text)
 
