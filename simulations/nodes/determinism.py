@@ -14,7 +14,7 @@ from collections.abc import Awaitable, Callable
 from contextvars import ContextVar, copy_context
 from functools import partial
 from queue import SimpleQueue
-from typing import Any, Final, TypeVar
+from typing import Any, Final, NoReturn, TypeVar
 from unittest.mock import patch
 
 import trio
@@ -96,6 +96,7 @@ class Environment:
             _replaced(trio.to_thread, "run_sync", _run_in_thread),
             _replaced(trio.from_thread, "run", _run_on_loop),
             _replaced(trio.from_thread, "check_cancelled", lambda: None),
+            _replaced(trio._socket._SocketType, "connect", _refuse_real_connection),
         ):
             return context.run(lambda: trio.run(start, clock=self.clock))
 
@@ -108,6 +109,11 @@ def _replaced(module: object, name: str, simulated: Callable[..., Any]) -> Any:
         return (simulated if clocks.SIMULATED.get() else original)(*args, **options)
 
     return patch.object(module, name, choose)
+
+
+def _refuse_real_connection(socket: trio.socket.SocketType, address: object) -> NoReturn:
+    """The clock would jump while a real server answers, so timeouts would depend on the load."""
+    raise AssertionError(f"a task in virtual time connects to the real address {address}")
 
 
 _CALL_LOOP: Final = ContextVar[Callable[[Callable[[], Awaitable[Any]]], Any]]("call_loop")

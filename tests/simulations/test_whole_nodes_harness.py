@@ -1,6 +1,7 @@
 """The harness for whole nodes: a seed replays, and each fault has its effect."""
 
 import os
+import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -210,3 +211,14 @@ def test_the_product_never_switches_to_seeded_secrets():
     sources = [*root.glob("hive/**/*.py"), *root.glob("cli/**/*.py")]
     users = [path for path in sources if "SIMULATED" in path.read_text(encoding="utf-8")]
     assert users == [root / "hive/node/clocks.py"]
+
+
+def test_a_task_in_virtual_time_cannot_connect_to_a_real_server():
+    async def connect():
+        with trio.socket.socket() as client:
+            await client.connect(server.getsockname())
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        with pytest.raises(AssertionError, match="real address"):
+            Environment(0, 0).run(connect)
+        trio.run(connect)

@@ -53,6 +53,18 @@ class Issuer:
         return rule | {"capabilities": [grant]} | changes
 
 
+class FileIssuer(Issuer):
+    """Publishes its keys in a file, because nodes in virtual time cannot wait for a real server."""
+
+    def __init__(self, folder):
+        super().__init__("https://issuer.invalid")
+        self.file = folder / "jwks.json"
+        self.file.write_text(json.dumps(self.jwks()))
+
+    def rule(self, name, org="home", **changes):
+        return super().rule(name, org, keys=str(self.file), **changes)
+
+
 @contextmanager
 def running_issuer():
     class Handler(BaseHTTPRequestHandler):

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 from node_operator import ask, founded
 from node_world import address, eventually, federation, found, living, run, settled, until
-from oidc_issuer import running_issuer
+from oidc_issuer import FileIssuer, running_issuer
 
 from hive import HiveError, NotPermitted, ResourceError, connect
 from hive.api.service import Api
@@ -13,8 +13,6 @@ from hive.errors import TransportError
 from hive.node import clocks, config
 from hive.node.home import Home
 from hive.node.issuer.client import exchange
-from hive.node.workloads import enrolment, key_sets
-from hive.node.workloads import exchange as workload_exchange
 from hive.node.workloads.messages import WorkloadRequest
 from tests.node.api.admin.test_node_agents import joined
 
@@ -81,12 +79,11 @@ def test_one_jwt_survives_the_loss_of_the_issuer(start, tmp_path):
         assert on("deputy", "job:new", "remember", text="without the issuer")["sequence"] == 1
 
 
-def test_workload_rules_and_their_key_seed_stay_within_the_organisation(tmp_path, monkeypatch):
+def test_workload_rules_and_their_key_seed_stay_within_the_organisation(tmp_path):
     """Threat (unauthenticated sender): Asking for an organisation's workload seed, or planting
     rules.
     Defence: Requests are signed by its nodes, and rules by its issuer.
     """
-    monkeypatch.setattr(workload_exchange, "DEADLINE_S", 60)
     realm = found(tmp_path, ("acme", "bell"))
     homes = realm.member("acme"), realm.member("bell")
 
@@ -110,15 +107,11 @@ def test_workload_rules_and_their_key_seed_stay_within_the_organisation(tmp_path
                     await store.adopt(rules, seed)
             assert (foreign.signed, foreign.seed) == (None, b"")
 
-    with running_issuer() as issuer:
-        run(main, issuer)
+    run(main, FileIssuer(tmp_path))
 
 
 @pytest.mark.slow
-def test_an_agent_created_during_an_outage_outlives_the_node_that_created_it(tmp_path, monkeypatch):
-    monkeypatch.setattr(workload_exchange, "DEADLINE_S", 60)
-    monkeypatch.setattr(key_sets, "WAIT_S", 60)  # a busy machine is not an outage
-    monkeypatch.setattr(enrolment, "ASK_S", 60)
+def test_an_agent_created_during_an_outage_outlives_the_node_that_created_it(tmp_path):
     realm = found(tmp_path, ("acme",))
     home = realm.member("acme")
 
@@ -148,12 +141,10 @@ def test_an_agent_created_during_an_outage_outlives_the_node_that_created_it(tmp
                 for each in (plain, first):
                     assert each.holds(await write(each, token))
 
-    with running_issuer() as issuer:
-        run(main, issuer)
+    run(main, FileIssuer(tmp_path))
 
 
-def test_the_cap_counts_agents_after_their_table_was_lost(tmp_path, monkeypatch):
-    monkeypatch.setattr(key_sets, "WAIT_S", 60)
+def test_the_cap_counts_agents_after_their_table_was_lost(tmp_path):
     home = found(tmp_path, ("acme",)).member("acme")
 
     async def main(issuer):
@@ -172,5 +163,4 @@ def test_the_cap_counts_agents_after_their_table_was_lost(tmp_path, monkeypatch)
             added = await one.call("workload_add", **issuer.rule("new", "acme", agent="ci-*"))
             assert added["warnings"][0].startswith("1 agents named ci-* exist")
 
-    with running_issuer() as issuer:
-        run(main, issuer)
+    run(main, FileIssuer(tmp_path))
