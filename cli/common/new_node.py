@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from ipaddress import ip_address
 from typing import TYPE_CHECKING, Any, Final
 
@@ -238,14 +238,23 @@ def await_first_contact(session: Session) -> None:
             time.sleep(0.25)
         else:
             session.say("The node runs but has heard from too few issuers: see `hive doctor`.")
+        progress = status["catch_up"]
         for _ in range(COMPARE_WAIT_S * 4):
-            if status["catch_up"]["remaining"] or not status["catch_up"]["is_comparing"]:
+            if progress["remaining"] or not (progress["is_comparing"] or progress["is_first"]):
                 break
             time.sleep(0.25)
-            status = client.call("status")
-    if remaining := status["catch_up"]["remaining"]:
-        fetched = status["catch_up"]["fetched"]
-        session.say(
-            f"Catching up: {fetched:,} of {fetched + remaining:,} entries so far. It continues in "
-            "the background; `hive status` shows its progress."
-        )
+            progress = client.call("status")["catch_up"]
+    _report_catch_up(session, progress)
+
+
+def _report_catch_up(session: Session, progress: Mapping[str, Any]) -> None:
+    if progress["remaining"]:
+        total = progress["fetched"] + progress["remaining"]
+        state = f"{progress['fetched']:,} of {total:,} entries so far"
+    elif progress["is_first"]:
+        state = "still looking for entries that this node lacks"
+    else:
+        return
+    session.say(
+        f"Catching up: {state}. It continues in the background; `hive status` shows its progress."
+    )

@@ -15,7 +15,7 @@ import pytest
 from network_federation import DELAY_US, PORT, federation, places
 from network_hosts import place
 from network_link import Weather
-from node_world import ORGS
+from node_world import ORGS, eventually
 
 from hive.errors import QuorumNotMet
 from tests.cli.shell import done
@@ -211,7 +211,10 @@ def test_join_says_how_far_its_catch_up_has_come(namespaces, launcher, tmp_path)
 
         try:
             joined = hive("join", invite, "--listen", f"{far.address}:{PORT}", "--up")
+            assert joined.returncode == 0, joined.stderr
+            # The total is known only after the first comparison, which can outlast the command.
+            report = r"Catching up: (\d+ of 40 entries so far|still looking)"
+            assert re.search(report, joined.stderr), joined.stderr
+            eventually(lambda: "of 40 entries fetched" in hive("status").stdout, "the total")
         finally:
             hive("down")
-        assert joined.returncode == 0, joined.stderr
-        assert re.search(r"Catching up: \d+ of 40 entries so far", joined.stderr), joined.stderr
