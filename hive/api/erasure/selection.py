@@ -52,6 +52,7 @@ from hive.wire.ids import DeltaId, RecordId
 MATCH_COUNT_MAX: Final = 10_000
 PAGE_COUNT: Final = 2_048
 SCOPE_FIELD: Final = "scope_id"
+DAMAGE_WARNING: Final = f"damaged entries were not searched, or only in part: {DAMAGED_HINT}"
 TERM_LENGTH_MIN: Final = 4
 BROAD_COUNT_MIN: Final = 10
 """Fewer matches than this are never "most of a namespace": a person can review them."""
@@ -230,9 +231,8 @@ async def _scan(
         if (page := await trio.to_thread.run_sync(next, pages, None)) is None:
             break
         found += filter(None, await paced_map(judge, page))
-    warning = f"damaged entries were not searched, or only in part: {DAMAGED_HINT}"
-    if any(damaged) and call.sees_everything and warning not in call.warnings:
-        call.warnings.append(warning)
+    if any(damaged) and call.sees_everything and DAMAGE_WARNING not in call.warnings:
+        call.warnings.append(DAMAGE_WARNING)
     return found[:count_max]
 
 

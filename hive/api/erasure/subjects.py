@@ -37,6 +37,7 @@ from hive.api.erasure.requests import (
     term_of,
 )
 from hive.api.erasure.selection import (
+    DAMAGE_WARNING,
     MATCH_COUNT_MAX,
     Match,
     Selection,
@@ -46,7 +47,7 @@ from hive.api.erasure.selection import (
     why_broad,
 )
 from hive.api.exports import has_damage
-from hive.errors import DAMAGED_HINT, ConfigError, HiveError, NotFound, StateError
+from hive.errors import ConfigError, HiveError, NotFound, StateError
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
@@ -158,8 +159,10 @@ async def subject_export(
         if (regions := call.node.access.rules.regions(name))
     ]
     # The search verifies the bodies, but does not notice a changed header or a lost entry.
-    if await trio.to_thread.run_sync(has_damage, call.node.store, call.namespaces(prefix)):
-        call.warnings.append(f"damaged entries may be missing from the export: {DAMAGED_HINT}")
+    if DAMAGE_WARNING not in call.warnings:
+        namespaces = call.namespaces(prefix)
+        if await trio.to_thread.run_sync(has_damage, call.node.store, namespaces):
+            call.warnings.append(DAMAGE_WARNING)
     entries = await _entries(call, selection, _exported)
     return {"term": selection.term.text, "exported_at_ms": call.now_ms, **about, "entries": entries}
 

@@ -26,7 +26,7 @@ def test_an_export_warns_of_a_damaged_link(laptop, line):
     damage(laptop)
     shutil.rmtree(laptop.home / "graph", ignore_errors=True)
     result = laptop.type(*line.split())
-    assert (result.exit_code, "damaged entries" in result.stderr) == (0, True)
+    assert (result.exit_code, result.stderr.count("damaged entries")) == (0, 1)
 
 
 def test_an_export_by_id_reports_a_damaged_memory(laptop, tmp_path):
