@@ -334,9 +334,10 @@ class Hierarchy:
         return found
 
     def _forget_superseded_contacts(self, effects: Effects, now: Now) -> None:
-        """Forgets a contact that a departure followed at the same clock reading.
+        """Drops a peer's contact time if the peer departs at that same time.
 
-        `standing` can then take any remaining contact with the departure's time for the later one.
+        Equal timestamps do not tell which event came last. `standing` assumes that the contact
+        did, so a contact that came first must not stay recorded.
         """
         for _, effect in effects:
             if (
