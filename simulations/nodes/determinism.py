@@ -96,7 +96,8 @@ class Environment:
             _replaced(trio.to_thread, "run_sync", _run_in_thread),
             _replaced(trio.from_thread, "run", _run_on_loop),
             _replaced(trio.from_thread, "check_cancelled", lambda: None),
-            _replaced(trio._socket._SocketType, "connect", _refuse_real_connection),
+            _replaced(trio._socket._SocketType, "bind", _refuse_real_socket),
+            _replaced(trio._socket._SocketType, "connect", _refuse_real_socket),
         ):
             return context.run(lambda: trio.run(start, clock=self.clock))
 
@@ -111,9 +112,9 @@ def _replaced(module: object, name: str, simulated: Callable[..., Any]) -> Any:
     return patch.object(module, name, choose)
 
 
-def _refuse_real_connection(socket: trio.socket.SocketType, address: object) -> NoReturn:
-    """The clock would jump while a real server answers, so timeouts would depend on the load."""
-    raise AssertionError(f"a task in virtual time connects to the real address {address}")
+def _refuse_real_socket(socket: trio.socket.SocketType, address: object) -> NoReturn:
+    """The clock does not wait for a real server, and simulated peers cannot reach a real port."""
+    raise AssertionError(f"a task in virtual time uses the real address {address}")
 
 
 _CALL_LOOP: Final = ContextVar[Callable[[Callable[[], Awaitable[Any]]], Any]]("call_loop")

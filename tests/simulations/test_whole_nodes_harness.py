@@ -222,3 +222,11 @@ def test_a_task_in_virtual_time_cannot_connect_to_a_real_server():
         with pytest.raises(AssertionError, match="real address"):
             Environment(0, 0).run(connect)
         trio.run(connect)
+
+
+def test_a_task_in_virtual_time_cannot_listen_on_a_real_port():
+    async def listen():
+        await trio.open_tcp_listeners(0, host="127.0.0.1")
+
+    with pytest.raises(AssertionError, match="real address"):
+        Environment(0, 0).run(listen)

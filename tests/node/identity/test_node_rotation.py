@@ -133,6 +133,7 @@ def test_an_old_key_is_revoked_later_if_the_issuer_went_down_meanwhile(
     run(main)
 
 
+@pytest.mark.real_time
 def test_an_impostor_that_answers_with_another_revocation_cannot_keep_an_old_key_valid(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
