@@ -7,11 +7,10 @@ from collections.abc import Sequence
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.backend import Matcher
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.custom import CustomEmbedder
 from hive.search.embedders.static import Embedder
-from hive.search.question import strong_matcher
+from hive.search.question import Matcher, strong_matcher
 
 
 class Deferred:

@@ -6,7 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -24,7 +24,7 @@ from hive.search.analysis import (
     word_terms,
 )
 from hive.search.answers.reader import Reader
-from hive.search.backend import Matcher, Query
+from hive.search.backend import Query
 from hive.search.catalogue import FOREVER
 from hive.search.dates import Period, read_dates
 from hive.search.embedders.coverage import covers, embed_covered, is_multilingual
@@ -291,28 +291,77 @@ def read_question(query: Query, embedder: Embedder, terms_max: int) -> Question:
     )
 
 
+class AnalysedText(NamedTuple):
+    """What a `Matcher` needs of a text. It does not depend on the query."""
+
+    text: str
+    words: bytes
+    """Its terms in order, four bytes each."""
+    terms: frozenset[int]
+    """Also their variants."""
+    names: frozenset[int]
+    vector: NDArray[np.int8]
+
+
+def analyse_texts(embedder: Embedder, texts: Sequence[str]) -> list[AnalysedText]:
+    """Analyses and embeds texts once, for any number of queries."""
+    analysed = []
+    for text, vector in zip(texts, embed_covered(embedder, texts), strict=True):
+        indexed = terms(text)
+        own = frozenset((*indexed.tolist(), *variant_terms(text)))
+        names = frozenset(name_terms(text))
+        analysed.append(AnalysedText(text, indexed.tobytes(), own, names, vector))
+    return analysed
+
+
+class Matcher:
+    """Says whether each text, taken alone, would be a strong hit for one query."""
+
+    def __init__(self, question: Question, vector: NDArray[np.int8]) -> None:
+        self.embedder = question.embedder
+        self.vector = vector
+        self._question = question
+        self._subjects = tuple(term | 1 for term in question.subjects)
+        self._reader = Reader(question.text, bytes.decode)
+        words = question.words
+        self._masks: dict[int, int] = {}
+        """For each term of a text, the terms of the query that it matches."""
+        for number, term in (*enumerate(words.terms), *words.variants()):
+            self._masks[term] = self._masks.get(term, 0) | _mask(words, [words.terms[number]])
+
+    def __call__(self, texts: Sequence[str]) -> list[bool]:
+        vector = self.vector.astype(np.int32)
+        analysed = analyse_texts(self.embedder, texts)
+        return [self.is_strong(text, int(text.vector.dot(vector))) for text in analysed]
+
+    @property
+    def key_terms(self) -> list[int]:
+        """A strong hit has one of these terms, or a similarity of `SIMILAR_PERCENT`."""
+        identifiers = (1 << self._question.words.identifier_count) - 1
+        return [term for term, mask in self._masks.items() if mask & identifiers or not identifiers]
+
+    def is_strong(self, text: AnalysedText, similarity: int) -> bool:
+        """`similarity` is the dot product of the text's vector and the query's."""
+        mask = 0
+        for term in text.terms.intersection(self._masks):
+            mask |= self._masks[term]
+        is_subject = not text.names.isdisjoint(self._subjects)
+        closeness = self._question.closeness(
+            mask, text.words, similarity, is_subject, is_dated=False, vector_of=text.vector.copy
+        )
+        if closeness >= STRONG_PERCENT:
+            return True
+        is_related = bool(mask and closeness)  # the closeness is 0 for another identifier
+        return is_related and self._reader.is_answer(text.text, len(text.words) // 4)
+
+
 def strong_matcher(embedder: Embedder, query: str, query_vector: bytes = b"") -> Matcher:
     """Analyses and embeds the query once, for any number of texts. Dates are not read."""
     words = analyse_query(query, MASK_BITS, is_question=True)
     names = _names(words, query)
     vector = _vector(embedder, query, words, query_vector)
     question = Question(query, words, vector, names, 0, subject_phrases(query), (), 0, embedder)
-    subjects, variants = {each | 1 for each in question.subjects}, words.variants()
-    reader = Reader(query, bytes.decode)
-
-    def is_strong(text: str, embedded: NDArray[np.int8]) -> bool:
-        indexed = terms(text)
-        own = {*indexed.tolist(), *variant_terms(text)}
-        own.update([words.terms[number] for number, term in variants if term in own])
-        mask, is_subject = _mask(words, own), not subjects.isdisjoint(name_terms(text))
-        similarity = int(embedded.dot(vector.astype(np.int32)))
-        closeness = question.closeness(
-            mask, indexed.tobytes(), similarity, is_subject, is_dated=False, vector_of=embedded.copy
-        )
-        is_related = bool(mask and closeness)  # the closeness is 0 for another identifier
-        return closeness >= STRONG_PERCENT or (is_related and reader.is_answer(text, len(indexed)))
-
-    return lambda texts: list(map(is_strong, texts, embed_covered(embedder, texts)))
+    return Matcher(question, vector)
 
 
 def _without_opening(text: str) -> str:

@@ -10,10 +10,11 @@ the watch reports every forget between the cursor and that moment, by id only.
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
+from functools import partial
 from itertools import compress
-from typing import Final, NamedTuple
+from typing import TYPE_CHECKING, Final, NamedTuple
 
 from hive.api.calls.call import Call, WatchState
 from hive.api.calls.pacing import paced_map
@@ -44,6 +45,9 @@ from hive.protocol.reach.kinds import RecallQuestion, pack_time
 from hive.search.backend import Query
 from hive.wire.ids import DeltaId
 
+if TYPE_CHECKING:
+    from hive.search.question import Matcher
+
 SEED_COUNT: Final = 200
 """The best stored matches, whose forgetting a new watch reports."""
 REMOTE_COUNT: Final = 50
@@ -70,7 +74,7 @@ class Watch:
     def __init__(self, call: Call, query: str, prefix: str, state: WatchState) -> None:
         self._call, self._query, self._prefix, self._state = call, query, prefix, state
         self._remote: Mapping[bytes, Delta] = {}
-        self._matcher: Callable[[Sequence[str]], Awaitable[list[bool]]] | None = None
+        self._matcher: Matcher | None = None
         self.compared_characters = 0
         """The length of all texts that this call has compared with the query."""
 
@@ -117,7 +121,8 @@ class Watch:
         if self._matcher is None:
             self._matcher = await self._call.node.storage.vectoriser.matcher(self._query)
         self.compared_characters += sum(map(len, texts))
-        return set(compress(texts, await self._matcher(texts)))
+        compare = self._call.node.storage.vectoriser.compare
+        return set(compress(texts, await compare(partial(self._matcher, texts))))
 
     def _event(self, held: Held) -> Event | None:
         header = held.delta.header

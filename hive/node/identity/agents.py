@@ -120,6 +120,8 @@ class Agents:
         self._admit, self._renew = admit, renew
         self._active: OrderedDict[Inception, _Active] = OrderedDict()
         """The active agents, least recently used first."""
+        self.waiting_count = 0
+        """The watches that wait for a change. So many more agents may be active."""
         self._unsaved_uses: dict[Inception, int] = {}
         self._adopting = trio.Lock()
         self.creating = trio.Lock()
@@ -244,7 +246,7 @@ class Agents:
         self._signers.activate(AGENT_PREFIX + row.name, signed.record.key, key)
         self._active[row.inception] = _Active(row, signed.record.key, signing.now_ms())
         self._current[row.inception] = signed.id
-        if len(self._active) > ACTIVE_COUNT_MAX:
+        if len(self._active) > ACTIVE_COUNT_MAX + self.waiting_count:
             self.deactivate(next(iter(self._active)))
 
     def deactivate(self, agent: Inception) -> None:

@@ -43,7 +43,6 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import (
     Entry,
-    Matcher,
     Query,
     Role,
     key_hash,
@@ -68,7 +67,7 @@ from hive.search.postgres.conditions import AMENDS, visible
 from hive.search.postgres.estimate import Estimate, mask_of
 from hive.search.postgres.shortlist import Shortlist, vector_text
 from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
-from hive.search.question import Question, read_question, strong_matcher
+from hive.search.question import Matcher, Question, read_question, strong_matcher
 from hive.search.retrieval import Retrieval, rarity_vector, weighted_vector
 from hive.search.scoring import Corpus, Part, WordScores
 from hive.store.postgres.database import Database

@@ -27,11 +27,12 @@ from __future__ import annotations
 
 import math
 from collections import Counter
-from collections.abc import Awaitable, Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import TYPE_CHECKING, Final, TypeVar
+from weakref import WeakValueDictionary
 
 import trio
 
@@ -54,6 +55,7 @@ from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
     from hive.search.deferred import Deferred
+    from hive.search.question import Matcher
 
 BATCH_COUNT: Final = 32
 """Texts in one request. A failure halves the number, and each success adds one."""
@@ -95,6 +97,7 @@ class Vectoriser(StoreFollower):
         self._is_daemon = self._is_used = False
         self._reopen_count = 0
         self._batch_count, self._model_failures, self._retry_at = BATCH_COUNT, Failures(), -math.inf
+        self._matchers: WeakValueDictionary[str, Matcher] = WeakValueDictionary()
         self._attempts: Counter[bytes] = Counter()
         self.failure: ModelUnavailable | None = None
         self.withheld_count = 0
@@ -188,16 +191,24 @@ class Vectoriser(StoreFollower):
             return found, ""
         return found, "Some hits are ranked by words only: the endpoint is slow."
 
-    async def matcher(self, query: str) -> Callable[[Sequence[str]], Awaitable[list[bool]]]:
-        """Prepares a `Matcher` that runs in a worker thread.
+    async def matcher(self, query: str) -> Matcher:
+        """Prepares a query, which `compare` then runs. Watches of one query share the result.
 
         An endpoint gets no text, because the authors of the texts are unknown here.
         """
+        if known := self._matchers.get(query):
+            return known
         if not self._embedding.is_deferred or self._embedding.is_remote:
-            matches = await trio.to_thread.run_sync(lambda: self._indexer.projection.matcher(query))
-            return lambda texts: trio.to_thread.run_sync(matches, texts)
-        matches = await self._run(lambda model: model.matcher(query), BATCH_S)
-        return lambda texts: self._run(lambda _: matches(texts), BATCH_S)
+            made = await trio.to_thread.run_sync(lambda: self._indexer.projection.matcher(query))
+        else:
+            made = await self._run(lambda model: model.matcher(query), BATCH_S)
+        return self._matchers.setdefault(query, made)
+
+    async def compare(self, work: Callable[[], Result]) -> Result:
+        """Runs work that uses matchers in a worker thread. Raises `ModelUnavailable`."""
+        if not self._embedding.is_deferred or self._embedding.is_remote:
+            return await trio.to_thread.run_sync(work)
+        return await self._run(lambda _: work(), BATCH_S)
 
     async def check(self) -> None:
         """Embeds a fixed question, and clears `failure`. Raises `ModelUnavailable`."""

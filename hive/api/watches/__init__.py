@@ -1,0 +1,1 @@
+"""The change feed, and how its readers wait for changes."""
