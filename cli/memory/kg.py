@@ -19,7 +19,7 @@ from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE, read_file_bounded
 from ..common.output import quoted, table, whose
 from ..common.partial_writes import reporting_progress
 from ..common.session import Session
-from .options import given
+from .options import given, marks
 from .reach import check_reach, reach_options, say_reach
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -507,7 +507,10 @@ def link_table(links: Sequence[Mapping[str, Any]]) -> str:
         )
         for link in links
     ]
-    return table([("ID", "SUBJECT", "RELATION", "OBJECT", "FROM", "UNTIL", "AUTHOR"), *rows])
+    headings = ("ID", "SUBJECT", "RELATION", "OBJECT", "FROM", "UNTIL", "AUTHOR")
+    heading, *lines = table([headings, *rows]).split("\n")
+    marked = ("\n  ".join([line, *marks(link)]) for line, link in zip(lines, links, strict=True))
+    return "\n".join([heading, *marked])
 
 
 def _day_or_time(time: str | None) -> str:

@@ -108,6 +108,10 @@ class Evidence(NamedTuple):
     is_truncated: bool
 
 
+LinkEvidence = dict[str, tuple[Held, Evidence]]
+"""The delta and the evidence of each link, by its hex id."""
+
+
 def reference_ms(scope: Scope, wall_ms: int) -> int:
     """The time at which states are judged. With `as_of` it is the same on every node."""
     return wall_ms if scope.as_of_ms is None else min(scope.as_of_ms, wall_ms)
@@ -155,6 +159,19 @@ class EvidenceReader:
                 Evidence(standing, self._citations(held, standing), ancestors, is_truncated)
             )
         return found
+
+    def read_links(
+        self, ids: Iterable[str], duplicates: Mapping[str, Sequence[str]] | None = None
+    ) -> LinkEvidence:
+        """`read` for links by their hex ids. `duplicates` has the links folded into each."""
+
+        def load(wanted: Iterable[str]) -> list[Held]:
+            return list(filter(None, (self.cited(bytes.fromhex(id)) for id in wanted)))
+
+        links = load(ids)
+        folded = {bytes.fromhex(id): load(others) for id, others in (duplicates or {}).items()}
+        found = zip(links, self.read(links, folded), strict=True)
+        return {held.delta.id.hex(): (held, evidence) for held, evidence in found}
 
     def read_absent(self, ids: Sequence[str]) -> list[Mark]:
         """Uses what is said here about deltas that are stored elsewhere; returns their links."""

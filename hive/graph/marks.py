@@ -40,6 +40,8 @@ class MarkKind(IntEnum):
     CITATION = 3
     LINK = 4
     INVALIDATION = 5
+    DERIVATION = 6
+    """A link that has the target as a parent."""
 
 
 class Marking(NamedTuple):
@@ -89,6 +91,11 @@ def link_markings(fact: Fact) -> Iterator[Marking]:
         yield Marking(fact.object, kind, "", fact.subject, *interval)
         back = kind if kind is MarkKind.DISPUTE else MarkKind.LINK
         yield Marking(fact.subject, back, "", fact.object, *interval)
+
+
+def derivation_markings(link: Delta) -> Iterator[Marking]:
+    for id in dict.fromkeys(cited_parents(link.header)):
+        yield Marking(id.hex(), MarkKind.DERIVATION)
 
 
 def memory_markings(delta: Delta, content: Content) -> Iterator[Marking]:

@@ -7,7 +7,9 @@ from __future__ import annotations
 
 from typing import Annotated, Any, Final, NotRequired, TypedDict
 
-from hive.graph.shapes import LinkView
+from hive.graph.shapes import FlawedSource as FlawedSource
+from hive.graph.shapes import LinkView, Remark
+from hive.graph.shapes import Stance as Stance
 from hive.memory.deltas.attributes import Attributes
 
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"
@@ -94,45 +96,12 @@ class Provenance(TypedDict):
     chain: list[ChainRecord]
 
 
-class _Remark(TypedDict):
-    """A signed delta that says something about a memory."""
-
-    id: str
-    target: Annotated[
-        str, "The id that it names: this memory, another version or a folded duplicate."
-    ]
-    author: str
-    author_name: str
-    org: str
-    org_name: str
-    foreign: bool
-    hlc_ms: int
-
-
-class Stance(_Remark):
-    """A dispute or confirmation. Count organisations: one can issue any number of agents."""
-
-    reason: str
-    memory: NotRequired[Annotated[str, "The memory that contradicts or confirms it."]]
-    earlier_version: NotRequired[Annotated[bool, "It names a version that was replaced."]]
-
-
-class Citing(_Remark):
+class Citing(Remark):
     """The current version of a memory that cites another."""
 
     text: str
     is_cut: Annotated[bool, "Whether `text` was truncated."]
     is_correction: Annotated[bool, "A guess from its kind, tags and wording."]
-
-
-class FlawedSource(TypedDict):
-    """An ancestor that should not be relied on."""
-
-    id: str
-    state: Annotated[str, "forgotten, invalidated, removed, revoked, cut_off or disputed."]
-    reason: str
-    depth: Annotated[int, "1 for a parent."]
-    foreign: Annotated[bool, "Another organisation wrote `reason`."]
 
 
 class Evidence(TypedDict, total=False):

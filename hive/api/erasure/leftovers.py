@@ -102,13 +102,15 @@ class Leftovers:
 
     async def _add_referring(self, targets: Sequence[Held]) -> None:
         ids = [each.delta.id for each in targets]
+        # An entry in a more widely replicated namespace cites a source by its blinded id.
+        blinded = [held.delta.blinded_id for held in targets]
         updates = [each.delta.id for each in targets if each.delta.header.kind == Kind.SUPERSEDE]
         call, count = self._call, len(ids) + LEFT_COUNT_MAX + 1
         need = evidence_need(call, targets, None)
 
         async def look_up(namespaces: Sequence[str] | None) -> list[bytes]:
             return await call.node.graph.read(
-                lambda index: index.referring(ids, namespaces, count), need=need
+                lambda index: index.referring([*ids, *blinded], namespaces, count), need=need
             )
 
         try:

@@ -193,6 +193,8 @@ class LeanView:
                 **{name: time.removesuffix("T00:00:00Z") for name, time in times.items()},
                 "state": item["invalidated_by"] and "invalidated",
                 "via": item.get("via"),
+                "author_revoked": item.get("author_revoked"),
+                **self._evidence(item),
             }
         )
 

@@ -1,4 +1,4 @@
-// What others say about a memory: its state, disputes, confirmations, copies and flawed sources.
+// What others say about a memory or link: state, disputes, confirmations, copies and flawed sources.
 
 import { badge, code, el, link, muted, plural, shortId, table, time } from "./dom.js";
 import { author } from "./provenance.js";
@@ -56,6 +56,6 @@ export function linkTable(links) {
   const end = (entity) =>
     /^[0-9a-f]{64}$/.test(entity) ? idLink(entity) : link(entity, "graph", { entity });
   const row = ({ subject, relation, object, valid_until: until, ...by }) =>
-    [end(subject), relation, end(object), until && time(until), author(by)];
+    [end(subject), relation, end(object), until && time(until), [author(by), marks(by)]];
   return table(["Subject", "Relation", "Object", "True until", "Author"], links.map(row));
 }

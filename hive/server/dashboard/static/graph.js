@@ -6,6 +6,7 @@ import {
   badge, clip, code, el, empty, facts, fill, filters, href, link, muted, notice, plural, shortId,
   table, time,
 } from "./dom.js";
+import { marks } from "./evidence.js";
 import { forceLayout } from "./layout.js";
 import { author } from "./provenance.js";
 
@@ -166,7 +167,7 @@ class GraphView {
       el("button.link", { onclick: () => this.selectLink(each) }, each.relation),
       this.entityLink(each.object_entity),
       interval(each),
-      [author(each), " ", each.via && badge(`via ${each.via}`, "warn")],
+      [author(each), " ", each.via && badge(`via ${each.via}`, "warn"), marks(each)],
       time(each.hlc_ms),
     ];
   }
