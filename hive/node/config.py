@@ -194,6 +194,9 @@ class NodeConfig:
     it above the balancer's own idle timeout."""
     http_metrics_agent: str = ""
     """The agent whose tokens may read `/metrics`. If empty, the default agent."""
+    connections_max: int = 0
+    """The most connections of clients, over HTTP and the control socket together; at least 16.
+    0 means as many as the limit of open files allows. Lower it to bound their memory."""
     log_level: str = "info"
     """The lowest level logged to stderr: `debug`, `info`, `warning` or `error`."""
 
@@ -296,6 +299,9 @@ class NodeConfig:
     def _check_http(self) -> None:
         if not 0 <= self.http_idle_s <= 3_600:
             raise ConfigError(f"http_idle_s is {self.http_idle_s}", hint="use 0 to 3600")
+        if self.connections_max and self.connections_max < 16:
+            hint = "use at least 16, or 0 to follow the limit of open files"
+            raise ConfigError(f"connections_max is {self.connections_max}", hint=hint)
         if self.http:
             parse_address(self.http)
         if not 1 <= self.http_requests_per_s <= 10**6:

@@ -7,42 +7,47 @@ that a version 0.1 node rejects the request instead of running it unrestricted.
 
 An error has `type`, the more specific `code`, `message`, `hint`, `reason` and `step`. `has_line`
 marks a message that starts with a line number of the submitted policy.
+
+A session takes a connection slot with its first request. If there is none, only the operator is
+served, and the session may be evicted between requests. The node then sends an error before it
+closes the connection, so a request that crosses it is known to have had no effect.
 """
 
 from __future__ import annotations
 
 import contextlib
 import json
-import resource
+import os
 import socket
 from functools import partial
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import trio
 
+from hive.api.calls.call import Caller
 from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_plain
+from hive.api.registry import find_operation
 from hive.api.service import Api
 from hive.errors import HiveError, MalformedFrame, StateError, StoreError
-from hive.node.concurrency.turns import UNLIMITED, Patience
+from hive.node.concurrency.connections import Use
+from hive.node.concurrency.turns import Patience
 from hive.node.node import Node
-from hive.server.hangup import has_hung_up
+from hive.server.hangup import has_hung_up, is_readable, unless_gone
+from hive.server.pending import PendingClients
 
 LINE_BYTES_MAX: Final = 256 * 1024 * 1024
 CHUNK_BYTES: Final = 256 * 1024
-SESSION_COUNT_MAX: Final = 256
-"""Programs that are connected at once; fewer where the system gives the node few descriptors."""
-DESCRIPTOR_SHARE: Final = 4
-"""One in so many is theirs: a node that can open neither file nor socket ends."""
-LATE_COUNT_MAX: Final = 8
-"""Programs beyond those that are heard out all the same: one of them may stop the node."""
+SEND_S: Final = 60
+"""How long a client may take to accept more of a response, if slots are scarce."""
+SILENT_S: Final = 0.05
+"""After this long without a request, a session without a slot may be evicted."""
 LATE_PATIENCE_S: Final = 1
-BACKLOG_COUNT: Final = 1_024
-"""Programs that wait to be accepted while the node is busy; others are refused by the kernel."""
+"""How long the operator may call agents' operations without a slot, while others need the room."""
+BACKLOG_COUNT: Final = 4_096
+"""Clients that wait to be accepted. The kernel may allow fewer, and refuses or delays the rest."""
 LAST_ANSWERS_S: Final = 2
-"""How long a node that stops works for those who asked before; what they wrote may be kept."""
-
-_Answering = dict[trio.CancelScope, None]
+"""How long a stopping node keeps working on the requests that it has received."""
 
 
 async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
@@ -61,124 +66,164 @@ async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
             ) from None
         path.chmod(0o600)  # nobody can connect before `listen`
         listening.listen(BACKLOG_COUNT)
-        listener = trio.SocketListener(trio.socket.from_stdlib_socket(listening.dup()))
         api = Api(node)
         task_status.started()
-        try:
-            async with trio.open_nursery() as nursery:
-                try:
-                    await _accept(api, listener, nursery)
-                finally:
-                    path.unlink(missing_ok=True)  # who comes now finds no node
-        finally:
-            with trio.CancelScope(shield=True):
-                await listener.aclose()
+        async with trio.open_nursery() as nursery:
+            try:
+                await _accept(api, listening, nursery)
+            finally:
+                path.unlink(missing_ok=True)  # a new client now finds no node
 
 
-async def _accept(api: Api, listener: trio.SocketListener, nursery: trio.Nursery) -> None:
-    count_max, answering = _session_count_max(), _Answering()
+async def _accept(api: Api, listening: socket.socket, nursery: trio.Nursery) -> None:
+    pending = PendingClients(api.node.connections.pending_limit, api.node.log, "control")
+    answering: set[trio.CancelScope] = set()
+
+    def start(stream: trio.SocketStream) -> _Session:
+        session = _Session(api, stream, pending)
+        nursery.start_soon(session.serve, answering)
+        return session
+
     try:
-        while True:
-            stream = await listener.accept()
-            if len(nursery.child_tasks) < count_max:
-                nursery.start_soon(_session, api, stream, answering)
-            elif len(nursery.child_tasks) < count_max + LATE_COUNT_MAX:
-                nursery.start_soon(_hear_out, api, stream, count_max)
-            else:
-                await _turn_away(stream, count_max)
+        await pending.accept(listening, start)
     finally:
         for scope in answering:
             scope.deadline = trio.current_time() + LAST_ANSWERS_S
 
 
-def _session_count_max() -> int:
-    count_max, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    if count_max == resource.RLIM_INFINITY:
-        return SESSION_COUNT_MAX
-    return min(SESSION_COUNT_MAX, count_max // DESCRIPTOR_SHARE)
+class _Request(NamedTuple):
+    name: Any
+    arguments: Any
+    caller: Caller
+    is_administrative: bool
+    """Only the operator may call the operation."""
+    is_long_poll: bool
 
 
-async def _hear_out(api: Api, stream: trio.SocketStream, count: int) -> None:
-    """Programs that keep their connections keep nobody from stopping the node."""
-    line = b""
-    async with stream:
-        with trio.move_on_after(LATE_PATIENCE_S), contextlib.suppress(trio.BrokenResourceError):
-            line = await stream.receive_some(CHUNK_BYTES)
-        if not _is_stop(line):
-            await _turn_away(stream, count)
-            return
-        with trio.CancelScope(shield=True), contextlib.suppress(trio.BrokenResourceError):
-            await stream.send_all(await _answered(api, line))
+class _Session:
+    """One client. A malformed request ends at most its own session."""
 
+    def __init__(self, api: Api, stream: trio.SocketStream, pending: PendingClients) -> None:
+        self._api = api
+        self._stream = stream
+        self._pending = pending
+        self._slots = api.node.connections
+        self._patience = Patience(is_gone=partial(has_hung_up, stream.socket))
+        self._buffer = bytearray()
+        self._accepted_at = trio.current_time()
+        self._silent_since: float | None = None
+        """When it began to wait for the client's next bytes; None while it has work."""
+        self._is_refused = False
+        """Whether its latest request was malformed, had an invalid token or found no slot."""
 
-def _is_stop(line: bytes) -> bool:
-    try:
-        return bool(json.loads(line)["verb"] == "stop")
-    except (ValueError, KeyError, TypeError, RecursionError):
-        return False
+    def is_stalled(self) -> bool:
+        """Whether the node has been waiting for the client."""
+        if self._silent_since is None or is_readable(self._stream.socket):
+            return False
+        return trio.current_time() - self._silent_since >= SILENT_S
 
+    def evict(self) -> None:
+        """Closes the connection. hive's clients open a new one for their next call."""
+        error = StateError(
+            "the node closed this connection, because it has too many connected clients",
+            hint="nothing was done; connect again",
+        )
+        with contextlib.suppress(OSError):  # the client has gone
+            os.write(self._stream.socket.fileno(), _failure(error))
+        self._stream.socket.close()
 
-async def _turn_away(stream: trio.SocketStream, count: int) -> None:
-    """Says why before the connection closes; whoever asks reads it in place of an answer."""
-    crowded = StateError(
-        f"this node has reached its limit of {count} connected clients",
-        hint="close unused connections, or try again later",
-    )
-    with contextlib.suppress(trio.BrokenResourceError):
-        async with stream:
-            await stream.send_all(_failure(crowded))
-
-
-async def _session(api: Api, stream: trio.SocketStream, answering: _Answering) -> None:
-    """One client; whatever it says wrongly ends its session and nothing else."""
-    buffer = bytearray()
-    patience = Patience(is_gone=partial(has_hung_up, stream.socket))
-    try:
-        async with stream:
-            while True:
-                line = await _line(stream, buffer)
-                if line is None:
-                    return
+    async def serve(self, answering: set[trio.CancelScope]) -> None:
+        """Answers requests in order. `answering` holds the scope of the one in progress."""
+        try:
+            while (line := await self._read_line()) is not None:
                 await trio.lowlevel.checkpoint_if_cancelled()
                 with trio.CancelScope(shield=True) as scope:
-                    answering[scope] = None
+                    answering.add(scope)
                     try:
-                        await stream.send_all(await _answered(api, line, patience))
+                        await self._send(await self._answer(line))
                     finally:
-                        del answering[scope]
-    except (trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame):
-        return
+                        answering.remove(scope)
+                if self._is_refused and self in self._pending and self._pending.is_crowded:
+                    self.evict()  # a client that retries in a loop would never count as stalled
+                    return
+        except (OSError, trio.BrokenResourceError, trio.ClosedResourceError, MalformedFrame):
+            return
+        finally:
+            self._stream.socket.close()
+            self._pending.discard(self)
+            self._slots.release(self)
+
+    async def _read_line(self) -> bytes | None:
+        searched = 0
+        while (end := self._buffer.find(b"\n", searched)) < 0:
+            searched = len(self._buffer)
+            if searched > LINE_BYTES_MAX:
+                raise MalformedFrame("a control message is too long")
+            if self in self._pending:
+                self._silent_since = trio.current_time()
+                await trio.lowlevel.wait_readable(self._stream.socket)
+                self._silent_since = None
+            chunk = await self._stream.receive_some(CHUNK_BYTES)
+            if not chunk:
+                return None
+            self._buffer += chunk
+        line = bytes(self._buffer[:end])
+        del self._buffer[: end + 1]
+        return line
+
+    async def _send(self, response: bytes) -> None:
+        """A suspended command may resume much later, so it is dropped only if slots are scarce."""
+        unsent = memoryview(response)
+        while unsent:
+            with trio.move_on_after(SEND_S) as timeout:
+                unsent = unsent[await self._stream.socket.send(unsent) :]
+            if timeout.cancelled_caught and (self._slots.is_scarce or self in self._pending):
+                raise trio.BrokenResourceError("the client does not read")
+
+    async def _answer(self, line: bytes) -> bytes:
+        """The response line. An internal error fails only this request."""
+        self._is_refused = True
+        try:
+            request = _parse(self._api, line)
+            if self in self._pending:
+                self._admit(request)
+            self._is_refused = False
+            call = partial(
+                self._api.call, request.name, request.arguments, request.caller, self._patience
+            )
+            result = await (
+                unless_gone(self._await_hangup, call) if request.is_long_poll else call()
+            )
+            return b"" if result is None else await encode_result(result, b'{"ok":', b"}\n")
+        except HiveError as error:
+            return _failure(error)
+        except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
+            name = type(defect).__name__
+            self._api.node.log.write("error", "verb_failed", reason=f"{name}: {defect}"[:200])
+            return _failure(HiveError(f"internal error: {name}", hint="see the node's log"))
+
+    def _admit(self, request: _Request) -> None:
+        agent = request.caller.agent.hex() if request.caller.agent else "operator"
+        if self._slots.has_room(self, agent, Use.WAIT):
+            self._slots.take(self, agent)
+            self._pending.discard(self)
+        elif not self._needs_no_slot(request):
+            refusal = self._slots.refuse()
+            raise StateError(str(refusal), hint=refusal.hint)
+
+    def _needs_no_slot(self, request: _Request) -> bool:
+        if not request.caller.is_operator or request.is_long_poll:
+            return False
+        is_new = trio.current_time() < self._accepted_at + LATE_PATIENCE_S
+        return request.is_administrative or is_new or not self._pending.is_crowded
+
+    async def _await_hangup(self) -> None:
+        await trio.lowlevel.wait_readable(self._stream.socket)
+        if not has_hung_up(self._stream.socket):  # a pipelined request, or only a shutdown
+            await trio.sleep_forever()
 
 
-async def _line(stream: trio.SocketStream, buffer: bytearray) -> bytes | None:
-    searched = 0
-    while (end := buffer.find(b"\n", searched)) < 0:
-        searched = len(buffer)
-        if searched > LINE_BYTES_MAX:
-            raise MalformedFrame("a control message is too long")
-        chunk = await stream.receive_some(CHUNK_BYTES)
-        if not chunk:
-            return None
-        buffer += chunk
-    line = bytes(buffer[:end])
-    del buffer[: end + 1]
-    return line
-
-
-async def _answered(api: Api, line: bytes, patience: Patience = UNLIMITED) -> bytes:
-    """The answer; a defect of ours ends this request and not the node."""
-    try:
-        return await encode_result(await _run(api, line, patience), b'{"ok":', b"}\n")
-    except HiveError as error:
-        return _failure(error)
-    except Exception as defect:  # noqa: BLE001 (told to the user and the log; the node goes on)
-        name = type(defect).__name__
-        api.node.log.write("error", "verb_failed", reason=f"{name}: {defect}"[:200])
-        failed = HiveError(f"internal error: {name}", hint="see the node's log")
-        return _failure(failed)
-
-
-async def _run(api: Api, line: bytes, patience: Patience) -> dict[str, Any]:
+def _parse(api: Api, line: bytes) -> _Request:
     malformed = MalformedFrame("not a control request", hint="use the hive client")
     try:
         request = json.loads(line)
@@ -188,7 +233,13 @@ async def _run(api: Api, line: bytes, patience: Patience) -> dict[str, Any]:
     token, agent = request.get("token"), request.get("as_agent")
     if not (isinstance(token, str | None) and isinstance(agent, str | None)):
         raise malformed
-    return await api.call(name, request.get("arguments", {}), api.identify(token, agent), patience)
+    arguments = request.get("arguments", {})
+    caller = api.identify(token, agent)
+    operation = find_operation(name) if isinstance(name, str) else None
+    if operation is None or not operation.agents:
+        return _Request(name, arguments, caller, operation is not None, is_long_poll=False)
+    waits = isinstance(arguments, dict) and bool(arguments.get("wait_s"))
+    return _Request(name, arguments, caller, False, is_long_poll=operation.read_only and waits)
 
 
 def _failure(error: HiveError) -> bytes:

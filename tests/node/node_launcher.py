@@ -69,7 +69,7 @@ def be_a_node(wanted: dict[str, Any]) -> None:
         resource.setrlimit(resource.RLIMIT_FSIZE, (limit, resource.RLIM_INFINITY))
     if "descriptor_count_max" in wanted:
         limit = wanted["descriptor_count_max"]
-        resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted.get("descriptor_count", limit), limit))
     if "upkeep_s" in wanted:
         node.CHECK_INTERVAL_S = wanted["upkeep_s"]  # type: ignore[misc]
     if "namespace" in wanted:

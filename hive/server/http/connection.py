@@ -11,12 +11,17 @@ import trio
 from hypercorn.events import Event, RawData, Updated
 from hypercorn.trio.tcp_server import TCPServer
 
-from hive.server.hangup import has_hung_up
-from hive.server.http.direct import DirectServer
+from hive.server.hangup import has_hung_up, is_readable, silence_s
+from hive.server.http.direct import RECEIVE_BYTES, DirectServer
 
 SEND_S: Final = 10
 """How long a client may take to accept each `CHUNK_BYTES` of a response."""
 CHUNK_BYTES: Final = 256 * 1_024
+SILENT_S: Final = 1
+PENDING_S: Final = 5
+"""While others wait to be accepted, a client has `SILENT_S` to send a request's head or to begin
+TLS, and `PENDING_S` to show a valid token."""
+_TLS_HANDSHAKE: Final = b"\x16"
 _PRIVATE_METHODS: Final = ("_read_data", "_close", "_initiate_server_close")
 
 
@@ -29,10 +34,28 @@ class Connection(trio.abc.HalfCloseableStream):
         self.scope = trio.CancelScope()
         self.close_when_idle: Callable[[], None] = lambda: None
         """Tells its `DirectServer`, if it has one, that the node stops."""
+        self.on_admitted: Callable[[Connection], None] = lambda connection: None
+        """Tells the listener that the connection has a slot."""
         self.is_authenticated = False
+        """A request with a valid token was admitted, so the connection is never evicted."""
         self.is_last_request = False
         """Ends the connection after the next response. A client that retries at once then waits
         in the accept queue, where it costs the node nothing."""
+        self._accepted_at = trio.current_time()
+        self._has_spoken = False
+
+    def is_stalled(self) -> bool:
+        """Whether the client has had enough time to send a request with a token."""
+        if self.is_authenticated:
+            return False
+        age_s = trio.current_time() - self._accepted_at
+        if self._has_spoken or is_readable(self.socket):
+            return age_s >= PENDING_S
+        return max(age_s, silence_s(self.socket)) >= SILENT_S
+
+    def evict(self) -> None:
+        """Makes room for a new client."""
+        self.abort()
 
     def has_hung_up(self) -> bool:
         """Whether the client has closed the connection."""
@@ -57,6 +80,18 @@ class Connection(trio.abc.HalfCloseableStream):
             raise trio.BrokenResourceError from error
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
+        while not self._has_spoken:
+            # No task switch may come between reading and noting it, or `is_stalled` would be wrong.
+            try:
+                data = os.read(self.socket.fileno(), max_bytes or RECEIVE_BYTES)
+            except BlockingIOError:
+                await trio.lowlevel.wait_readable(self.socket)
+            except OSError as error:
+                raise trio.BrokenResourceError from error
+            else:
+                self._has_spoken = data.startswith(_TLS_HANDSHAKE) or b"\n\r\n" in data
+                await trio.lowlevel.checkpoint()
+                return data
         return await self._stream.receive_some(max_bytes)
 
     async def wait_send_all_might_not_block(self) -> None:

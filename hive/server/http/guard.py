@@ -40,7 +40,7 @@ LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
 BUCKET_COUNT_MAX: Final = 4_096
 CONCURRENT_COUNT_MAX: Final = 64
-"""Requests and streams of one agent, so that it cannot take every connection."""
+"""Requests and streams of one agent, or of one address on routes without a token."""
 FAILURE_BURST_COUNT: Final = 100
 FAILURE_REFILL_US: Final = 100_000
 FAILURE_DELAY_S: Final = 1
@@ -69,7 +69,7 @@ class Guard:
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
         self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
         self._running = Counter[str]()
-        self._shedder = LoadShedder()
+        self._shedder = LoadShedder(api.node.connections)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._serve(self._app, scope, receive, send)
@@ -89,9 +89,9 @@ class Guard:
                 account, limit = scope["client"][0], PUBLIC_BODY_BYTES_MAX
             else:
                 scope["auth"] = await self._authenticate(scope, headers)
-                scope["state"]["connection"].is_authenticated = True
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
-            load = self._shedder.admitted(account, scope) if "auth" in scope else nullcontext()
+            is_exempt = "auth" not in scope or scope["path"] == "/metrics"
+            load = nullcontext() if is_exempt else self._shedder.admitted(account, scope)
             with self._admitted(account), load:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await app(scope, exchange.receive, exchange.send)

@@ -9,11 +9,9 @@ version of hypercorn.
 from __future__ import annotations
 
 import ipaddress
-import os
-import resource
 import socket
 import ssl
-from contextlib import AbstractAsyncContextManager, suppress
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, cast
@@ -30,17 +28,16 @@ from hive.errors import ConfigError, TransportError
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.node import Node
-from hive.node.reporting.logs import Log
-from hive.server.control import BACKLOG_COUNT, DESCRIPTOR_SHARE, LAST_ANSWERS_S
+from hive.server.control import BACKLOG_COUNT, LAST_ANSWERS_S
+from hive.server.hangup import drop_unreachable_clients
 from hive.server.http.app import open_app
 from hive.server.http.connection import Connection, server_class
+from hive.server.pending import PendingClients
 from hive.transport.addresses import format_address, parse_address
 from hive.trust.identity.tls import is_pem_valid_at
 
-CONNECTION_COUNT_MAX: Final = 256
 IDLE_S: Final = 5
 """For the TLS handshake, and from a response to the end of the next request's headers."""
-ACCEPT_RETRY_S: Final = 0.1
 
 AppContext = AbstractAsyncContextManager[ASGIApp]
 
@@ -60,10 +57,10 @@ async def serve_app(
 ) -> None:
     """Like `serve`, for any application."""
     listener = _listen(address, bool(tls or node.settings.http_behind_proxy))
-    url = f"{'https' if tls else 'http'}://{format_address(listener.socket.getsockname()[:2])}"
+    url = f"{'https' if tls else 'http'}://{format_address(listener.getsockname()[:2])}"
     async with trio.open_nursery() as nursery:
-        with listener.socket:
-            server = _Server(node.log, tls, node.settings.http_idle_s or IDLE_S)
+        with listener:
+            server = _Server(node, tls, node.settings.http_idle_s or IDLE_S)
             if tls:
                 node.on_reload.append(partial(server.reload_certificate, node))
             with trio.CancelScope(shield=True):  # `run` ends only by `stopping`
@@ -77,9 +74,12 @@ async def serve_app(
 
 
 class _Server:
-    def __init__(self, log: Log, tls: ssl.SSLContext | None, idle_s: int) -> None:
+    def __init__(self, node: Node, tls: ssl.SSLContext | None, idle_s: int) -> None:
         self.stopping = trio.Event()
-        self._log, self._tls = log, tls
+        self._log = node.log
+        self._tls = tls
+        self._slots = node.connections
+        self._pending = PendingClients(self._slots.pending_limit, node.log, "http")
         self._connections: dict[Connection, None] = {}
         self._context = WorkerContext(None)
         self._config = Config.from_mapping(
@@ -89,10 +89,6 @@ class _Server:
             include_server_header=False,
             h2_max_concurrent_streams=1,  # so that the connection limit also bounds requests
         )
-        descriptors, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-        self._count_max = CONNECTION_COUNT_MAX
-        if descriptors != resource.RLIM_INFINITY:
-            self._count_max = min(self._count_max, descriptors // DESCRIPTOR_SHARE)
 
     def reload_certificate(self, node: Node) -> None:
         """New connections get the certificate in the files now, unless that one is unusable."""
@@ -121,38 +117,17 @@ class _Server:
                 for connection in self._connections:
                     connection.abort()
 
-    async def accept(self, listener: trio.SocketListener) -> None:
+    async def accept(self, listener: socket.socket) -> None:
         """Accepts connections until cancelled."""
-        with socket.socket(fileno=os.dup(listener.socket.fileno())) as listening:
-            listening.setblocking(False)
-            while True:
-                try:
-                    self._add(Connection(await listener.accept()))
-                    self._accept_waiting(listening)
-                except OSError as error:
-                    self._log.write("warning", "http_accept_failed", reason=str(error))
-                    await trio.sleep(ACCEPT_RETRY_S)
+        await self._pending.accept(listener, self._start)
 
-    def _accept_waiting(self, listening: socket.socket) -> None:
-        """Trio accepts one connection in each pass of the event loop. Under load that is too few,
-        and calls would grow old in the kernel's queue, where they can be neither shed nor ordered.
-        """
-        with suppress(BlockingIOError, ConnectionAbortedError):
-            while 2 * len(self._connections) < self._count_max:
-                accepted, _ = listening.accept()
-                self._add(Connection(trio.SocketStream(trio.socket.from_stdlib_socket(accepted))))
-
-    def _add(self, connection: Connection) -> None:
-        """At the limit, the oldest connection that has shown no token makes room."""
+    def _start(self, stream: trio.SocketStream) -> Connection:
+        connection = Connection(stream)
+        connection.on_admitted = self._pending.discard
+        connection.is_last_request = self._pending.is_crowded  # until it has a slot
         self._connections[connection] = None
-        # Idle keep-alive connections must leave room for new clients.
-        connection.is_last_request = 4 * len(self._connections) > 3 * self._count_max
-        if len(self._connections) > self._count_max:
-            evicted = next(other for other in self._connections if not other.is_authenticated)
-            evicted.abort()
-            del self._connections[evicted]
-            self._log.write("warning", "http_connection_limit", count=self._count_max)
         self._nursery.start_soon(self._handle, connection)
+        return connection
 
     async def _handle(self, connection: Connection) -> None:
         stream: Any = connection
@@ -166,10 +141,12 @@ class _Server:
             self._log.write("warning", "http_connection_failed", reason=type(error).__name__)
         finally:
             connection.abort()
-            self._connections.pop(connection, None)
+            del self._connections[connection]
+            self._pending.discard(connection)
+            self._slots.release(connection)
 
 
-def _listen(address: str, is_protected: bool) -> trio.SocketListener:
+def _listen(address: str, is_protected: bool) -> socket.socket:
     host, port = parse_address(address)
     if not (is_protected or ipaddress.ip_address(host).is_loopback):
         raise ConfigError(
@@ -185,7 +162,8 @@ def _listen(address: str, is_protected: bool) -> trio.SocketListener:
             f"cannot serve HTTP on {address}: {error.strerror}",
             hint="choose another address: `hive up --http HOST:PORT`",
         ) from None
-    return trio.SocketListener(trio.socket.from_stdlib_socket(bound))
+    drop_unreachable_clients(bound)
+    return bound
 
 
 def _tls_context(

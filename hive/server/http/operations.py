@@ -9,7 +9,6 @@ from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, Final, TypeVar
 
-import trio
 from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import Receive
@@ -20,6 +19,7 @@ from hive.api.registry import find_operation
 from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.node.concurrency.turns import Patience
+from hive.server.hangup import unless_gone
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
 from hive.server.http.problems import JSON, Rejected
 from hive.server.http.shedding import mark_idle
@@ -74,20 +74,11 @@ def _patience(request: Request) -> Patience:
 async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
     """The result of `run`, or None if it was cancelled because the client disconnected."""
 
-    async def watch(scope: trio.CancelScope) -> None:
+    async def await_disconnect() -> None:
         while (await receive())["type"] != "http.disconnect":
             pass
-        scope.cancel()
 
-    result = None
-    try:
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(watch, nursery.cancel_scope)
-            result = await run()
-            nursery.cancel_scope.cancel()
-    except ExceptionGroup as group:  # only `run` raises
-        raise group.exceptions[0] from None
-    return result
+    return await unless_gone(await_disconnect, run)
 
 
 async def read_arguments(request: Request) -> dict[str, Any]:

@@ -1,11 +1,11 @@
-"""Keeps calls in progress from taking every HTTP connection.
+"""Gives requests their connection slots, and bounds the calls in progress.
 
 Overload is handled by `hive.node.concurrency.turns`. But clients that choose to wait there hold a
-connection each, and another agent's call must still reach that queue.
+connection and a request body each, and another agent's call must still reach that queue. So once
+half of the allowed calls are in progress, each agent is held to an equal share of that half.
 
-An agent's share is 128 calls divided by the number of agents with calls in progress, and at least
-one. Long polls, streams and routes without a token do not count. A task token counts for its agent.
-The control socket does not shed calls: it is limited to 256 connections, with one call each.
+Long polls, streams and routes without a token are not calls in progress. A task token counts for
+its agent.
 """
 
 from __future__ import annotations
@@ -17,38 +17,65 @@ from typing import Final
 
 from starlette.types import Scope
 
+from hive.node.concurrency.connections import ConnectionSlots, Use
 from hive.node.concurrency.turns import Overloaded
+from hive.server.http.connection import Connection
 
-BUSY_COUNT: Final = 128
-"""With this many calls in progress, each agent is held to an equal share of them."""
-FULL_COUNT: Final = 224
-"""With this many, every call is refused. It is below the connection limit, so that clients get
-a response rather than a reset."""
-_RELEASE: Final = "hive.release_load"
+CALL_COUNT_MAX: Final = 1_024
+"""Calls in progress, unless the node has fewer connection slots."""
+_START_WAITING: Final = "hive.start_waiting"
 
 
 class LoadShedder:
     """Counts the calls in progress of each agent."""
 
-    def __init__(self) -> None:
+    def __init__(self, slots: ConnectionSlots) -> None:
+        self._slots = slots
+        self._count_max = min(CALL_COUNT_MAX, slots.limit)
         self._counts = Counter[str]()
         self._total = 0
 
     @contextmanager
     def admitted(self, agent: str, scope: Scope) -> Iterator[None]:
         """Counts a call until the block ends or `mark_idle` is called. Raises `Overloaded`."""
-        own = self._counts[agent]
-        if self._total >= BUSY_COUNT and own and own >= (share := BUSY_COUNT // len(self._counts)):
-            message = f"the node is overloaded, and allows each agent {share or 1} calls at once"
-            raise Overloaded(message, is_over_share=True)
-        if self._total >= FULL_COUNT:
-            raise Overloaded("the node is overloaded")
+        connection: Connection = scope["state"]["connection"]
+        self._require_share(agent)
+        self._take_slot(connection, agent)
         self._add(agent, 1)
-        scope[_RELEASE] = [lambda: self._add(agent, -1)]
+        is_counted = True
+
+        def start_waiting() -> None:
+            nonlocal is_counted
+            if is_counted:
+                if not self._slots.has_room(connection, agent, Use.WAIT):
+                    raise self._slots.refuse()
+                is_counted = False
+                self._add(agent, -1)
+
+        scope[_START_WAITING] = start_waiting
         try:
             yield
         finally:
-            mark_idle(scope)
+            if is_counted:
+                is_counted = False
+                self._add(agent, -1)
+
+    def _require_share(self, agent: str) -> None:
+        busy_count = self._count_max // 2
+        own = self._counts[agent]
+        if self._total >= busy_count and own and own >= (share := busy_count // len(self._counts)):
+            message = f"the node is overloaded, and allows each agent {share or 1} calls at once"
+            raise Overloaded(message, is_over_share=True)
+        if self._total >= self._count_max:
+            raise Overloaded("the node is overloaded")
+
+    def _take_slot(self, connection: Connection, agent: str) -> None:
+        if not (connection.is_authenticated or self._slots.has_room(connection, agent, Use.CALL)):
+            raise self._slots.refuse()
+        connection.is_last_request = not self._slots.has_room(connection, agent, Use.KEEP_ALIVE)
+        self._slots.take(connection, agent)
+        connection.is_authenticated = True
+        connection.on_admitted(connection)
 
     def _add(self, agent: str, count: int) -> None:
         self._total += count
@@ -58,7 +85,10 @@ class LoadShedder:
 
 
 def mark_idle(scope: Scope) -> None:
-    """Stops counting a request that will mostly wait: a long poll or a stream."""
-    pending: list[Callable[[], None]] = scope.get(_RELEASE, [])  # shared by copies of the scope
-    while pending:
-        pending.pop()()
+    """Stops counting a request that will mostly wait: a long poll or a stream.
+
+    Raises `Overloaded` if the remaining slots are needed for calls, so call it before responding.
+    """
+    start_waiting: Callable[[], None] | None = scope.get(_START_WAITING)
+    if start_waiting:
+        start_waiting()

@@ -16,7 +16,6 @@ import trio.testing
 
 from hive.api.calls.operation import DECLARED, Operation
 from hive.api.errors import from_plain, to_plain
-from hive.api.service import Api
 from hive.client.remote import Remote
 from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, NotPermitted, Refused, StoreError
@@ -47,9 +46,15 @@ def test_a_bug_in_an_operation_is_reported_and_logged_and_the_node_keeps_running
     async def main() -> list[dict[str, Any]]:
         settings = home.settings()
         async with running(home, settings, None, is_online=False, log=Log(lines)) as node:
-            api = Api(node)
-            asked = [b'{"verb": "defective"}', b'{"verb": "unspeakable"}', b'{"verb": "status"}']
-            return [json.loads(await control._answered(api, line)) for line in asked]
+            responses = []
+            async with trio.open_nursery() as nursery:
+                await nursery.start(control.serve, node)
+                async with await trio.open_unix_socket(home.socket) as stream:
+                    for verb in (b"defective", b"unspeakable", b"status"):
+                        await stream.send_all(b'{"verb": "%b"}\n' % verb)
+                        responses.append(json.loads(await stream.receive_some()))
+                nursery.cancel_scope.cancel()
+            return responses
 
     broken, mute, well = trio.run(main)
     assert "ZeroDivisionError" in broken["error"]["message"]

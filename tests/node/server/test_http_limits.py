@@ -18,6 +18,7 @@ from server_world import HIVE, bearer, serving, status_on
 
 from hive import ConfigError, DeltaTooLarge, TransportError, connect, initialise
 from hive.node import config
+from hive.node.concurrency import connections
 from hive.server.http import connection, guard, listener
 
 GOOD = b'{"text": "x"}'
@@ -133,7 +134,8 @@ def test_idle_connections_time_out_and_do_not_block_new_clients(tmp_path, monkey
     """Threat (unauthenticated sender): Holding HTTP connections.
     Defence: Deadlines; connections without a token are evicted first.
     """
-    monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 4)
+    monkeypatch.setattr(connections, "PENDING_COUNT_MAX", 4)
+    monkeypatch.setattr(connection, "SILENT_S", 0.2)
     monkeypatch.setattr(listener, "IDLE_S", 600)  # only the setting can end the connection in time
     with serving(tmp_path, http_idle_s=1) as served, ExitStack() as stack:
         idle = [stack.enter_context(served.raw(b"GET /")) for _ in range(12)]
@@ -185,6 +187,8 @@ def test_settings_are_checked(tmp_path):
     }.items():
         with pytest.raises(ConfigError):
             config.load(file, {f"HIVE_HTTP{name}": value})
+    with pytest.raises(ConfigError, match="connections_max"):
+        config.load(file, {"HIVE_CONNECTIONS_MAX": "3"})
     with pytest.raises(ConfigError, match="cannot load"):
         listener._tls_context(config.NodeConfig(http_cert_file=file.name), tmp_path)
 

@@ -13,15 +13,15 @@ from node_world import eventually, found
 from server_world import HIVE, bearer, serving, status_on
 
 from hive import ResourceError, connect
-from hive.server.http import guard, listener, shedding
+from hive.node import config
+from hive.server.http import guard, shedding
 from simulations.benchmarks.fixtures.program import run
 
 GREEDY_COUNT, CALLS_EACH = 3, 56
 
 
 def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, monkeypatch):
-    monkeypatch.setattr(shedding, "BUSY_COUNT", 4)
-    monkeypatch.setattr(shedding, "FULL_COUNT", 5)
+    monkeypatch.setattr(shedding, "CALL_COUNT_MAX", 3)
     monkeypatch.setattr(guard, "BODY_S", 600)
     monkeypatch.setattr("hive.client.http.RETRY_S_MAX", 0)
     admitted, admit = [], shedding.LoadShedder._add
@@ -44,14 +44,14 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
         poll = served.head("changes", 15) + b'{"wait_s": 60} '
         stack.enter_context(served.raw(poll))
         eventually(lambda: admitted == [1, -1], "a long poll stops counting")
-        held = [hold(served.token, total) for total in range(1, 5)]
+        held = [hold(served.token, 1)]
         before, shed = served.rows, write(served.token)
         assert (shed.status_code, shed.headers["retry-after"]) == (429, "1")
         assert (shed.headers["connection"], served.rows) == ("close", before)
         assert write(second).is_success
-        eventually(lambda: sum(admitted) == 4, "the write has ended")
+        eventually(lambda: sum(admitted) == 1, "the write has ended")
 
-        held.append(hold(second, 5))
+        held += [hold(second, 2), hold(served.token_of("fourth"), 3)]
         full = write(third)
         assert (full.status_code, full.headers["retry-after"]) == (503, "1")
         with connect(served.url, token=third) as client, pytest.raises(ResourceError, match="load"):
@@ -63,17 +63,6 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
             assert status_on(connection) == 200
         eventually(lambda: sum(admitted) == 0, "all calls have ended")
         assert write(served.token).is_success
-
-
-def test_idle_connections_of_agents_leave_room_for_a_new_client(tmp_path, monkeypatch):
-    monkeypatch.setattr(listener, "CONNECTION_COUNT_MAX", 16)
-    monkeypatch.setattr(listener, "IDLE_S", 600)
-    with serving(tmp_path) as served, ExitStack() as stack:
-        for number in range(20):
-            connection = stack.enter_context(served.raw(served.head("destination", 0)))
-            assert status_on(connection) == 200
-            if number >= 12:
-                assert connection.recv(1) == b""
 
 
 def flood(url, tokens, seen, stop):
@@ -100,6 +89,7 @@ def test_an_overloaded_node_serves_a_modest_agent_and_stays_in_the_federation(tm
     with ExitStack() as stack:
         urls = []
         for home in homes:
+            config.amend(home / "config.toml", connections_max=256)  # each wave exceeds half of it
             started = run(HIVE, home, "up", "--detach", "--http", "127.0.0.1:0", "--json")
             stack.callback(run, HIVE, home, "down")
             urls.append(json.loads(started)["http"])

@@ -7,9 +7,11 @@ import os
 import signal
 import socket
 import threading
+from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, closing
+from http.client import HTTPConnection
 from pathlib import Path
 
 import pytest
@@ -17,15 +19,13 @@ from node_processes import Process
 
 from hive.client.remote import SILENCE_S, Remote
 from hive.errors import ConfigError, StateError, TransportError
-from hive.node import clocks
+from hive.node import config
 from hive.node.home import Home, initialise
-from hive.server.control import SESSION_COUNT_MAX
-from hive.wire.clock import SECOND_US
+from hive.testbed.loopback import free_addresses
 
 WAITING_COUNT = 100
 AWAY_S = 0.3
 DESCRIPTOR_COUNT = 128
-SERVED_AGAIN_US = 5 * SECOND_US
 
 
 @pytest.fixture
@@ -191,38 +191,7 @@ def test_a_forked_process_does_not_read_its_parents_answers(node: Process) -> No
         assert client.status()
 
 
-def is_served_soon(node: Process) -> bool:
-    """Whether a new client is served once the node has noticed that others disconnected."""
-    until_us = clocks.read().monotonic_us + SERVED_AGAIN_US
-    while clocks.read().monotonic_us < until_us:
-        with node.client() as client, suppress(StateError):
-            return bool(client.status())
-    return False
-
-
-def test_a_client_over_the_connection_limit_gets_a_clear_error(
-    node: Process, crowd: ExitStack
-) -> None:
-    for _ in range(SESSION_COUNT_MAX):
-        crowd.enter_context(node.client()).call("destination")
-    with node.client() as client, pytest.raises(StateError, match="connected clients") as told:
-        client.status()
-    assert told.value.hint
-    crowd.close()
-    assert is_served_soon(node)
-
-
-def test_a_node_at_its_connection_limit_can_still_be_stopped(
-    node: Process, crowd: ExitStack
-) -> None:
-    for _ in range(SESSION_COUNT_MAX + 1):
-        connected(node, crowd)
-    with node.client() as client:
-        assert client.call("stop") == {}
-    assert node.wait() == 0
-
-
-def test_local_clients_cannot_exhaust_the_nodes_file_descriptors(
+def test_local_clients_exhaust_neither_descriptors_nor_the_operators_access(
     tmp_path: Path, start: Callable[..., Process], crowd: ExitStack
 ) -> None:
     initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
@@ -230,6 +199,30 @@ def test_local_clients_cannot_exhaust_the_nodes_file_descriptors(
     first = crowd.enter_context(node.client())
     for _ in range(DESCRIPTOR_COUNT):
         connected(node, crowd)
-    with node.client() as client, pytest.raises(StateError, match="connected clients"):
-        client.status()
-    assert first.remember("otters hold hands")["sequence"] == 1
+    with node.client() as client:
+        assert client.status()
+        assert first.remember("otters hold hands")["sequence"] == 1
+        assert client.call("stop") == {}
+    assert node.wait() == 0
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("hard_limit", [256, 2_048])
+def test_a_low_limit_of_open_files_resets_no_call(tmp_path, start, crowd, hard_limit):
+    (address,) = free_addresses(1)
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    config.amend(tmp_path / "home" / "config.toml", http=address)
+    node = start(Home(tmp_path / "home"), descriptor_count=256, descriptor_count_max=hard_limit)
+    operator = crowd.enter_context(node.client())
+    items = [{"name": name} for name in ("one", "two", "three")]
+    agents = operator.call("agent_issue_many", items=items, tokens=True)["agents"]
+    callers = [crowd.enter_context(closing(HTTPConnection(address))) for _ in range(120)]
+    node.signal(signal.SIGSTOP)
+    for caller, agent in zip(callers, agents * 40, strict=True):
+        headers = {"Authorization": f"Bearer {agent['token']}"}
+        caller.request("POST", "/v1/remember", '{"text": "pump"}', headers)
+    node.signal(signal.SIGCONT)
+    statuses = Counter(crowd.enter_context(caller.getresponse()).status for caller in callers)
+    assert statuses.keys() <= ({200, 429, 503} if hard_limit == 256 else {200})
+    assert len(operator.call("list", count=200)["memories"]) == statuses[200] > 0
+    assert f"process_max_fds {hard_limit}" in operator.call("exposition")["text"]

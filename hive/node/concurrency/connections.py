@@ -1,0 +1,117 @@
+"""Divides the process's open files among clients, peers and the node's own files.
+
+A client's connection, over HTTP or the control socket, takes one of `limit` *slots* once a request
+has named its agent. Until then it is *pending*. Each listener has its own `pending_limit`, so a
+node whose slots are all taken still reads new requests. It serves those of probes and the
+operator, and tells the others why it refuses them.
+
+An agent gets another slot only while it has fewer than are free. So one agent takes at most half,
+and an agent without a connection may take the last one.
+"""
+
+from __future__ import annotations
+
+import resource
+import sys
+from collections import Counter
+from collections.abc import Hashable
+from contextlib import suppress
+from enum import Enum
+from typing import Final
+
+from hive.node.concurrency.turns import Overloaded
+from hive.transport.stream_config import StreamConfig
+
+FILE_COUNT_MAX: Final = 65_536
+"""The most open files that the node plans with, because connections also take memory."""
+MACOS_FILE_COUNT_MAX: Final = 10_240
+"""`OPEN_MAX`. macOS reports no hard limit, but may refuse a soft limit above this."""
+OWN_FILE_COUNT: Final = 32
+RESERVED_COUNT_MAX: Final = 2_048
+"""For the store, the indexes and the streams of peers."""
+PENDING_COUNT_MAX: Final = 1_024
+
+
+class Use(Enum):
+    """What a connection is for. The value is the share of the slots that this use may fill."""
+
+    KEEP_ALIVE = 3 / 4
+    WAIT = 7 / 8
+    """A stream, a long poll, or a session on the control socket."""
+    CALL = 1.0
+
+
+def raise_file_limit() -> None:
+    """Raises the soft limit of open files, as far as the system allows. It never lowers it."""
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    wanted = MACOS_FILE_COUNT_MAX if sys.platform == "darwin" else FILE_COUNT_MAX
+    if hard != resource.RLIM_INFINITY:
+        wanted = min(wanted, hard)
+    if wanted > file_limit():
+        with suppress(ValueError, OSError):  # a sandbox may refuse; `status` shows the result
+            resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
+
+
+def file_limit() -> int:
+    """The soft limit of open files, up to `FILE_COUNT_MAX`."""
+    soft, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
+    return FILE_COUNT_MAX if soft == resource.RLIM_INFINITY else min(soft, FILE_COUNT_MAX)
+
+
+class ConnectionSlots:
+    """The slots of one node, and the agents that hold them."""
+
+    def __init__(self, file_count: int, count_max: int = 0) -> None:
+        """`count_max`, unless it is 0, lowers the limit that `file_count` open files allow."""
+        # The transport refuses a peer whose descriptor falls into its reserve, so clients must
+        # leave room below that.
+        usable = file_count - min(StreamConfig().descriptor_reserve_count, file_count // 2)
+        for_clients = usable - min(RESERVED_COUNT_MAX, OWN_FILE_COUNT + usable // 4)
+        self.file_count = file_count
+        self.pending_limit = max(2, min(PENDING_COUNT_MAX, for_clients // 8))
+        allowed = max(2, for_clients - 2 * self.pending_limit)
+        self.limit = min(allowed, count_max or allowed)
+        self.refused_count = 0
+        self._agents: dict[Hashable, Hashable] = {}
+        """The agent of each connection's latest request. A proxy's connection serves many."""
+        self._counts = Counter[Hashable]()
+
+    @property
+    def count(self) -> int:
+        """The slots that are taken."""
+        return len(self._agents)
+
+    @property
+    def is_scarce(self) -> bool:
+        """Whether the node has stopped keeping idle HTTP connections open."""
+        return self.count >= Use.KEEP_ALIVE.value * self.limit
+
+    def has_room(self, connection: Hashable, agent: Hashable, use: Use) -> bool:
+        """Whether the agent may use a slot in this way. The connection's own counts as free."""
+        has_slot = connection in self._agents
+        own_count = self._counts[agent] - (has_slot and self._agents[connection] == agent)
+        return own_count < use.value * self.limit - (self.count - has_slot)
+
+    def take(self, connection: Hashable, agent: Hashable) -> None:
+        """Counts the connection for this agent until `release`. Check `has_room` first."""
+        self.release(connection)
+        self._agents[connection] = agent
+        self._counts[agent] += 1
+
+    def release(self, connection: Hashable) -> None:
+        """Frees the connection's slot, if it has one."""
+        if connection in self._agents:
+            agent = self._agents.pop(connection)
+            self._counts[agent] -= 1
+            if not self._counts[agent]:
+                del self._counts[agent]
+
+    def refuse(self) -> Overloaded:
+        """Counts a refusal, and returns its error."""
+        self.refused_count += 1
+        error = Overloaded(
+            f"the node has no room for another connection of this agent: it has {self.count} "
+            f"connected clients, and a limit of {self.limit}"
+        )
+        error.hint = "nothing was done; close unused connections, retry later or use another node"
+        return error
