@@ -12,7 +12,7 @@ COSTLY = json.loads(COSTLY_FILE.read_text("utf-8"))
 RELEASE_CASES = {
     "test_a_dead_worker_is_reported_once_and_the_others_continue": ["fall-DaskPool"],
     "test_a_federation_returns_after_every_record_has_expired": ["1", "2"],
-    "test_a_home_of_a_release_moves": ["dcc2cc0", "7acadb5", "a1652421", "10863273"],
+    "test_a_home_of_a_release_moves": ["dcc2cc0", "7acadb5", "a1652421", "10863273", "40568a65"],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
         "departures-",
@@ -21,7 +21,11 @@ RELEASE_CASES = {
         "covers no void record",
     ],
     "test_a_namespace_that_nobody_in_a_cell_wants_does_not_enter_it": ["twin"],
-    "test_a_released_node_stays_a_full_member_after_hive_upgrade": ["a1652421", "10863273"],
+    "test_a_released_node_stays_a_full_member_after_hive_upgrade": [
+        "a1652421",
+        "10863273",
+        "40568a65",
+    ],
     "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
         "eu-commons-",
         "ap-",
@@ -42,16 +46,32 @@ RELEASE_CASES = {
     "test_offsets_and_key_prefixes_follow_additions_and_forgets": ["shortlisted"],
     "test_page_runs": ["sizes"],
     "test_random_edits_give_the_same_memories_as_with_an_older_node": ["1"],
-    "test_released_adapters_work_with_the_current_node": ["7acadb5", "a1652421", "10863273"],
+    "test_released_adapters_work_with_the_current_node": [
+        "7acadb5",
+        "a1652421",
+        "10863273",
+        "40568a65",
+    ],
     "test_released_example_runs_unchanged": [
         "dcc2cc0-share_over_mcp",
         "dcc2cc0-private_statistics",
         "7acadb5",
     ],
-    "test_rolling_upgrade_replicates_both_ways": ["dcc2cc0", "7acadb5", "a1652421", "10863273"],
+    "test_rolling_upgrade_replicates_both_ways": [
+        "dcc2cc0",
+        "7acadb5",
+        "a1652421",
+        "10863273",
+        "40568a65",
+    ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
-    "test_the_adapters_read_and_delete_the_items_of_a_release": ["7acadb5", "a1652421", "10863273"],
+    "test_the_adapters_read_and_delete_the_items_of_a_release": [
+        "7acadb5",
+        "a1652421",
+        "10863273",
+        "40568a65",
+    ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }
 """By test, how the ids of its costly cases begin. Its other cases stay in every run of CI."""

@@ -2,7 +2,8 @@
 
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
-The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables and projects.
+The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects and
+team.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -32,6 +33,7 @@ from tests.compatibility import (
     project_states,
     surface,
     table_states,
+    team_states,
     walkthrough,
 )
 from tests.compatibility.release import (
@@ -181,6 +183,7 @@ PARTS = {
     "hosts": lambda commit, code: host_states.store(),
     "tables": lambda commit, code: table_states.store(),
     "projects": lambda commit, code: project_states.store(),
+    "team": lambda commit, code: team_states.store(),
 }
 
 

@@ -20,14 +20,25 @@ The recording has, under each project's name and then each person's:
 import shlex
 import subprocess
 import sys
-from contextlib import chdir
+from contextlib import ExitStack, chdir, contextmanager
 from pathlib import Path
+
+import pytest
 
 from hive.client.client import connect
 from hive.errors import NotFound
+from hive.node import config
 from hive.testbed.loopback import free_addresses
 from tests.compatibility import walkthrough
-from tests.compatibility.release import Federation, eventually
+from tests.compatibility.release import (
+    Federation,
+    eventually,
+    real_time_s,
+    recorded,
+    running,
+    shift_clock,
+    unpack,
+)
 
 PEOPLE = ("ann", "bob")
 STEPS = {
@@ -47,12 +58,50 @@ def in_clone(folder, person, project, line):
         return walkthrough.hive(f"{line} --home {shlex.quote(str(folder / person))}")
 
 
+def texts(home):
+    with connect(home) as client:
+        return {memory["id"]: memory["text"] for memory in client.memories()}
+
+
+@contextmanager
+def running_homes(commit, part, folder, homes):
+    """Unpacks a recording, and runs the current code in its homes until they are connected."""
+    made = recorded(commit, part)
+    unpack(commit, part, folder)
+    _use_free_ports(folder, {home: made[home]["address"] for home in homes})
+    with ExitStack() as stack:
+        patch = stack.enter_context(pytest.MonkeyPatch.context())
+        shift_clock(patch.setattr, made["made_at"] + 1)
+        offset_s = made["made_at"] + 1 - real_time_s()
+        for home in homes:
+            stack.enter_context(running(folder / home, commit, part, offset_s))
+        with connect(folder / "ann") as ann:
+            eventually(lambda: ann.status()["peers"]["connected"] == len(homes) - 1)
+        yield
+
+
+def _use_free_ports(folder, old_addresses):
+    """Replaces the recorded ports, which another process may have by now."""
+    addresses = dict(zip(old_addresses, free_addresses(len(old_addresses)), strict=True))
+    for home, address in addresses.items():
+        file = folder / home / "config.toml"
+        old_port = old_addresses[home].rpartition(":")[2]
+        new_port = address.rpartition(":")[2]
+        settings = file.read_text().replace(f"port = {old_port}", f"port = {new_port}")
+        for peer, old_address in old_addresses.items():
+            settings = settings.replace(old_address, addresses[peer])
+        file.write_text(settings)
+        (folder / home / "peers").unlink(missing_ok=True)
+        if home != "ann":  # a server's old address is in a signed record, so nobody finds it
+            config.amend(file, bootstrap=[addresses["ann"]])
+
+
 def own_memories(client, namespace):
     memories = client.memories(prefix=namespace)
     return {memory["text"]: memory["id"] for memory in memories if not memory["foreign"]}
 
 
-class _Colleagues:
+class Colleagues:
     """Runs the steps, and collects the JSON keys that each kind of command printed."""
 
     def __init__(self):
@@ -105,7 +154,7 @@ class _Colleagues:
         return output
 
 
-def _make_clones(person):
+def make_clones(person):
     for project in STEPS:
         folder = f"clones/{person}/{project}"
         origin = f"https://git.example/acme/{project}.git"
@@ -120,7 +169,7 @@ def _import_and_erase(colleagues):
     walkthrough.hive(f"subject erase '{ERASED}' --yes --home bob")
 
 
-def _run_steps(colleagues, project):
+def run_steps(colleagues, project):
     before = {person: {} for person in PEOPLE}
     for step in STEPS[project]:
         for person in PEOPLE:
@@ -157,21 +206,19 @@ def _have_converged():
 
 def store():
     """Makes the files in the current folder, and returns what the tests compare."""
-    colleagues = _Colleagues()
+    colleagues = Colleagues()
     with Federation(Path.cwd(), {}) as nodes:
         for person, address in colleagues.addresses.items():
-            _make_clones(person)
+            make_clones(person)
             walkthrough.hive(f"init --home {person} --listen {address} --upgraded --outbox")
             nodes.start(person)
             walkthrough.hive(f"remember 'A personal note of {person}' --home {person}")
         _import_and_erase(colleagues)
-        made = {project: _run_steps(colleagues, project) for project in STEPS}
+        made = {project: run_steps(colleagues, project) for project in STEPS}
         walkthrough.hive("invite web --writer --uses 3 -o web.invite --home ann")
         eventually(_have_converged)
         for person, address in colleagues.addresses.items():
-            with connect(person) as client:
-                texts = {memory["id"]: memory["text"] for memory in client.memories()}
-            made[person] = {"address": address, "memories": texts}
+            made[person] = {"address": address, "memories": texts(person)}
     subprocess.check_call(
         [sys.executable, "-P", "-m", "hive.cli", "simulate", "template", "-o", "scenario.toml"]
     )

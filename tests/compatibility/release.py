@@ -26,6 +26,7 @@ PROTOCOL_7 = "7acadb5"
 PROTOCOL_8 = "a1652421"
 PROTOCOL_9 = "10863273"
 PROTOCOL_10 = "40568a65"
+PROTOCOL_11 = "a83ebb2f"
 RELEASES = {
     PROTOCOL_4: 4,
     PROTOCOL_6: 6,
@@ -33,6 +34,7 @@ RELEASES = {
     PROTOCOL_8: 8,
     PROTOCOL_9: 9,
     PROTOCOL_10: 10,
+    PROTOCOL_11: 11,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]

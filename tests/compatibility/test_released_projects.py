@@ -3,62 +3,37 @@
 `project_states.py` made the files.
 """
 
-from contextlib import ExitStack
-
 import pytest
 
 from hive import connect
 from hive.node.issuer import enrolment
-from hive.testbed.loopback import free_addresses
 from simulations.sweeps.scenario import load
 from tests.compatibility import walkthrough
-from tests.compatibility.project_states import ERASED, NOTES, PEOPLE, STEPS, in_clone
+from tests.compatibility.project_states import (
+    ERASED,
+    NOTES,
+    PEOPLE,
+    STEPS,
+    in_clone,
+    running_homes,
+    texts,
+)
 from tests.compatibility.release import (
     PROTOCOL_10,
     eventually,
-    real_time_s,
     recorded,
-    running,
-    shift_clock,
-    unpack,
 )
 
 pytestmark = pytest.mark.integration
 MADE = recorded(PROTOCOL_10, "projects")
 
 
-def use_free_ports(folder):
-    """Replaces the recorded ports, which another process may have by now."""
-    addresses = dict(zip(PEOPLE, free_addresses(2), strict=True))
-    for person, address in addresses.items():
-        file = folder / person / "config.toml"
-        old_port = MADE[person]["address"].rpartition(":")[2]
-        new_port = address.rpartition(":")[2]
-        settings = file.read_text().replace(f"port = {old_port}", f"port = {new_port}")
-        file.write_text(settings.replace(MADE["ann"]["address"], addresses["ann"]))
-        (folder / person / "peers").unlink(missing_ok=True)
-
-
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
     """Both people's nodes run the current code."""
     folder = tmp_path_factory.mktemp("projects")
-    unpack(PROTOCOL_10, "projects", folder)
-    use_free_ports(folder)
-    with ExitStack() as stack:
-        patch = stack.enter_context(pytest.MonkeyPatch.context())
-        shift_clock(patch.setattr, MADE["made_at"] + 1)
-        offset_s = MADE["made_at"] + 1 - real_time_s()
-        for person in PEOPLE:
-            stack.enter_context(running(folder / person, PROTOCOL_10, "projects", offset_s))
-        with connect(folder / "bob") as bob:
-            eventually(lambda: bob.status()["peers"]["connected"])
+    with running_homes(PROTOCOL_10, "projects", folder, PEOPLE):
         yield folder
-
-
-def texts(home):
-    with connect(home) as client:
-        return {memory["id"]: memory["text"] for memory in client.memories()}
 
 
 @pytest.mark.parametrize("person", PEOPLE)
