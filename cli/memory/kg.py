@@ -14,11 +14,11 @@ from hive.errors import ConfigError, NotFound, StateError
 
 from ..common.command import command, group
 from ..common.files import write_once
-from ..common.flags import typed_flags, warn_ignored
-from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE, read_file_bounded
+from ..common.flags import warn_ignored
+from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE
 from ..common.output import quoted, table, whose
-from ..common.partial_writes import reporting_progress
 from ..common.session import Session
+from .kg_import import import_
 from .options import given, marks
 from .reach import check_reach, reach_options, say_reach
 
@@ -195,130 +195,6 @@ def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> No
     written = session.call(operation, **arguments)
     session.warn(written)
     session.emit(written, written["id"])
-
-
-@command("import", example="hive kg import links.csv")
-@click.argument("file", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
-@click.option("--encoding", help="The file's encoding, if it is not UTF-8 or UTF-16.")
-@click.option("--dry-run", is_flag=True, help="Check the file and write nothing.")
-@click.option("--all-or-nothing", is_flag=True, help="Write nothing if any link is invalid.")
-@click.option(
-    "--inclusive-end",
-    is_flag=True,
-    help="A link lasts through the year, month or day in valid_until.",
-)
-@_writing
-def import_(
-    session: Session,
-    file: Path,
-    encoding: str | None,
-    dry_run: bool,
-    all_or_nothing: bool = False,
-    inclusive_end: bool = False,
-    **where: Any,
-) -> None:
-    """Import links from a JSONL, JSON, CSV or TSV file.
-
-    The fields are subject, relation and object, and optionally valid_from, valid_until and
-    observed_by. The whole file is checked first; invalid links are reported and the rest are
-    imported. Links that the agent already wrote in the namespace are skipped, so an import can be
-    repeated. FILE `-` reads stdin.
-    An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
-    """
-    from hive.importers.links import BATCH_COUNT, FILE_BYTES_MAX, LinkFile, MemoryExport
-    from hive.importers.patience import with_patience
-    from hive.importers.writing import require_admissible, screen
-
-    from ..common.progress import bar
-
-    if dry_run and typed_flags("--namespace", "--agent", "--home"):
-        session.call("destination", **where)
-    source = LinkFile(
-        str(file),
-        read_file_bounded(file, FILE_BYTES_MAX),
-        encoding,
-        counts_faults=not all_or_nothing,
-        inclusive_end=inclusive_end,
-    )
-    try:
-        count, written = source.check(), 0
-    except MemoryExport:
-        if file.suffix.lower() not in (".json", *_JSONL):
-            raise
-        _import_export(session, file, encoding, dry_run, where)
-        return
-    ignored = sorted(source.ignored_fields)
-    if ignored:
-        session.say(f"Ignoring these fields: {', '.join(map(repr, ignored))}")
-    for fault in source.faults:
-        session.say(f"Left out: {fault}")
-    for hint in dict.fromkeys(fault.hint for fault in source.faults):
-        session.say(f"Hint: {hint}")
-    if not dry_run:
-        with (
-            session.client() as client,
-            bar("Importing links", count) as advance,
-            reporting_progress(lambda: f"{written:,} links were imported" if written else ""),
-        ):
-            caller = with_patience(client, session.say)
-            links = (each.values() for batch in source.batches() for each in batch)
-            placed = ((f"link {at}", each) for at, each in enumerate(links, 1))
-            session.warn({"warnings": screen(client.call("destination", **where), placed)})
-            if count > BATCH_COUNT:
-                require_admissible(caller, where, source)
-            for batch in source.batches():
-                written += caller.call("link_many", links=batch, **where)["written"]
-                advance(len(batch))
-    _report_import(session, count, written, dry_run, ignored, source.fault_count)
-
-
-def _import_export(
-    session: Session, file: Path, encoding: str | None, dry_run: bool, where: Mapping[str, Any]
-) -> None:
-    from hive.importers.files import read
-    from hive.importers.marks import Marks, marks_file
-    from hive.importers.patience import with_patience
-    from hive.importers.writing import Importer
-
-    document = read(file, file.name, encoding)
-    count = len(document.links) + len(document.memory_links)
-    if dry_run:
-        _report_import(session, count, 0, dry_run)
-        return
-    with session.client() as client, Marks(marks_file(session.home)) as marks:
-        importer = Importer(with_patience(client, session.say), marks, [document], **where)
-        with reporting_progress(importer.progress):
-            report = importer.run()
-    session.warn({"warnings": report.warnings})
-    session.say(
-        f"Memories: {report.imported:,} imported, {report.known:,} already known, "
-        f"{report.updated + report.removed:,} superseded"
-    )
-    for reason, times in report.left_out.items():
-        session.say(f"Left out: {reason} ({times:,})")
-    _report_import(session, count, report.links, dry_run)
-
-
-def _report_import(
-    session: Session,
-    count: int,
-    written: int,
-    dry_run: bool,
-    ignored: Sequence[str] = (),
-    invalid: int = 0,
-) -> None:
-    skipped = 0 if dry_run else count - written
-    session.emit(
-        {
-            "count": count,
-            "written": written,
-            "skipped": skipped,
-            "invalid": invalid,
-            "ignored_fields": ignored,
-        },
-        f"Links: {count:,} read, {written:,} written, {skipped:,} skipped"
-        + (f"; {invalid:,} more are invalid" if invalid else ""),
-    )
 
 
 @command("resolve", example='hive kg resolve "Acme Ltd"')

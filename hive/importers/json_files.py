@@ -8,6 +8,8 @@ from itertools import chain, islice
 from typing import Any, Final
 
 from hive.errors import ConfigError
+from hive.importers.edges.columns import end_names
+from hive.importers.edges.json_graphs import graph_in
 from hive.importers.formats import records
 from hive.importers.formats.json_values import InvalidJson, values_of
 from hive.importers.model import Document, Edits, UnknownFormat, located
@@ -49,6 +51,11 @@ def read(document: Document, text: str) -> None:
         if reader is None and _is_empty(document, record):
             document.skip(place, "the text is empty")
             continue
+        if reader is None and _is_graph(record) and not document.items:
+            raise UnknownFormat(
+                f"{document.name} is a graph file, which `hive kg import` reads",
+                hint="pass it to `hive kg import`",
+            )
         if reader is None:
             raise _error(document, f"{place} has no `text` and is not a known export")
         if reader in _REWRITTEN:
@@ -62,6 +69,10 @@ def _is_empty(document: Document, record: object) -> bool:
     if isinstance(record, dict) and record:
         return any(records.field_of(key) == "text" and record[key] is None for key in record)
     return record in ({}, None) and bool(document.items)
+
+
+def _is_graph(record: object) -> bool:
+    return isinstance(record, dict) and bool(graph_in(record) or end_names(tuple(record)))
 
 
 def _reader_of(value: object) -> Any:
