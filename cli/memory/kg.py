@@ -19,6 +19,7 @@ from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE
 from ..common.output import quoted, table, whose
 from ..common.session import Session
 from .kg_import import import_
+from .kg_summary import overview_tables, summary_notes
 from .options import given, marks
 from .reach import check_reach, reach_options, say_reach
 
@@ -218,12 +219,18 @@ def resolve(session: Session, **arguments: Any) -> None:
 
 
 def _suggest(session: Session, found: Mapping[str, Any], arguments: Mapping[str, Any]) -> None:
+    if session.is_json:
+        return
+    suggestions = found.get("suggestions", ())
     names = [
-        f"{quoted(each['name'])} ({each['via']} used by {quoted(each['org_name'])})"
-        for each in found.get("suggestions", ())
+        f"{quoted(entry['name'])} ({entry['via']} used by {quoted(entry['org_name'])})"
+        for entry in suggestions
+        if entry["via"] != "similar"
     ]
-    if names and not (session.is_json or arguments["follow"]):
+    if names and not arguments["follow"]:
         session.say(f"Similar names: {', '.join(names)}. Add --follow to include them.")
+    if others := [quoted(entry["name"]) for entry in suggestions if entry["via"] == "similar"]:
+        session.say(f"Other names to try: {', '.join(others)}.")
 
 
 def _via(item: Mapping[str, Any]) -> str:
@@ -231,16 +238,24 @@ def _via(item: Mapping[str, Any]) -> str:
 
 
 @command("query", example="hive kg query Alice --depth 2 --valid-at 2025-01-01")
-@click.argument("entity")
+@click.argument("entity", required=False)
+@click.option(
+    "--disagreements", is_flag=True, help="Only disputed links, and where organisations differ."
+)
 @_options(
     _depth(1), _direction("out"), _invalidated, _filters, _follow, reach_options, _paging(100)
 )
 def query(session: Session, **arguments: Any) -> None:
     """List the links around an entity or memory, nearest first.
 
+    Without ENTITY, show the graph's relations and main entities, or the links of one --relation.
     Without --valid-at, links of every interval are listed, except invalidated ones.
     """
     _check_invalidated(arguments)
+    if arguments["disagreements"]:
+        warn_ignored("with --disagreements", "--depth", "--direction")
+    elif arguments["entity"] is None:
+        warn_ignored("without ENTITY", "--depth", "--direction", "--follow")
     _ask(session, "kg_query", "links", arguments, link_table)
 
 
@@ -338,10 +353,18 @@ def _ask(
     with session.explained("Indexing new deltas or reading a large part of the graph..."):
         pages = list(_pages(session, operation, key, **given(arguments)))
     found = [item for page in pages for item in page[key]]
-    answer = pages[-1] | {key: found}
+    answer = pages[0] | pages[-1] | {key: found}  # only the first page has counts
+    if "crowded_out" in answer:
+        orgs = {link["org"] for link in found}
+        answer["crowded_out"] = [link for link in answer["crowded_out"] if link["org"] not in orgs]
     if "reach" in answer:
         answer["reach"] = min((page["reach"] for page in pages), key=lambda each: each["complete"])
-    session.emit(answer, f"{render(found)}\ndigest {answer['digest']}" if found else "")
+    parts = overview_tables(answer)
+    if found:
+        parts.append(f"{render(found)}\ndigest {answer['digest']}")
+    if answer.get("crowded_out"):
+        parts.append(f"Also from other organisations:\n{link_table(answer['crowded_out'])}")
+    session.emit(answer, "\n\n".join(parts))
     if session.is_json:
         return
     if answer["final"]:
@@ -355,8 +378,12 @@ def _ask(
         session.say(f"Truncated: raise --count, or continue with {flags}")
     elif answer["truncated"]:
         session.say(f"Truncated: {_WORK_LIMIT}; {_NARROW}.")
-    elif not found:
-        session.say(f"No {key} found.{_INCOMING if arguments.get('direction') == 'out' else ''}")
+    elif not parts:
+        is_outgoing = arguments.get("direction") == "out" and not arguments.get("disagreements")
+        is_overview = "entities" in answer
+        session.say(f"No {key} found.{_INCOMING if is_outgoing and not is_overview else ''}")
+    for note in summary_notes(answer):
+        session.say(note)
     _suggest(session, answer, arguments)
 
 

@@ -11,7 +11,7 @@ if TYPE_CHECKING:
     from hive.api.graph.entities import EntitiesFound
     from hive.api.graph.lineage import Dependents, LineageFound
     from hive.api.graph.links import BatchWritten, LinkItem
-    from hive.api.graph.queries import Contradictions, Links, Paths
+    from hive.api.graph.queries import Contradictions, CountedLinks, Paths
 
 WATCH_WAIT_S: Final = 10
 
@@ -50,13 +50,13 @@ class GraphMethods(ABC):
         """Looks up an entity by any of its names."""
         return cast("EntitiesFound", self.call("entity_get_by_alias", alias=alias, **more))
 
-    def kg_query(self, entity: str, **more: Any) -> Links:
-        """One page of the links around an entity, nearest first."""
-        return cast("Links", self.call("kg_query", entity=entity, **more))
+    def kg_query(self, entity: str | None = None, **more: Any) -> CountedLinks:
+        """One page of the links around an entity, nearest first, or an overview of the graph."""
+        return cast("CountedLinks", self.call("kg_query", entity=entity, **more))
 
-    def kg_timeline(self, entity: str, **more: Any) -> Links:
+    def kg_timeline(self, entity: str, **more: Any) -> CountedLinks:
         """One page of an entity's links, in the order in which they became true."""
-        return cast("Links", self.call("kg_timeline", entity=entity, **more))
+        return cast("CountedLinks", self.call("kg_timeline", entity=entity, **more))
 
     def find_paths(self, source: str, target: str, **more: Any) -> Paths:
         """One page of the paths between two entities, shortest first."""
@@ -125,11 +125,11 @@ class AsyncGraphMethods(ABC):
     async def entity_get_by_alias(self, alias: str, **more: Any) -> EntitiesFound:
         return cast("EntitiesFound", await self.call("entity_get_by_alias", alias=alias, **more))
 
-    async def kg_query(self, entity: str, **more: Any) -> Links:
-        return cast("Links", await self.call("kg_query", entity=entity, **more))
+    async def kg_query(self, entity: str | None = None, **more: Any) -> CountedLinks:
+        return cast("CountedLinks", await self.call("kg_query", entity=entity, **more))
 
-    async def kg_timeline(self, entity: str, **more: Any) -> Links:
-        return cast("Links", await self.call("kg_timeline", entity=entity, **more))
+    async def kg_timeline(self, entity: str, **more: Any) -> CountedLinks:
+        return cast("CountedLinks", await self.call("kg_timeline", entity=entity, **more))
 
     async def find_paths(self, source: str, target: str, **more: Any) -> Paths:
         return cast("Paths", await self.call("find_paths", source=source, target=target, **more))

@@ -272,7 +272,7 @@ class EvidenceReader:
             standing.is_truncated |= min(count, len(kept)) < sum(map(len, lanes.values()))
             return in_turns(kept, lambda each: each.origin.org)[:count]
 
-        current = list(_current_stances(marks))
+        current = list(current_stances(marks))
         standing.disputes = fairly(x for x in current if x.kind == MarkKind.DISPUTE)
         standing.confirmations = fairly(x for x in current if x.kind == MarkKind.CONFIRMATION)
         citing = [x for x in marks if x.kind in (MarkKind.CORRECTION, MarkKind.CITATION)]
@@ -411,7 +411,7 @@ def invalidation_in(mark: Mark) -> Invalidation:
     return Invalidation(mark.valid_until_ms, mark.hlc, mark.id, bytes.fromhex(mark.target))
 
 
-def _current_stances(marks: Iterable[Mark]) -> Iterator[Mark]:
+def current_stances(marks: Iterable[Mark]) -> Iterator[Mark]:
     """An agent's confirmation replaces all that it said before, and a dispute its confirmations.
 
     A link between two memories is a statement of its own, and replaces nothing.

@@ -13,13 +13,15 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
 from hive.graph.index import GraphIndex
 from hive.graph.model import Scope
 from hive.graph.queries import Graph, Variant
-from hive.graph.view import STEP_COUNT_MAX, View, WorkLimitReached
+from hive.graph.shapes import Summary
+from hive.graph.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
 
 T = TypeVar("T")
 
@@ -46,6 +48,7 @@ class Page(NamedTuple, Generic[T]):
     cursor: str | None
     truncated: bool
     suggestions: tuple[Variant, ...] = ()
+    summary: Summary | None = None
 
 
 class Query(NamedTuple, Generic[T]):
@@ -61,6 +64,8 @@ class Query(NamedTuple, Generic[T]):
     names: tuple[str, ...] = ()
     label: str = ""
     """Its name in cursors, which must never change. The default is the function's name."""
+    summarise: Callable[[Graph, Page[T]], Summary] | None = None
+    """A function of `hive.graph.summaries`, for the first page."""
 
 
 def cursor_name(query: Query[T], scope: Scope) -> bytes:
@@ -77,31 +82,47 @@ class Pager:
     """Runs queries a page at a time. Call `reset` before the index changes."""
 
     def __init__(
-        self, steps: int = STEP_COUNT_MAX, view: Callable[[GraphIndex, Scope, int], View] = View
+        self,
+        steps: int = STEP_COUNT_MAX,
+        view: Callable[[GraphIndex, Scope, int], View] = View,
+        pause: Callable[[], None] = lambda: None,
     ) -> None:
+        """Queries call `pause` regularly. Meanwhile others may run, and rows may be added."""
         self._view = view
         self._steps = steps
+        self._pause = pause
         self._suspended: dict[tuple[str, Scope], tuple[Item[Any], Iterator[Item[Any]]]] = {}
+        self._reset_count = 0
 
     def reset(self) -> None:
         self._suspended.clear()
+        self._reset_count += 1
 
     def page(
         self, index: GraphIndex, scope: Scope, query: Query[T], count: int, cursor: str | None
     ) -> Page[T]:
-        page = self._page(index, scope, query, count, cursor)
-        graph = Graph(self._view(index, scope, self._steps))
-        return page._replace(suggestions=suggestions(graph, query.names))
+        last_row, _ = index.newest_ahead() or (index.last_row, b"")
 
-    def _page(
-        self, index: GraphIndex, scope: Scope, query: Query[T], count: int, cursor: str | None
-    ) -> Page[T]:
+        def new_graph() -> Graph:
+            view = self._view(index, scope, self._steps)
+            view.share_index(Sharing(self._pause, last_row))
+            return Graph(view)
+
+        page = self._page(new_graph(), query, count, cursor)
+        if query.summarise and not cursor:
+            page = page._replace(summary=query.summarise(new_graph(), page))
+        names = suggestions(new_graph(), query.names, is_empty=not page.items)
+        return page._replace(suggestions=names)
+
+    def _page(self, graph: Graph, query: Query[T], count: int, cursor: str | None) -> Page[T]:
+        scope = graph.view.scope
+        reset_count = self._reset_count
         name = cursor_name(query, scope)
         digest, key = _decode(name, cursor) if cursor else (_EMPTY_DIGEST, b"")
         values: list[T] = []
         try:
             suspended = self._suspended.pop((cursor or "", scope), None)
-            item, rest = suspended or self._start(index, scope, query, key)
+            item, rest = suspended or self._start(graph, query, key)
             while item is not None and len(values) < count:
                 values.append(item.value)
                 digest, key = hashlib.sha256(digest + item.content).digest(), item.key
@@ -111,16 +132,15 @@ class Pager:
         if item is None:
             return Page(values, digest.hex(), None, truncated=False)
         cursor = _encode(name, digest + key)
-        if not query.seeks:
+        if not query.seeks and reset_count == self._reset_count:
             self._suspended[cursor, scope] = item, rest
             if len(self._suspended) > SUSPENDED_COUNT_MAX:
                 del self._suspended[next(iter(self._suspended))]
         return Page(values, digest.hex(), cursor, truncated=True)
 
     def _start(
-        self, index: GraphIndex, scope: Scope, query: Query[T], after: bytes
+        self, graph: Graph, query: Query[T], after: bytes
     ) -> tuple[Item[T] | None, Iterator[Item[T]]]:
-        graph = Graph(self._view(index, scope, self._steps))
         if query.seeks:
             items = query.run(graph, *query.arguments, after)
         else:
@@ -130,12 +150,16 @@ class Pager:
         return next(items, None), items
 
 
-def suggestions(graph: Graph, names: tuple[str, ...]) -> tuple[Variant, ...]:
+def suggestions(graph: Graph, names: tuple[str, ...], *, is_empty: bool) -> tuple[Variant, ...]:
     """Other names to try. They are advice, so running out of steps only leaves them out."""
-    try:
-        return tuple(x for name in names for x in graph.variants(name)[:SUGGESTION_COUNT_MAX])
-    except WorkLimitReached:
-        return ()
+    found: list[Variant] = []
+    with suppress(WorkLimitReached):
+        for name in names:
+            unique = {variant.name: variant for variant in graph.variants(name)}
+            for variant in graph.similar(name, by_words=is_empty and not unique):
+                unique.setdefault(variant.name, variant)
+            found += list(unique.values())[:SUGGESTION_COUNT_MAX]
+    return tuple(found)
 
 
 def _tag(query: bytes, state: bytes) -> bytes:

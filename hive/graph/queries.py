@@ -82,6 +82,14 @@ class Graph:
             unique.setdefault(variant.name, variant)
         return [variant for variant in unique.values() if variant.name != name]
 
+    def similar(self, name: str, *, by_words: bool) -> list[Variant]:
+        """Names that `follow` does not join: with other accents, or with words in common."""
+        uses = self.view.accented(name)
+        found = [
+            Variant(other, "similar", origin.org, origin.org_name) for other, _, origin in uses
+        ]
+        return in_turns(found, lambda variant: variant.org)
+
     def followed(self, name: str) -> dict[str, str]:
         """The names whose links count as this name's in every organisation, each with why."""
         if name not in self._followed:
@@ -95,18 +103,31 @@ class Graph:
 
     def traverse(self, start: str, depth: int, direction: Direction) -> Iterator[tuple[Link, int]]:
         """Breadth-first: each link within `depth` hops once, with its distance from the start."""
-        frontier, visited, returned = [start], {start}, set[bytes]()
+        return ((step.link, distance) for step, distance in self.walk(start, depth, direction))
+
+    def walk(
+        self,
+        start: str,
+        depth: int,
+        direction: Direction,
+        after_level: Callable[[], None] = lambda: None,
+    ) -> Iterator[tuple[Step, int]]:
+        """`traverse`, with the way in which each link was followed."""
+        frontier = [start]
+        visited = {start}
+        returned: set[bytes] = set()
         for distance in range(1, depth + 1):
             following = []
             for step in self._steps(frontier, direction):
                 if step.link.id not in returned:
                     returned.add(step.link.id)
-                    yield step.link, distance
+                    yield step, distance
                 for name in self._reached(step) if distance < depth else ():
                     if name not in visited:
                         visited.add(name)
                         following.append(name)
             frontier = following
+            after_level()
 
     def timeline(self, entity: str, direction: Direction) -> Iterator[Link]:
         """An entity's links in order of the start of their intervals."""
@@ -173,10 +194,11 @@ class Graph:
         for subject, links in self._links_per_subject(entity):
             by_relation: dict[str, list[Link]] = defaultdict(list)
             for link in links:
+                self.view.note_work()
                 if stance_of(link.relation, link.object) is not MarkKind.CONFIRMATION:
                     by_relation[link.relation].append(link)
-            for relation in _sorted(list(by_relation)):
-                found = _sorted(by_relation[relation])
+            for relation in self._sorted(list(by_relation)):
+                found = self._sorted(by_relation[relation])
                 if relation != CONTRADICTS:
                     found = self._conflicting(found)
                 ids = tuple(link.id for link in found)
@@ -203,7 +225,7 @@ class Graph:
         found: list[Link] = []
         ends: dict[frozenset[str], int] = {}
         undisputed: dict[frozenset[str], list[Link]] = defaultdict(list)
-        for link in _sorted(links, key=lambda link: link.valid_from_ms):
+        for link in self._sorted(links, key=lambda link: link.valid_from_ms):
             start, end = link.valid_from_ms, link.valid_until_ms
             if start == end:
                 continue
@@ -219,7 +241,7 @@ class Graph:
             else:
                 undisputed[names].append(link)
             ends[names] = max(end, ends.get(names, end))
-        return _sorted(found)
+        return self._sorted(found)
 
     def _has_rival(self, ends: dict[frozenset[str], int], names: frozenset[str], at: int) -> bool:
         """Whether another object still holds at a time. Drops those that have ended."""
@@ -256,12 +278,18 @@ class Graph:
     def _reached(self, step: Step) -> tuple[str, ...]:
         return self.entities.names(step.link.origin.org, step.far)
 
+    def _sorted(self, items: Sequence[T], key: Callable[[T], Any] = lambda item: item) -> list[T]:
+        """A stable sort in short runs. One long sort would hold the GIL and the index."""
+        if len(items) <= SORT_COUNT:
+            return sorted(items, key=key)
+        starts = range(0, len(items), SORT_COUNT)
+        runs = [sorted(items[start : start + SORT_COUNT], key=key) for start in starts]
+        merged = []
+        for item in heapq.merge(*runs, key=key):
+            self.view.note_work()
+            merged.append(item)
+        return merged
+
 
 def _marked(links: Iterable[Link], via: str) -> Iterable[Link]:
     return (link._replace(via=via) for link in links) if via else links
-
-
-def _sorted(items: Sequence[T], key: Callable[[T], Any] = lambda item: item) -> list[T]:
-    """A stable sort in short runs. One long sort would hold the GIL, and so stop the event loop."""
-    runs = [sorted(items[at : at + SORT_COUNT], key=key) for at in range(0, len(items), SORT_COUNT)]
-    return runs[0] if len(runs) == 1 else list(heapq.merge(*runs, key=key))

@@ -36,18 +36,24 @@ def neighbourhood(
     graph: Graph, entity: str, depth: int, direction: Direction
 ) -> Iterator[Item[LinkView]]:
     for link, distance in graph.traverse(entity, depth, direction):
-        yield _link_item(graph, link, distance)
+        yield link_item(graph, link, distance)
 
 
 def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Item[LinkView]]:
     for link in graph.timeline(entity, direction):
-        yield _link_item(graph, link)
+        yield link_item(graph, link)
 
 
 def all_links(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
     """Every link after the one with this key, oldest first."""
     for link in graph.view.links_after(int.from_bytes(after[:8], signed=True), after[8:]):
-        yield _link_item(graph, link)
+        yield link_item(graph, link)
+
+
+def of_relation(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
+    """The items of an overview. It lists links only if it is about one relation."""
+    if graph.view.scope.relation is not None:
+        yield from all_links(graph, after)
 
 
 def paths(
@@ -77,7 +83,7 @@ def contradictions(
 
 
 def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, bytes, list[LinkView]]:
-    items = [_link_item(graph, link) for link in links]
+    items = [link_item(graph, link) for link in links]
     key = hashlib.sha256(b"".join(item.key for item in items)).digest()
     content = b"".join(hashlib.sha256(item.content).digest() for item in items)
     return key, content, [item.value for item in items]
@@ -112,7 +118,7 @@ def link_view(link: Link, subject: str, object: str) -> LinkView:
     return view
 
 
-def _link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
+def link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
     subject = graph.entities.canonical(link.origin.org, link.subject)
     object = graph.entities.canonical(link.origin.org, link.object)
     view = link_view(link, subject, object)

@@ -70,3 +70,44 @@ class LinkView(TypedDict):
     rests_on: NotRequired[list[FlawedSource]]
     author_revoked: NotRequired[str]
     evidence_truncated: NotRequired[bool]
+
+
+class UsedName(TypedDict):
+    """A name, and one of the organisations that use it."""
+
+    name: str
+    org: str
+    org_name: str
+
+
+class EntityCount(UsedName):
+    """A name with the number of its links, and one of the organisations that use it."""
+
+    count: int
+
+
+class RelationCount(TypedDict):
+    """All organisations' links with one relation. `org` is one that uses the relation."""
+
+    relation: str
+    count: int
+    org: str
+    org_name: str
+    direction: NotRequired[Annotated[str, "out, or in if they were followed backwards."]]
+    depth: NotRequired[int]
+    distinct: NotRequired[Annotated[int, "The entities that they lead to, or the disagreements."]]
+    at_least: NotRequired[Annotated[bool, "Counting stopped at a limit."]]
+
+
+class Summary(TypedDict, total=False):
+    """What a first page says about the whole answer, and about what else exists."""
+
+    link_count: Annotated[int, "On all pages."]
+    counts_complete: Annotated[bool, "If false, the counts are lower bounds."]
+    relations: list[RelationCount]
+    more_relations: Annotated[bool, "`relations` was truncated."]
+    entities: Annotated[list[EntityCount], "Those with the most links."]
+    at_other_times: Annotated[int, "Links left out as invalidated or by valid_at; at most 1,000."]
+    other_relations: Annotated[list[RelationCount], "What to ask for instead."]
+    crowded_out: Annotated[list[LinkView], "Links of organisations with none on this page."]
+    differently_spelled: Annotated[list[UsedName], "Names whose spellings hide contradictions."]

@@ -2,19 +2,26 @@
 
 Every statement is filtered in SQL before a query can use it or be charged for it. What is out of
 scope therefore affects neither an answer nor the point at which it is truncated.
+
+A long query shares the index: every `PAUSE_STEP_COUNT` steps it lets other reads and writes run.
+It ignores the rows that they add. SQLite cannot pause inside a statement, so a scan returns every
+`HEARTBEAT_ROW_COUNT`th row even if the filter rejects it. Such a row only counts towards a pause.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, Literal, NamedTuple
+import sqlite3
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from itertools import islice
+from operator import itemgetter
+from typing import Any, Final, Literal, NamedTuple
 
 from hive.graph.index import GraphIndex
 from hive.graph.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Link, Origin, Scope
-from hive.graph.words import ID, key_of, spelling
+from hive.graph.words import ID, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
 from hive.wire.ids import DeltaId
@@ -24,6 +31,17 @@ STEP_COUNT_MAX: Final = 500_000
 VERSION_COUNT_MAX: Final = 512
 """The newest versions of a memory that a graph query follows, beside those with links."""
 SPELLINGS_PER_ORG: Final = 8
+PAUSE_STEP_COUNT: Final = 512
+HEARTBEAT_ROW_COUNT: Final = 251
+_HEARTBEAT_STEP_COUNT: Final = 48
+"""Passing over that many rows in SQL takes about as long as this many steps."""
+AFTER_POSITION: Final = "l.hlc >= :hlc AND (l.hlc > :hlc OR l.id > :id)"
+_STAMP_ORDER: Final = "l.hlc, l.id"
+_VALID_UNTIL: Final = (
+    "min(l.valid_until, max(l.valid_from, coalesce(e.valid_until, l.valid_until)))"
+)
+_LINK_COLUMNS: Final = f"""l.hlc, l.id, subject, relation, object, valid_from, {_VALID_UNTIL},
+    observed_by, e.id, l.origin"""
 _HLC_MAX: Final = 2**63 - 1
 
 End = Literal["subject", "object"]
@@ -31,6 +49,18 @@ End = Literal["subject", "object"]
 
 class WorkLimitReached(Exception):
     """The query has used all of its steps. The results produced so far are correct."""
+
+
+class Sharing(NamedTuple):
+    """How a query shares the index."""
+
+    pause: Callable[[], None] = lambda: None
+    last_row: int = _HLC_MAX
+    """Later rows were added during a pause."""
+
+
+NameUse = tuple[str, bytes, Origin]
+"""A name, with the id and origin of a statement that uses it."""
 
 
 class Naming(NamedTuple):
@@ -75,11 +105,26 @@ class View:
             if name in index.spaces
         }
         self._hidden = ",".join(f"x'{id.hex()}'" for id in scope.hidden)
-        self._links_sql = self._select_links(scope)
+        self.share_index(Sharing())
+        self._steps_to_pause = PAUSE_STEP_COUNT
+        self._heartbeat_count = 0
+        self._sparse_lookups: dict[tuple[End, str, str | None], list[Link]] = {}
+        """The results of lookups that passed over many rows, such as a hub's ended links."""
+        self._prepare_links(scope)
         self._names_sql = f"FROM names n WHERE {self._in_scope('n')}"
         self.has_names, self.has_links = index.db.execute(
             "SELECT EXISTS (SELECT 1 FROM names), EXISTS (SELECT 1 FROM links)"
         ).fetchone()
+
+    def share_index(self, sharing: Sharing) -> None:
+        self.sharing = sharing
+        self._values["last_row"] = sharing.last_row
+
+    def with_scope(self, scope: Scope) -> View:
+        """Another view for the same query. It gets as many steps as this one has left."""
+        view = View(self._index, scope, self.steps_left)
+        view.share_index(self.sharing)
+        return view
 
     def sees(self, held: Held) -> bool:
         """Whether a delta is readable and had been written. It may be forgotten or expired."""
@@ -94,9 +139,11 @@ class View:
 
     def _in_scope(self, table: str) -> str:
         # The unary plus keeps the planner from choosing an index for these conditions.
-        sql = f"+{table}.hlc <= :as_of"
+        sql = f"+{table}.hlc <= :as_of AND +{table}.row <= :last_row"
         if len(self._spaces) < len(self._index.spaces):
             sql += f" AND +{table}.space IN ({','.join(map(str, self._spaces))})"
+        else:  # a pause may add a namespace
+            sql += f" AND +{table}.space < {len(self._spaces)}"
         if self._index.hidden_rows:
             sql += f" AND +{table}.row NOT IN hidden_rows"
         if self._hidden:
@@ -110,56 +157,135 @@ class View:
         return f"""FROM invalidations i WHERE i.target = {table}.id AND i.org = {table}.org
             AND i.space = {table}.space AND {self._in_scope("i")}"""
 
-    def _select_links(self, scope: Scope) -> str:
+    def _prepare_links(self, scope: Scope) -> None:
         binding = self._binding("l")
-        end = "min(l.valid_until, max(l.valid_from, coalesce(e.valid_until, l.valid_until)))"
-        sql = f"""SELECT l.hlc, l.id, subject, relation, object, valid_from, {end}, observed_by,
-                e.id, l.origin
-            FROM links l LEFT JOIN invalidations e
-                ON e.row = (SELECT i.row {binding} ORDER BY i.valid_until, i.hlc, i.id LIMIT 1)
-            WHERE {self._in_scope("l")}"""
+        self._link_tables = f"""links l LEFT JOIN invalidations e
+            ON e.row = (SELECT i.row {binding} ORDER BY i.valid_until, i.hlc, i.id LIMIT 1)"""
+        self._is_wanted = self._in_scope("l")
         if scope.relation is not None:
-            sql += " AND relation = :relation"
+            self._is_wanted += " AND relation = :relation"
         if scope.valid_at_ms is not None:
-            sql += f" AND valid_from <= :valid_at AND :valid_at < {end}"
-        elif not scope.include_invalidated:
-            sql += f""" AND (e.row IS NULL
-                OR NOT EXISTS (SELECT 1 {binding} AND i.valid_until <= (i.hlc >> 16)))"""
-        return sql
+            self._holds = f"valid_from <= :valid_at AND :valid_at < {_VALID_UNTIL}"
+        elif scope.include_invalidated:
+            self._holds = "1"
+        else:
+            self._holds = f"""(e.row IS NULL OR (e.valid_until > (e.hlc >> 16)
+                AND NOT EXISTS (SELECT 1 {binding} AND i.valid_until <= (i.hlc >> 16))))"""
+        self._links_sql = f"""SELECT {_LINK_COLUMNS} FROM {self._link_tables}
+            WHERE {self._is_wanted} AND {self._holds}"""
 
     def charge(self, steps: int = 1) -> None:
         self.steps_left -= steps
         if self.steps_left < 0:
             raise WorkLimitReached
+        self.note_work(steps)
+
+    def note_work(self, steps: int = 1) -> None:
+        """Counts work towards the next pause, but not against the budget."""
+        self._steps_to_pause -= steps
+        if self._steps_to_pause <= 0:
+            self._steps_to_pause = PAUSE_STEP_COUNT
+            self.sharing.pause()
+
+    def _execute(self, sql: str, values: Mapping[str, object]) -> sqlite3.Cursor:
+        """For a statement that may be unfinished at a pause."""
+        cursor = self._index.db.execute(sql, {**self._values, **values})
+        self._index.cursors.add(cursor)
+        return cursor
 
     def links_at(
         self, end: End, name: str, org: str | None, *, by_validity: bool = False
     ) -> Iterator[Link]:
         """The links with exactly this name at one end, of one organisation or of all."""
-        of_org = "" if org is None else f"AND l.org = {self._index.orgs[org]}"
-        order = "valid_from, l.hlc, l.id" if by_validity else "l.hlc, l.id"
-        return self._links(f"AND {end} = :name {of_org} ORDER BY {order}", name=name)
+        look_up = self._by_validity if by_validity else self._by_stamp
+        return self._charged(look_up(end, name, org))
+
+    def _by_stamp(self, end: End, name: str, org: str | None) -> Iterator[Link]:
+        """Rejected rows are not charged, so a query must not pass over them again and again."""
+        if (known := self._sparse_lookups.get((end, name, org))) is not None:
+            yield from known
+            return
+        found = []
+        heartbeats_before = self._heartbeat_count
+        for link, _ in self._scan(f"{end} = :name", {"name": name}, self._of_org(org)):
+            found.append(link)
+            yield link
+        if (self._heartbeat_count - heartbeats_before) * HEARTBEAT_ROW_COUNT > len(found):
+            self._sparse_lookups[end, name, org] = found
+
+    def _by_validity(self, end: End, name: str, org: str | None) -> Iterator[Link]:
+        """Sorts here, because a sort in SQLite could not pause."""
+        lookup = f"{end} = :name"
+        starts = []
+        for row in self._scan_rows("valid_from, l.row", lookup, {"name": name}, self._of_org(org)):
+            self.note_work()
+            starts.append(row)
+        for _, number, *_ in sorted(starts, key=itemgetter(0)):
+            yield from (link for link, _ in self._scan("l.row = :row", {"row": number}))
+
+    def _of_org(self, org: str | None) -> str:
+        return "" if org is None else f" AND l.org = {self._index.orgs[org]}"
 
     def links_after(self, hlc: int = 0, id: bytes = b"") -> Iterator[Link]:
         """All links in order of their stamps, after a position."""
-        clause = "AND l.hlc >= :hlc AND (l.hlc > :hlc OR l.id > :id) ORDER BY l.hlc, l.id"
-        return self._links(clause, hlc=hlc, id=id)
+        found = self._scan(AFTER_POSITION, {"hlc": hlc, "id": id})
+        return self._charged(link for link, _ in found)
 
     def links_by_subject(self) -> Iterator[Link]:
-        return self._links("ORDER BY subject, l.hlc, l.id")
+        found = self._scan("1", {}, order=f"subject, {_STAMP_ORDER}")
+        return self._charged(link for link, _ in found)
+
+    def _scan(
+        self,
+        lookup: str,
+        values: Mapping[str, object],
+        condition: str = "",
+        order: str = _STAMP_ORDER,
+        any_time: bool = False,
+    ) -> Iterator[tuple[Link, bool]]:
+        """Links, each with whether it holds at the scope's time. Without `any_time`, all do."""
+        origins = self._index.origins
+        for row in self._scan_rows(_LINK_COLUMNS, lookup, values, condition, order, any_time):
+            yield Link._make((*row[:-3], origins[row[-3]], "")), row[-1]
+
+    def _scan_rows(
+        self,
+        columns: str,
+        lookup: str,
+        values: Mapping[str, object],
+        condition: str = "",
+        order: str = _STAMP_ORDER,
+        any_time: bool = False,
+    ) -> Iterator[tuple[Any, ...]]:
+        """`lookup` must use an index in this order. Two flags follow the columns of each row."""
+        is_wanted = self._is_wanted + condition
+        is_heartbeat = f"l.row % {HEARTBEAT_ROW_COUNT} = 0"
+        sql = f"""SELECT {columns}, {is_wanted}, {self._holds} FROM {self._link_tables}
+            WHERE {lookup} AND ({is_wanted} OR {is_heartbeat})
+            AND ({"1" if any_time else self._holds} OR {is_heartbeat}) ORDER BY {order}"""
+        for row in self._execute(sql, values):
+            if row[-2] and (any_time or row[-1]):
+                yield row
+            else:
+                self._heartbeat_count += 1
+                self.note_work(_HEARTBEAT_STEP_COUNT)
+
+    def _charged(self, links: Iterable[Link]) -> Iterator[Link]:
+        self.charge()
+        for link in links:
+            self.charge()
+            yield link
 
     def _links(self, clause: str, **values: object) -> Iterator[Link]:
-        self.charge()
         origins = self._index.origins
-        for row in self._index.db.execute(f"{self._links_sql} {clause}", self._values | values):
-            self.charge()
-            yield Link._make((*row[:-1], origins[row[-1]], ""))
+        rows = self._execute(f"{self._links_sql} {clause}", values)
+        return self._charged(Link._make((*row[:-1], origins[row[-1]], "")) for row in rows)
 
     def namings(self, name: str) -> list[Naming]:
         """The statements about a name, oldest first."""
         sql = f"SELECT entity, id, origin {self._names_sql} AND name = :name ORDER BY hlc, id"
         found = []
-        for entity, id, origin in self._index.db.execute(sql, self._values | {"name": name}):
+        for entity, id, origin in self._execute(sql, {"name": name}):
             self.charge()
             found.append(Naming(entity, id, self._index.origins[origin]))
         return found
@@ -167,15 +293,15 @@ class View:
     def naming_ids(self, name: str) -> Iterator[bytes]:
         """The statements about a name, and those that make another name refer to it."""
         sql = f"SELECT id {self._names_sql} AND (name = :name OR entity = :name) ORDER BY hlc, id"
-        for (id,) in self._index.db.execute(sql, self._values | {"name": name}):
+        for (id,) in self._execute(sql, {"name": name}):
             self.charge()
             yield id
 
     def names_given_to(self, entity: str, org: str) -> Iterator[str]:
         """Every name that an organisation has made refer to an entity, now or formerly."""
         sql = f"SELECT name {self._names_sql} AND entity = :entity AND org = :org"
-        values = self._values | {"entity": entity, "org": self._index.orgs[org]}
-        for (name,) in self._index.db.execute(sql, values):
+        values = {"entity": entity, "org": self._index.orgs[org]}
+        for (name,) in self._execute(sql, values):
             self.charge()
             yield name
 
@@ -212,27 +338,51 @@ class View:
             found += self._links(clause, target=each.target, lane=lane, hlc=each.hlc, id=each.id)
         return found
 
-    def spellings(self, name: str) -> list[tuple[str, bytes, Origin]]:
-        """The other spellings of a name, each with a statement that uses it, sorted."""
-        uses = " UNION ALL ".join(
-            f"""SELECT * FROM (SELECT hlc, id, origin FROM {table} x WHERE {column} = :name
-                AND org = :org AND {self._in_scope("x")} ORDER BY hlc, id LIMIT 1)"""
-            for table, column in (("links", "subject"), ("links", "object"), ("names", "name"))
-        )
-        names = "SELECT name FROM spellings WHERE key = ? AND org = ? AND name != ? ORDER BY name"
-        db, key, found = self._index.db, key_of(spelling(name)), []
+    def dispute_targets(self) -> set[str]:
+        """The hex ids that have ever been disputed. `marks` says whether a dispute still holds."""
+        sql = f"""SELECT target FROM marks m
+            WHERE kind = {MarkKind.DISPUTE:d} AND {self._in_scope("m")}"""
+        found = set()
+        for (target,) in self._execute(sql, {}):
+            self.note_work()
+            found.add(target)
+        return found
+
+    def spellings(self, name: str) -> list[NameUse]:
+        """The names that differ from this one only in case and spacing, sorted."""
+        return self._spelled_like(name, lambda other: spelling(other) == spelling(name))
+
+    def accented(self, name: str) -> list[NameUse]:
+        """Like `spellings`, for the names that also differ in accents."""
+        return self._spelled_like(name, lambda other: spelling(other) != spelling(name))
+
+    def _spelled_like(self, name: str, is_wanted: Callable[[str], bool]) -> list[NameUse]:
+        plain = plain_spelling(name)
+        key = key_of(plain)
         orgs = f"{_lanes('spellings', 'key', 'org')} SELECT number FROM lanes WHERE number >= 0"
-        for (org,) in db.execute(orgs, {"wanted": f"[{key}]"}).fetchall():
-            count = 0
-            for (other,) in db.execute(names, (key, org, name)):
-                rows = db.execute(uses, self._values | {"name": other, "org": org}).fetchall()
-                if rows and spelling(other) == spelling(name):
-                    self.charge()
-                    _, id, origin = min(rows)
-                    found.append((other, id, self._index.origins[origin]))
-                    if (count := count + 1) == SPELLINGS_PER_ORG:
-                        break
+        names = """SELECT name FROM spellings WHERE key = :key AND org = :org AND name != :name
+            ORDER BY name"""
+        found: list[NameUse] = []
+        self.note_work(2)
+        for (org,) in self._index.db.execute(orgs, {"wanted": f"[{key}]"}).fetchall():
+            rows = self._execute(names, {"key": key, "org": org, "name": name})
+            others = (other for (other,) in rows if plain_spelling(other) == plain)
+            found += islice(self._used(filter(is_wanted, others), org), SPELLINGS_PER_ORG)
         return sorted(found)
+
+    def _used(self, names: Iterable[str], org: int) -> Iterator[NameUse]:
+        """Those of the names that an organisation uses in this scope, each with its first use."""
+        for name in names:
+            sql = " UNION ALL ".join(
+                f"""SELECT * FROM (SELECT hlc, id, origin FROM {table} x WHERE {column} = :name
+                    AND org = :org AND {self._in_scope("x")} ORDER BY hlc, id LIMIT 1)"""
+                for table, column in (("links", "subject"), ("links", "object"), ("names", "name"))
+            )
+            self.note_work(3)
+            if rows := self._execute(sql, {"name": name, "org": org}).fetchall():
+                self.charge()
+                _, id, origin = min(rows)
+                yield name, id, self._index.origins[origin]
 
     def lives(self, now_ms: int = 0) -> LifeReader:
         """By default no memory has reached its own expiry."""

@@ -23,6 +23,10 @@ ID: Final = re.compile("[0-9a-f]{64}")
 _SPACING: Final = re.compile(r"[\s_-]+")
 _CAMEL_CASE: Final = re.compile("(?<=[a-z])(?=[A-Z])")
 _ACCENT: Final = re.compile("[\u0300-\u036f]")
+_PLAIN_LETTERS: Final = str.maketrans(
+    {"ø": "o", "ł": "l", "đ": "d", "ð": "d", "\u0131": "i", "æ": "ae", "œ": "oe", "\u2019": "'"}
+)
+"""Characters that Unicode does not decompose."""
 _UNSPACED: Final = "\u0e01-\u0eff\u3041-\u30ff\u3400-\u9fff"
 _WORD: Final = re.compile(rf"\d+|[{_UNSPACED}]|[^\W\d_{_UNSPACED}]+")
 _SUFFIX: Final = re.compile("(?<=...)(?:ie[sdr]|iers|ing|e[sdr]|ers|(?<!s)s|e|y)$")
@@ -35,6 +39,14 @@ def spelling(name: str) -> str:
     """What names have in common that differ only in case, spaces, hyphens or underscores."""
     folded = unicodedata.normalize("NFKC", name).casefold()
     return _SPACING.sub(_space_between_digits, folded)
+
+
+@lru_cache(maxsize=16_384)
+def plain_spelling(name: str) -> str:
+    """`spelling` without accents."""
+    if name.isascii():
+        return spelling(name)
+    return _ACCENT.sub("", unicodedata.normalize("NFKD", spelling(name))).translate(_PLAIN_LETTERS)
 
 
 def _space_between_digits(gap: re.Match[str]) -> str:

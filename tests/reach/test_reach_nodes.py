@@ -171,7 +171,9 @@ def test_graph_queries_follow_links_across_holders(tmp_path, monkeypatch):
             await until(lambda: corp.node.store.last_row() == count, "one pooled store", 90)
             for (name, given), answer in zip(queries, far, strict=True):
                 del answer["reach"]
-                assert await corp.call(name, **given) == answer
+                local = await corp.call(name, **given)
+                local.pop("at_other_times", None)  # holders do not send the links that it counts
+                assert local == answer
 
     run(main)
 

@@ -50,7 +50,13 @@ from hive.wire.ids import DeltaId, Inception
 OPAQUE_KEYS: Final = frozenset(("metadata", "body", "content", "chain", "tags", "reach", "records"))
 """Parts of a result that are not searched for ids: users' own JSON, and reports."""
 CONTENT_KEYS: Final = ("text", "title", "key", "subject", "reason", "metadata", "body")
-UNATTRIBUTED_KEYS: Final = ("suggestions", "entities")
+UNATTRIBUTED_KEYS: Final = (
+    "suggestions",
+    "entities",
+    "other_relations",
+    "differently_spelled",
+    "at_other_times",
+)
 """Parts of a result that quote names from the whole scope of the query, without ids."""
 _ID: Final = re.compile("[0-9a-f]{64}")
 _ID_PREFIX: Final = re.compile("[0-9A-Fa-f]{6,64}")
@@ -79,7 +85,8 @@ async def record_answer(
             denied.setdefault(prefix, [])
         elif is_read and not found and not operation.is_feed:
             found[prefix] = {}
-    if any(result.get(key) for key in UNATTRIBUTED_KEYS):
+    counts_unseen_links = "relations" in result and result["link_count"] > len(result["links"])
+    if counts_unseen_links or any(result.get(key) for key in UNATTRIBUTED_KEYS):
         for name in _audited_in_scope(call, prefix):
             found.setdefault(name, {})
     if not (found or denied):

@@ -182,8 +182,10 @@ async def entity_get_by_alias(
 
     def with_variants(graph: Graph) -> tuple[list[EntityView], list[Suggestion]]:
         found = {(each["org"], each["name"]): each for each in look_up(graph, asked)}
-        variants = suggestions(graph, (asked,))
-        for variant in variants if follow else ():
+        variants = suggestions(graph, (asked,), is_empty=not found)
+        for variant in variants:
+            if not follow or variant.via == "similar":
+                continue
             for each in look_up(graph, variant.name):
                 found.setdefault((each["org"], each["name"]), {**each, "via": variant.via})
         return list(found.values()), suggested(variants)

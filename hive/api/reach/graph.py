@@ -18,9 +18,12 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
 from hive.errors import StateError
+from hive.graph.counts import as_lower_bounds
 from hive.graph.model import Scope
 from hive.graph.paging import Page, Query
 from hive.graph.partial import Lookup, PartialGraph
+from hive.graph.shapes import Summary
+from hive.memory.deltas.delta import Delta
 from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time
 
@@ -39,8 +42,14 @@ async def page_everywhere(
     query: Query[T],
     count: int,
     cursor: str | None,
-) -> tuple[Page[T], ReachReport]:
-    """The page that one store with all answering nodes' readable links would give."""
+) -> tuple[Page[T], ReachReport, dict[bytes, Delta]]:
+    """The page that one store with all answering nodes' readable links would give.
+
+    It also returns the deltas that it fetched, by id.
+    """
+    summarised = query
+    query = query._replace(summarise=None)
+    fetched: dict[bytes, Delta] = {}
     with closing(PartialGraph()) as graph:
         page, missing = await trio.to_thread.run_sync(graph.run, scope, query, count, cursor)
         for _ in range(ROUND_COUNT_MAX):
@@ -60,14 +69,30 @@ async def page_everywhere(
                 lambda delta: (delta, delta_origin(call.node.trust, delta)),
                 (delta for each in findings for delta in each.deltas),
             )
+            fetched.update((delta.id, delta) for delta, _ in found)
             await trio.to_thread.run_sync(graph.add, question.lookups, found)
             page, missing = await trio.to_thread.run_sync(graph.run, scope, query, count, cursor)
             if not missing or len(graph) >= STATEMENT_COUNT_MAX:
                 break
+        if summarised.summarise and not cursor:
+            page, _ = await trio.to_thread.run_sync(graph.run, scope, summarised, count, cursor)
     if isinstance(page, StateError):
         raise page
     gathering.is_truncated |= bool(missing)
-    return page._replace(truncated=page.truncated or gathering.is_truncated), gathering.report()
+    page = page._replace(truncated=page.truncated or gathering.is_truncated)
+    report = gathering.report()
+    if not (page.items or cursor):
+        page = _with_leads_of(await call.node.graph.page(scope, summarised, count, None), page)
+    if page.summary and page.truncated:
+        page = page._replace(summary=as_lower_bounds(page.summary))
+    return page, report, fetched
+
+
+def _with_leads_of(local: Page[T], page: Page[T]) -> Page[T]:
+    """Holders send only what a query reads, so the leads of an empty answer are this node's."""
+    names = {variant.name: variant for variant in (*local.suggestions, *page.suggestions)}
+    summary = (local.summary or Summary()) | (page.summary or Summary())
+    return page._replace(suggestions=tuple(names.values()), summary=summary)
 
 
 def _next_batch(

@@ -179,8 +179,16 @@ class LeanView:
         """Another spelling of the name that was asked for, or another organisation's alias."""
         if item["via"] == "spelling":
             return {"name": item["name"]}
+        if item["via"] == "similar":
+            return self.quoting(item, {"name": item["name"]})
         self._has_foreign = True
         return {"name": item["name"], "org": item["org_name"], "untrusted": True}
+
+    def quoting(self, item: Mapping[str, Any], fields: Result) -> Result:
+        """Fields with a name that the item's organisation may have chosen."""
+        is_foreign = item["org"] != self._own_org
+        self._has_foreign |= is_foreign
+        return present(fields | {"untrusted": is_foreign})
 
     def link(self, item: Mapping[str, Any]) -> Result:
         """One link of the knowledge graph."""

@@ -75,7 +75,7 @@ class IndexFollower(StoreFollower):
         """The namespace of each queued erasure that was looked up; None if its row is gone."""
         self._background_task: trio.lowlevel.Task | None = None
         self._recall_count = 0
-        self._pause = trio.CancelScope()
+        self._recall_ended = trio.lowlevel.ParkingLot()
 
     @abstractmethod
     async def _index_rows(self, rows: Sequence[int], bytes_max: int, *, is_ahead: bool) -> int:
@@ -119,15 +119,18 @@ class IndexFollower(StoreFollower):
             yield
         finally:
             self._recall_count -= 1
-            self._pause.cancel()
+            self._recall_ended.unpark_all()
 
     async def _step(self, work: Callable[[], Awaitable[None]]) -> None:
         task = trio.lowlevel.current_task()
         is_competing = self._recall_count and self.is_local and task is self._background_task
         if is_competing and self._lock.statistics().owner is not task:
-            with trio.move_on_after(PAUSE_S_MAX) as self._pause:
-                await trio.sleep_forever()
+            await self._await_recall_end()
         await super()._step(work)
+
+    async def _await_recall_end(self) -> None:
+        with trio.move_on_after(PAUSE_S_MAX):
+            await self._recall_ended.park()
 
     # Steps. The caller holds the lock.
 

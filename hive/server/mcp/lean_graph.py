@@ -1,0 +1,89 @@
+"""A graph answer in the lean profile: its counts, its links, and a note on what to ask next."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
+
+from hive.server.mcp.excerpts import Result
+from hive.server.mcp.lean_results import LeanView, present
+
+FEW_LINKS: Final = 3
+"""A whole answer of so many links needs no counts."""
+
+
+def graph_answer(
+    view: LeanView, result: Result, arguments: Mapping[str, Any], links: list[Result]
+) -> Result:
+    """`links` are the result's, in their lean form."""
+    distinct_key = "disagreements" if arguments.get("disagreements") else "distinct_entities"
+
+    def relations(key: str) -> list[Result]:
+        return [
+            view.quoting(entry, _relation(entry, distinct_key)) for entry in result.get(key, ())
+        ]
+
+    counts: Result = {}
+    if result.get("link_count", 0) > min(len(links), FEW_LINKS):
+        counts["link_count" if result["counts_complete"] else "links_at_least"] = result[
+            "link_count"
+        ]
+        counts["relations"] = relations("relations")
+    counts["main_entities"] = [
+        view.quoting(entry, {"name": entry["name"], "links": entry["count"]})
+        for entry in result.get("entities", ())
+    ]
+    names = {entry["name"]: view.suggestion(entry) for entry in result.get("suggestions", ())}
+    leads = {
+        "crowded_out": list(map(view.link, result.get("crowded_out", ()))),
+        "other_relations": relations("other_relations"),
+        "suggestions": list(names.values()),
+        "note": " ".join(_notes(result, arguments)),
+    }
+    return {**present(counts), "links": links, **present(leads)}
+
+
+def _relation(entry: Result, distinct_key: str) -> Result:
+    distinct = entry.get("distinct")
+    return {
+        "relation": entry["relation"],
+        "direction": entry.get("direction"),
+        "depth": entry["depth"] if entry.get("depth", 1) > 1 else None,
+        "links_at_least" if entry.get("at_least") else "links": entry["count"],
+        distinct_key: None if distinct == entry["count"] else distinct,
+    }
+
+
+def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
+    """They quote no stored name, because a model takes a note for hive's own words."""
+    kinds = {entry["via"] for entry in result.get("suggestions", ())}
+    is_search = arguments.get("disagreements")
+    if result["links"] and not is_search:
+        if kinds - {"similar"} and not arguments.get("follow"):
+            yield "Links under the suggested names may be missing: add follow=true."
+        if "similar" in kinds:
+            yield "Names with other accents are not included: ask for them too."
+        if result.get("other_relations"):
+            yield "Links under other_relations are not included: ask for them too."
+    if is_search and not arguments.get("follow") and not arguments.get("cursor"):
+        yield "Spellings were joined; follow=true also applies each organisation's aliases to all."
+    if count := result.get("at_other_times"):
+        how = "omit valid_at and add" if result["valid_at"] else "give valid_at, or add"
+        yield f"At least {count} more links hold at other times: {how} include_invalidated=true."
+    if result.get("more_relations"):
+        yield "Only the most frequent relations are listed."
+    if result["cursor"] and "relations" in result:
+        yield "Counts cover all pages. For more links, give the cursor, a relation or limit=100."
+    if arguments.get("relation") and arguments.get("depth", 1) > 1:
+        yield "The relation applies at every depth. For a chain of relations, use memory_recall."
+    has_leads = kinds or result.get("other_relations") or result.get("relations")
+    if not (result["links"] or has_leads or is_search or arguments.get("cursor")):
+        yield _nothing_found(result, arguments)
+
+
+def _nothing_found(result: Result, arguments: Mapping[str, Any]) -> str:
+    if result["as_of"]:
+        return "Nothing had been recorded by as_of. For what was true then, use valid_at."
+    if arguments.get("entity"):
+        return "No link has this name. Omit entity for an overview, or use memory_recall."
+    return "There are no links."
