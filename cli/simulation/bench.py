@@ -80,7 +80,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "reach": {"holder_count": 1, "query_count": 1},
     "postgres": {"memories_count": 1_000},
     "recall": {"memories_count": 10_200, "queries_count": 1},
-    "replication": {"single_count": 1, "batch_count": 1, "round_count": 1},
+    "replication": {"single_count": 1, "batch_count": 1, "round_count": 1, "step_s": 1},
     "restarts": {"namespace_count": 200},
     "scale": {"namespace_count": 1, "call_count": 50, "round_count": 1},
     "seals": {"log_count": 1, "held_count": 100},

@@ -13,6 +13,14 @@ in the caller's process, signs, verifies and stores, with no index, and the benc
 fsync. Hive takes each write over a socket and signs it twice. On both nodes it checks rights, syncs
 to disk, embeds the text and indexes its words. The texts cycle through 1,000 standard library
 docstrings, which favours the embedder's word cache.
+
+With `org_count`, it measures offered rate against delay, copies and CPU time instead. Each
+organisation runs a node that writes and one that only receives, with governance on. One client on
+each writer makes single writes to a shared namespace: first as one agent, then as a new agent each
+time. The total rate starts at `rate_min` and doubles after each step of `step_s` seconds, until
+`rate_max` or until the nodes fall behind. A write's delay lasts from its answer until the last node
+has committed it. CPU time is for one write on one node, with anchoring and indexing, less the idle
+load. All nodes share this machine, so they fall behind earlier than with a core each.
 """
 
 from __future__ import annotations
@@ -27,10 +35,13 @@ from pathlib import Path
 from statistics import fmean
 from typing import Final, NamedTuple
 
+from hive.errors import ConfigError
 from hive.testbed.docstrings import docstrings
 
 from ..fixtures.pairs import HivePair, HypercorePair, Pair
 from ..fixtures.program import cpu_s, programs
+from .load_curve import measure_curve
+from .load_report import CurveReport
 
 DOCSTRING_COUNT: Final = 1_000
 TEXT_LENGTH: Final = 200
@@ -97,8 +108,33 @@ def measure(
     round_count: int = 2,
     memory_count: int | None = 12_000,
     *,
+    org_count: int = 0,
+    rate_min: int = 10,
+    rate_max: int = 320,
+    step_s: int = 10,
     baseline: Path | None = None,
     hypercore: Path | None = None,
+) -> ReplicationReport | CurveReport:
+    """Measures a pair of nodes or, with `org_count`, a federation under a rising load."""
+    if not org_count:
+        counts = single_count, batch_count, round_count, memory_count
+        return measure_pair(*counts, baseline=baseline, hypercore=hypercore)
+    if hypercore:
+        raise ConfigError("hypercore has no load curve", hint="omit --hypercore or org_count")
+    if not 0 < rate_min <= rate_max:
+        raise ConfigError("rate_min must be between 1 and rate_max")
+    rates = [rate_min * 2**step for step in range((rate_max // rate_min).bit_length())]
+    return measure_curve(programs(baseline), _texts(), org_count, rates, step_s)
+
+
+def measure_pair(
+    single_count: int,
+    batch_count: int,
+    round_count: int,
+    memory_count: int | None,
+    *,
+    baseline: Path | None,
+    hypercore: Path | None,
 ) -> ReplicationReport:
     """Measures single and batched writes. The first two counts are per round.
 

@@ -169,7 +169,7 @@ def measure(
     search = None
     if locomo or LANCEDB.python:
         search = compare_search(memories_count, call_count, locomo)
-    costs = replication.measure(
+    costs = replication.measure_pair(
         call_count, max(1, call_count // 20), 2, None, baseline=baseline, hypercore=hypercore
     ).costs
     rows = _node_rows(compared, memories_count, call_count, client_count, round_count)

@@ -1,0 +1,217 @@
+"""Offered rate against delay, copies and CPU time. `replication` describes the method."""
+
+from __future__ import annotations
+
+import itertools
+import time
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+from statistics import fmean
+from tempfile import TemporaryDirectory
+from typing import Final, NamedTuple
+
+from hive.errors import ConfigError, Refused
+from hive.node import clocks
+from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX
+from hive.testbed.federation import COMMONS, Federation, enable_governance
+from hive.testbed.member import Member
+
+from ...engine.runs.statistics import percentile
+from ..fixtures.agent_load import BATCH_COUNT, say
+from ..fixtures.program import cpu_s
+from .load_report import CurveReport, Point, Series
+
+PATIENCE_S: Final = 300
+POLL_S: Final = 0.5
+SETTLE_S: Final = 3
+"""One anchoring interval, so that a step pays for its own anchors."""
+
+
+class _Written(NamedTuple):
+    answered_at_us: dict[str, int]
+    """For each accepted write, by its id."""
+    refused_count: int
+    elapsed_s: float
+
+
+def measure_curve(
+    programs: Mapping[str, Sequence[str]],
+    texts: Iterator[str],
+    org_count: int,
+    rates: Sequence[int],
+    step_s: int,
+) -> CurveReport:
+    """Runs one federation after the other, so that each has the whole machine."""
+    if max(rates) * step_s > ARRIVAL_COUNT_MAX:
+        raise ConfigError(
+            f"a step may have at most {ARRIVAL_COUNT_MAX:,} writes, whose arrival a node remembers",
+            hint="lower rate_max or step_s",
+        )
+    series = []
+    for name, program in programs.items():
+        with _running(program, org_count) as federation:
+            load = _Load(federation, texts)
+            for by_new_agents in (False, True):
+                points = []
+                for rate in rates:
+                    points.append(load.offer(rate, step_s, by_new_agents=by_new_agents))
+                    say(f"{name}: {points[-1].text()}")
+                    if not points[-1].is_sustained:
+                        break
+                series.append(Series(name, by_new_agents, points))
+    return CurveReport(2 * org_count, step_s, series)
+
+
+@contextmanager
+def _running(program: Sequence[str], org_count: int) -> Iterator[Federation]:
+    """Two nodes for each organisation, with governance and the current formats."""
+    with TemporaryDirectory(prefix="hive-bench-") as folder:
+        orgs = tuple(f"org{number}" for number in range(org_count))
+        federation = Federation(Path(folder), orgs=orgs)
+        try:
+            federation.found()
+            _start(federation.enrol_first_nodes(), program)
+            _start(federation.enrol_second_nodes(), program)
+            federation.wait(_is_connected, federation.members, "to connect", PATIENCE_S, POLL_S)
+            enable_governance(federation, PATIENCE_S)
+            federation.members[0].call("upgrade")
+            yield federation
+        finally:
+            federation.stop()
+
+
+def _start(members: Sequence[Member], program: Sequence[str]) -> None:
+    for member in members:
+        member.start(program)
+    for member in members:
+        member.await_ready(PATIENCE_S)
+
+
+def _is_connected(member: Member) -> bool:
+    status = member.call("status")
+    return bool(status["peers"]["connected"] and status["freshness"]["is_fresh"])
+
+
+class _Load:
+    """Each organisation's first node writes, and its second only receives."""
+
+    def __init__(self, federation: Federation, texts: Iterator[str]) -> None:
+        self._federation = federation
+        self._writers = federation.writers
+        self._receivers = [member for member in federation if member not in self._writers]
+        self._texts = texts
+        self._names = (f"agent-{number}" for number in itertools.count())
+        self._idle_cores = dict.fromkeys(self._used_s(), 0.0)
+        self.offer(2 * len(self._writers), 2, by_new_agents=True)  # nodes load code on first use
+        before_s = self._used_s()
+        time.sleep(SETTLE_S)
+        for name, used_s in self._used_s().items():
+            self._idle_cores[name] = (used_s - before_s[name]) / SETTLE_S
+
+    def offer(self, rate: int, step_s: int, *, by_new_agents: bool) -> Point:
+        """Writes for `step_s`, and waits until every node has stored and indexed it all."""
+        count = max(1, rate * step_s // len(self._writers))
+        agents = [
+            self._issue(writer, count) if by_new_agents else self._issue(writer, 1) * count
+            for writer in self._writers
+        ]
+        counts_before = {member.name: _counts(member) for member in self._federation}
+        before_s = self._used_s()
+        began_s = time.perf_counter()
+
+        written = self._write(agents, rate, step_s)
+        accepted_count = len(written.answered_at_us)
+        self._settle(counts_before, accepted_count)
+
+        elapsed_s = time.perf_counter() - began_s
+        cpu_ms = {
+            name: 1e3 * (used_s - before_s[name] - self._idle_cores[name] * elapsed_s)
+            for name, used_s in self._used_s().items()
+        }
+        counts = Counter[str]()
+        for member in self._federation:
+            counts += _counts(member) - counts_before[member.name]
+        delays_us = self._delays_us(written.answered_at_us)
+        return Point(
+            offered_per_s=rate,
+            accepted_per_s=accepted_count / max(written.elapsed_s, step_s),
+            refused_count=written.refused_count,
+            delay_p50_ms=percentile(delays_us, 50) / 1e3,
+            delay_p99_ms=percentile(delays_us, 99) / 1e3,
+            copies=1 + counts["duplicates"] / counts["received"],
+            writer_cpu_ms=fmean(cpu_ms[node.name] for node in self._writers) / accepted_count,
+            receiver_cpu_ms=fmean(cpu_ms[node.name] for node in self._receivers) / accepted_count,
+            death_count=counts["deaths"],
+        )
+
+    def _issue(self, writer: Member, count: int) -> list[str]:
+        names = list(itertools.islice(self._names, count))
+        for first in range(0, count, BATCH_COUNT):
+            items = [{"name": name} for name in names[first : first + BATCH_COUNT]]
+            writer.call("agent_issue_many", items=items)
+        return names
+
+    def _write(self, agents: Sequence[Sequence[str]], rate: int, step_s: int) -> _Written:
+        """One client for each writer. A client that falls behind still stops after `step_s`."""
+        texts = list(itertools.islice(self._texts, sum(map(len, agents))))
+        answered_at_us: dict[str, int] = {}
+        refusals: list[Refused] = []
+        began_s = time.perf_counter()
+
+        def run_client(position: int) -> None:
+            with self._writers[position].connection() as client:
+                for turn, agent in enumerate(agents[position]):
+                    number = turn * len(agents) + position
+                    time.sleep(max(0, began_s + number / rate - time.perf_counter()))
+                    try:
+                        memory = client.remember(texts[number], namespace=COMMONS, agent=agent)
+                    except Refused as refusal:
+                        refusals.append(refusal)
+                    else:
+                        answered_at_us[memory["id"]] = clocks.read().wall_us
+                    if time.perf_counter() > began_s + step_s:
+                        return
+
+        with ThreadPoolExecutor(len(agents)) as pool:
+            list(pool.map(run_client, range(len(agents))))
+        if not answered_at_us:
+            raise refusals[0]
+        return _Written(answered_at_us, len(refusals), time.perf_counter() - began_s)
+
+    def _settle(self, counts_before: Mapping[str, Counter[str]], write_count: int) -> None:
+        def has_stored(member: Member) -> bool:
+            counts = _counts(member) - counts_before[member.name]
+            return counts["written"] + counts["received"] >= write_count
+
+        def has_indexed(member: Member) -> bool:
+            status = member.call("status")
+            return bool(status["recall"]["row"] == status["store"]["last_row"])
+
+        time.sleep(SETTLE_S)
+        members = self._federation.members
+        self._federation.wait(has_stored, members, "to store the writes", PATIENCE_S, POLL_S)
+        self._federation.wait(has_indexed, members, "to index the writes", PATIENCE_S, 2 * POLL_S)
+
+    def _delays_us(self, answered_at_us: Mapping[str, int]) -> list[int]:
+        """For each write, the time from its answer until the last node had committed it."""
+        arrivals = [dict(member.call("arrivals")["arrivals"]) for member in self._federation]
+        return [
+            max(0, *(arrived_at_us[id] - at_us for arrived_at_us in arrivals))
+            for id, at_us in answered_at_us.items()
+        ]
+
+    def _used_s(self) -> dict[str, float]:
+        return {member.name: cpu_s(member.pid) for member in self._federation}
+
+
+def _counts(member: Member) -> Counter[str]:
+    metrics = member.call("metrics")
+    return Counter(
+        written=metrics.get("deltas_admitted_own", 0),
+        received=metrics.get("deltas_admitted_peers", 0),
+        duplicates=metrics["refused_by_reason"]["duplicate"],
+        deaths=metrics.get("members_dead", 0),
+    )
