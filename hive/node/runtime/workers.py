@@ -1,6 +1,6 @@
 """Verifies signature batches in threads; libsodium releases the GIL.
 
-Two threads nearly double the rate, and processes are no faster. A thread hop costs about two
+Two threads nearly double the rate, and processes are no faster. A thread hop costs several
 verifications, so small batches are verified inline.
 """
 
@@ -14,8 +14,8 @@ import trio
 from hive.protocol.machine import Check
 from hive.trust.crypto.keys import signing_bytes, verify_bytes
 
-INLINE_COUNT_MAX: Final = 3
-"""The most signatures verified on the event loop. More would delay other tasks too long."""
+INLINE_COUNT_MAX: Final = 16
+"""The most signatures verified on the event loop. They take about one time slice."""
 
 
 def check_all(checks: Sequence[Check]) -> tuple[bool, ...]:

@@ -15,11 +15,12 @@ writes during that time too, after waiting 3 s for replication to catch up.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from functools import cache, partial
 from itertools import islice
 from typing import Annotated, Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.log import Head
+from hive.memory.deltas.log import Head, Held
 from hive.memory.durability import LMDB, Copy, shortfall
 from hive.memory.proofs.storage_receipts import ID, PAGE_COUNT, Ids, StorageReceipt
 from hive.protocol import refusals
@@ -39,7 +40,7 @@ from hive.protocol.refusals import Refusal
 from hive.protocol.state.stalls import Work
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_wall_us
 from hive.wire.codec import Array
-from hive.wire.ids import DeltaId, Digest, Inception, PeerId
+from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.schema import Record, record
 from hive.wire.version import EXTENSIONS
 
@@ -166,6 +167,9 @@ class LagMonitor(Component):
         count, oldest_us = 0, now.wall_us
         for head, confirmed in self._unconfirmed(heads, now):
             count += head.sequence - confirmed
+            if head.sequence == confirmed + 1:
+                oldest_us = min(oldest_us, hlc_wall_us(head.hlc))
+                continue
             for held in self.core.reader.chain_slice(head.chain, confirmed + 1, 1):
                 oldest_us = min(oldest_us, hlc_wall_us(held.delta.header.stamp))
         return Backlog(count, (now.wall_us - oldest_us) // MILLISECOND_US)
@@ -182,13 +186,13 @@ class LagMonitor(Component):
             if is_remote is None:
                 is_remote = bool(self._remote_holders(head.namespace, now))
             if row and (held := self.core.pending.held(head.delta)) and held.row <= row:
-                self._confirm(head.delta, self.core.own.region)
+                self._confirm(held, self.core.own.region)
             confirmed = self._confirmed.get((head.chain, is_remote)) or 0
             if confirmed < head.sequence and not self._logs.was_confirmed(head):
                 yield head, confirmed
 
-    def _confirm(self, id: DeltaId, region: str) -> None:
-        held, own = self.core.pending.held(id), self.core.own
+    def _confirm(self, held: Held | None, region: str) -> None:
+        own = self.core.own
         if held and (header := held.delta.header).writer == own.inception:
             for key in ((header.chain, False), (header.chain, region != own.region)):
                 if header.sequence > (self._confirmed.get(key) or 0):
@@ -197,7 +201,7 @@ class LagMonitor(Component):
 
     def receipt_counted(self, receipt: StorageReceipt, copy: Copy) -> None:
         if (copy.node, copy.backend) != (self.core.own.inception, LMDB):
-            self._confirm(receipt.ids[-1], copy.region)
+            self._confirm(self.core.pending.held(receipt.ids[-1]), copy.region)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         if isinstance(command, MeasureLag):
@@ -328,17 +332,16 @@ class LagMonitor(Component):
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         core = self.core
+        may_hold = cache(partial(core.access.may_hold, sender))
         if isinstance(message, WantLogHeads):
             heads = filter(None, map(core.reader.head, message.chains))
-            ids = tuple(
-                head.delta for head in heads if core.access.may_hold(sender, head.namespace)
-            )
+            ids = tuple(head.delta for head in heads if may_hold(head.namespace))
             return self.send(sender, LogHeads(ids))
         assert isinstance(message, LogHeads)
         self._unanswered.pop(sender, None)
         for held in filter(None, map(core.pending.held, message.ids)):
-            if core.access.may_hold(sender, held.delta.header.namespace):
-                self._confirm(held.delta.id, core.contacts.regions.get(sender) or core.own.region)
+            if may_hold(held.delta.header.namespace):
+                self._confirm(held, core.contacts.regions.get(sender) or core.own.region)
                 header = held.delta.header
                 known = self.at_partners.get(header.chain)
                 if known is not None and self._is_partner(sender):

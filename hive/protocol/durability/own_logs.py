@@ -54,11 +54,22 @@ class OwnLogs:
             self._epoch = epoch
         if last - self._row > BACKLOG_COUNT_MAX:
             self._restart_scan(last)
-        while self._row < last and (page := reader.rows_after(self._row, PAGE_COUNT)):
-            for header in (held.delta.header for held in page):
-                if header.writer == own:
-                    self._add(header.namespace, header.chain)
-            self._row = Row(page[-1].row)
+        if self._row < last:
+            self._add_rows(last)
+
+    def _add_rows(self, last: Row) -> None:
+        """Decodes one delta for each of this node's logs, and none of other writers."""
+        reader = self._core.reader
+        own = self._core.own.inception
+        added: dict[tuple[str, bytes], None] = {}
+        for span in reader.row_spans(self._row, last):
+            if span.writer != own or (span.namespace, span.leaf) in added:
+                continue
+            for held in reader.rows_after(Row(span.rows[0] - 1), 1):
+                if held.row in span.rows:  # a damaged row is skipped
+                    self._add(span.namespace, held.delta.header.chain)
+                    added[span.namespace, span.leaf] = None
+        self._row = last
 
     def _restart_scan(self, last: Row) -> None:
         self._row, self._scan_after = last, ""

@@ -14,7 +14,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from hive.memory.deltas.delta import Delta
-from hive.memory.deltas.receipt import ReceiptProof, parse_receipt_untrusted
+from hive.memory.deltas.receipt import ReceiptProof, stored_receipt
 from hive.memory.own_authority import co_ownership_records
 from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.core import Core
@@ -269,8 +269,9 @@ def _has_expired(record: Record, at_ms: int) -> bool:
 
 
 def _cited_in(delta: Delta) -> Iterator[RecordId]:
-    receipt = parse_receipt_untrusted(delta.receipt) if delta.receipt else None
-    return _cited(delta.header.leaf, receipt)
+    yield RecordId(delta.header.leaf)
+    if delta.receipt:
+        yield RecordId(stored_receipt(delta.receipt).node_record)
 
 
 def _cited(leaf: bytes, proof: ReceiptProof | None) -> Iterator[RecordId]:
