@@ -33,13 +33,13 @@ def test_queued_frames_of_many_authors_share_one_write_without_the_forged_one(in
         writer.driver.links.send = lambda *frame: None
         ids = await write_as_new_agents(world, count)
         stored_counts = []
-        submit = reader.store.submit
+        submit = reader.driver._commits.submit
 
-        def count_and_submit(writes, done):
+        def count_and_submit(writes, *rest):
             stored_counts.append(sum(isinstance(write, PutDelta) for write in writes))
-            submit(writes, done)
+            submit(writes, *rest)
 
-        reader.store.submit = count_and_submit
+        reader.driver._commits.submit = count_and_submit
         for id in ids:
             delta = writer.store.delta(id).delta
             envelope = delta.to_bytes()
