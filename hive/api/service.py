@@ -148,6 +148,35 @@ class Api:
         self._observe(found, named, caller, began_at, None)
         return result
 
+    async def continue_call(
+        self,
+        call: Call,
+        verb: str,
+        arguments: Mapping[str, Any],
+        read: Callable[[], Awaitable[Mapping[str, Any]]],
+        *,
+        takes_turn: bool,
+    ) -> Mapping[str, Any]:
+        """A further result of a read that is streamed. `read` must authorise the call again."""
+        found = find_operation(verb)
+        assert found is not None
+        caller = call.caller
+        turn = await self._take_turn(found, {}, caller, turns.UNLIMITED) if takes_turn else None
+        try:
+            await self.prepare(caller)
+            call.reset_audit()
+            result = await read()
+            if self.node.access.policies.audited:
+                await record_answer(call, found, arguments, result)
+        except HiveError as error:
+            if self.node.access.policies.audited:
+                await record_failure(self.node, caller, None, found, arguments, error)
+            raise
+        finally:
+            if turn:
+                self.node.calls.end(turn)
+        return result
+
     async def _take_turn(
         self,
         found: Operation,

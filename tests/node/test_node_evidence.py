@@ -448,6 +448,6 @@ async def private_ids_stay_with_their_holders(acme, bell, corp):
 
 def test_federated_queries_gather_evidence_without_leaking_private_ids(tmp_path, monkeypatch):
     # A holder loads its model for its first answer, which takes seconds on a busy machine.
-    monkeypatch.setattr("hive.api.graph.watching.REMOTE_TIMEOUT_S", FAR["timeout_s"])
+    monkeypatch.setattr("hive.api.watches.topic.REMOTE_TIMEOUT_S", FAR["timeout_s"])
     cases = evidence_is_gathered_from_other_holders, private_ids_stay_with_their_holders
     check(tmp_path, *cases, narrow=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.api.memories import log
+from hive.api.watches.feed import Position
 from hive.errors import ConfigError
 
 NODE = "acme-1"
@@ -47,7 +47,7 @@ def test_a_cursor_resumes_at_the_snapshot_or_is_rejected(in_world):
 
 @pytest.mark.parametrize("remote", [b"", bytes(16)])
 def test_a_cursor_in_the_released_layout_keeps_working(in_world, monkeypatch, remote):
-    monkeypatch.setattr(log._Position, "to_bytes", lambda at, **_: at.row.to_bytes(8) + remote)
+    monkeypatch.setattr(Position, "to_bytes", lambda at, **_: at.row.to_bytes(8) + remote)
 
     async def scenario(world):
         await write(world, "a")

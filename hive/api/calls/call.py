@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cache, cached_property, partial
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -23,6 +23,7 @@ from hive.api.calls.results import Written
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.spelling import likely_namespace
 from hive.api.calls.tokens import TokenTable
+from hive.api.watches.state import WatchStates
 from hive.errors import (
     ConfigError,
     HiveError,
@@ -55,7 +56,6 @@ from hive.node.presentation.views import is_damaged
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Answer, Author, Authored, Declined
-from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import (
     APPROVAL_REQUIRED,
@@ -70,9 +70,11 @@ from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception, RecordId
 
+if TYPE_CHECKING:
+    from hive.api.watches.dispatcher import Dispatcher
+    from hive.api.watches.feed import Feed
+
 PREFIX_MATCH_COUNT_MAX: Final = 256
-WATCH_COUNT_MAX: Final = 256
-WATCHED_COUNT_MAX: Final = 2_048
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,6 +93,8 @@ class Caller:
     """Collects the call's writes unsigned, instead of storing them."""
     may_be_expired: bool = False
     """Accepts an expired record, for the call that renews it."""
+    on_feed: Callable[[Feed], None] | None = None
+    """Receives the feed that `changes` opens, so that a stream can go on reading it."""
 
     @property
     def is_operator(self) -> bool:
@@ -132,19 +136,6 @@ class CallScope:
 _NO_SCOPE: Final = CallScope()
 
 
-class WatchState:
-    """What the change feed remembers of one caller's query between calls. It holds no text."""
-
-    def __init__(self) -> None:
-        self.matched: BoundedMap[bytes, str] = BoundedMap(WATCHED_COUNT_MAX)
-        """The relevant ids, with their namespaces."""
-        self.seen_us: BoundedMap[bytes, int] = BoundedMap(WATCHED_COUNT_MAX)
-        """When each event from another holder was first fetched."""
-        self.last_seen_us = 0
-        self.blind_until_row = 0
-        """Forgets up to this row came before the state, so any of them may be relevant."""
-
-
 class SharedState:
     """What all calls to one node share, whichever server they came through."""
 
@@ -153,7 +144,8 @@ class SharedState:
         self.task_tokens = TaskTokens(node.keyring)
         self.cursors = Cursors()
         self.locks = LogLocks()
-        self.watches: BoundedMap[object, WatchState] = BoundedMap(WATCH_COUNT_MAX)
+        self.watches = WatchStates()
+        self.dispatcher: Dispatcher | None = None
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
         self.editing = node.editing
@@ -280,10 +272,11 @@ class Call:
     def chain(self) -> Chain:
         """The acting agent's verified chain, narrowed to a task's scope; raises `Refused`."""
         task = self.caller.task
-        return task.narrow(self._agent_chain) if task else self._agent_chain
+        return task.narrow(self.agent_chain) if task else self.agent_chain
 
     @property
-    def _agent_chain(self) -> Chain:
+    def agent_chain(self) -> Chain:
+        """`chain` without a task's limits."""
         if self._chain is None:
             record = self.node.agents.record_of(self.agent)
             reads = self._read_only or self._outbox.is_visible  # ingress still needs a valid record
@@ -317,7 +310,7 @@ class Call:
             return True
         if self.caller.task and not self.caller.task.may_read(namespace):
             return False
-        is_allowed = self.node.access.may_recall(self._agent_chain, namespace, self.now_ms)
+        is_allowed = self.node.access.may_recall(self.agent_chain, namespace, self.now_ms)
         return is_allowed and self._is_within_window(namespace)
 
     def _is_within_window(self, namespace: str) -> bool:
@@ -345,7 +338,7 @@ class Call:
         )
         most = None if task or has_ended else count_max
         readable = self.node.storage.recaller.readable_namespaces
-        found = self._in_scope(partial(readable, self._agent_chain, prefix, self.now_ms), most)
+        found = self._in_scope(partial(readable, self.agent_chain, prefix, self.now_ms), most)
         if has_ended:
             found = tuple(filter(self._is_within_window, found))
         return (tuple(filter(task.may_read, found)) if task else found)[:count_max]
@@ -422,6 +415,11 @@ class Call:
         self.disclosed.setdefault(namespace, []).extend(ids)
         if is_whole:
             self.copied.add(namespace)
+
+    def reset_audit(self) -> None:
+        """Clears what was noted for the read log and the warnings, before a stream's next page."""
+        for noted in (self.disclosed, self.copied, self.denied, self.found, self.warnings):
+            noted.clear()
 
     def find(self, prefix: str, *, or_own: bool = False) -> Held:
         """The one readable delta whose id starts with these hex digits; raises `NotFound`.

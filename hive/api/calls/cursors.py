@@ -34,6 +34,11 @@ class Cursors:
 
     async def key(self, node: Node, *scope: object) -> bytes:
         """The key of one query, described by built-in values and filters."""
+        secret = node.store.meta(SECRET_META) or await self._create_secret(node)
+        # A restored store has other rows under the same secret, but also a new identity.
+        return hmac.digest(secret, scope_text(node.own.inception, scope).encode(), "sha256")
+
+    async def _create_secret(self, node: Node) -> bytes:
         async with self._creating:
             secret = node.store.meta(SECRET_META)
             if secret is None and node.store.is_read_only:
@@ -41,8 +46,7 @@ class Cursors:
             elif secret is None:
                 secret = clocks.entropy(KEY_BYTES)
                 await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
-        # A restored store has other rows under the same secret, but also a new identity.
-        return hmac.digest(secret, scope_text(node.own.inception, scope).encode(), "sha256")
+        return secret
 
 
 def scope_text(node: bytes, scope: Sequence[object]) -> str:

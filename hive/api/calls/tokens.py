@@ -72,6 +72,7 @@ class TokenTable:
         self._released = home / TOKENS_FILE
         self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
         self._count: int | None = None
+        self.removed_count = 0
         self._writing = trio.Lock()
 
     @cached_property
@@ -154,6 +155,7 @@ class TokenTable:
             sha256 = rows[0]["sha256"]
             await self._file.write(("DELETE FROM tokens WHERE sha256 = ?", [(sha256,)]))
             self._recent.pop(sha256)
+            self.removed_count += 1
             self._count = None
         return rows[0]
 

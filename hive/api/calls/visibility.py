@@ -17,11 +17,10 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound, NotYetReplicated
 from hive.memory.namespaces import is_namespace
-from hive.node.concurrency import turns
 from hive.protocol.commands import Subscribe
 
-POLL_S: Final = 0.01
-POLL_S_MAX: Final = 0.2
+STOP_CHECK_S: Final = 1.0
+"""How soon a waiting read notices that the node stops."""
 
 
 async def await_writes(call: Call, ids: Sequence[str], prefix: str, timeout_s: float) -> None:
@@ -29,7 +28,7 @@ async def await_writes(call: Call, ids: Sequence[str], prefix: str, timeout_s: f
 
     Like a recall, the wait makes the node replicate the prefix of the read.
     """
-    deadline, pause_s = trio.current_time() + timeout_s, POLL_S
+    deadline = trio.current_time() + timeout_s
     missing = await _missing(call, ids)
     if missing and is_namespace(prefix):
         with suppress(NotFound):  # the operator of a node without an agent
@@ -42,10 +41,9 @@ async def await_writes(call: Call, ids: Sequence[str], prefix: str, timeout_s: f
                 hint="try again, or ask the node that took the write; this node must be running "
                 "and hold the namespace, and the agent must be allowed to read it",
             )
-        with turns.waiting():
-            await trio.sleep_until(min(deadline, trio.current_time() + pause_s))
-        pause_s = min(POLL_S_MAX, pause_s * 1.5)
-        if _has_arrived(call, missing[0]):
+        has_arrived = partial(_has_arrived, call, missing[0])
+        check_at = min(deadline, trio.current_time() + STOP_CHECK_S)
+        if await call.node.driver.followers.committed.until(has_arrived, check_at):
             missing = await _missing(call, missing)
 
 

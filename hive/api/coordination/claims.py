@@ -16,7 +16,6 @@ from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import Conflict, QuorumNotMet, StateError
 from hive.node import clocks
-from hive.node.concurrency import turns
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.monitoring.writes import with_nodes
@@ -24,7 +23,7 @@ from hive.policy.approvals import policy_of
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
 from hive.protocol.coordination.table import Entry
-from hive.protocol.refusals import NO_LEASE, NOT_FRESH
+from hive.protocol.refusals import NO_LEASE, NOT_FRESH, Refusal
 from hive.trust.capability import REMEMBER, covers_namespace
 from hive.trust.identity.departures import departures
 from hive.wire.ids import Inception
@@ -32,7 +31,6 @@ from hive.wire.ids import Inception
 TTL_S: Final = 60
 START_WAIT_S: Final = 5
 """A node that has just started lacks a policy lease and a freshness statement."""
-POLL_S: Final = 0.05
 READ_COUNT: Final = 512
 """Names in one request to the orderer."""
 DEPARTURE_SPREAD_MS: Final = 60_000
@@ -193,11 +191,17 @@ async def _change(
 
 async def _require_may_write(call: Call, namespace: str) -> None:
     """A claim needs what a new memory needs: the capability, the policy and a fresh node."""
-    node, deadline = call.node, trio.current_time() + START_WAIT_S
-    while refusal := node.writes.refusal(call.agent, namespace):
-        if refusal.reason not in (NO_LEASE, NOT_FRESH) or trio.current_time() >= deadline:
-            raise refused(Declined(with_nodes(node, refusal, namespace)))
-        await turns.sleep(POLL_S)
+    node = call.node
+    refusal: Refusal | None = None
+
+    def is_decided() -> bool:
+        nonlocal refusal
+        refusal = node.writes.refusal(call.agent, namespace)
+        return refusal is None or refusal.reason not in (NO_LEASE, NOT_FRESH)
+
+    await node.driver.progressed.until(is_decided, trio.current_time() + START_WAIT_S)
+    if refusal:
+        raise refused(Declined(with_nodes(node, refusal, namespace)))
 
 
 def _require_one_orderer(call: Call, namespace: str) -> None:

@@ -22,7 +22,6 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, Content
 from hive.memory.deltas.delta import ACTION_OF, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
-from hive.node.concurrency import turns
 from hive.node.coordination.outcomes import removal_record
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.coordination.table import KeyTable
@@ -42,8 +41,6 @@ ARRIVAL_S_MAX: Final = 10
 OVERWRITTEN_ARRIVAL_S_MAX: Final = 1
 """A put without a condition builds on the key's value if that comes soon, and else goes ahead."""
 COPY_WAIT_S_MAX: Final = 10
-POLL_S: Final = 0.002
-POLL_S_MAX: Final = 0.2
 
 
 class OrderedKeys:
@@ -67,9 +64,13 @@ class OrderedKeys:
 
         A call that `forgets` does not need a version that is cut off.
         """
-        call, began_s, pause_s, optional = self._call, trio.current_time(), POLL_S, set(overwritten)
+        call = self._call
+        began_s = trio.current_time()
+        optional = set(overwritten)
+        committed = self._node.driver.followers.committed
+        learned_count: int | None = None
         while missing := {key: x.id for key, x in self._table.values.items() if x.is_missing}:
-            if pause_s == POLL_S and (call.acts_as_agent or self._node.settings.agent):
+            if learned_count is None and (call.acts_as_agent or self._node.settings.agent):
                 self._node.driver.tell(Subscribe(call.agent, self._namespace))
             needed = [id for key, id in missing.items() if id and key not in optional]
             needed = [id for id in needed if not (forgets and self._node.store.cut_off(id))]
@@ -82,11 +83,10 @@ class OrderedKeys:
                     hint="try again. If a revocation cut it off, restore it (`hive cut-off list`), "
                     "or write the key without a condition",
                 )
-            row = self._node.store.last_row()
-            await turns.sleep(pause_s)
-            pause_s = min(POLL_S_MAX, pause_s * 2)
-            if row != self._node.store.last_row() or pause_s == POLL_S_MAX:
-                await self._node.key_order.learn(self._table)
+            if learned_count == committed.count:
+                await committed.wait(began_s + limit_s)
+            learned_count = committed.count
+            await self._node.key_order.learn(self._table)
 
     def require_may_put(self, puts: Iterable[tuple[Content, Draft]]) -> None:
         """Checks puts as what they do to their keys, whichever organisation wrote the values."""

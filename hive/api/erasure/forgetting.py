@@ -54,9 +54,9 @@ from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
 from hive.api.erasure.selection import match_of
 from hive.api.lookup import current_in, lives_by_key, require_value
-from hive.api.memories.log import entry
 from hive.api.memories.versions import live_memory
 from hive.api.relocated import find_relocated, follow_key
+from hive.api.watches.entries import entry
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict

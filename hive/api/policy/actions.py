@@ -21,7 +21,6 @@ from hive.api.policy.changes import Changes, changes, exposed_conversations
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.deltas.bodies import ForgetBody
 from hive.node.approvals.pending_writes import written_by
-from hive.node.concurrency import turns
 from hive.node.presentation import views
 from hive.node.presentation.labels import NodeLabels
 from hive.policy.actions import COMMENT_BYTES_MAX, VOTE, WITHDRAW, Action, approver_of
@@ -33,7 +32,6 @@ from hive.protocol.policy.proposals import signed_vote
 from hive.trust.identity.departures import departures
 from hive.trust.verification.chain import Chain
 
-POLL_S: Final = 0.01
 REFRESH_S: Final = 1.0
 WAIT_S: Final = 20
 RECENT_COUNT: Final = 256
@@ -180,10 +178,11 @@ async def policy_approve(
 ) -> ActionView:
     """Sign an approval as the agent; without an agent, the operator signs for the organisation."""
     action = await _vote(call, id, comment, approves=True)
-    with trio.move_on_after(wait_s):
-        while action.state in ("prepared", "approved"):
-            await turns.sleep(POLL_S)
-            action = call.node.approvals.refreshed(action)
+    refreshed = partial(call.node.approvals.refreshed, action)
+    await call.node.driver.progressed.until(
+        lambda: refreshed().state not in ("prepared", "approved"), trio.current_time() + wait_s
+    )
+    action = refreshed()
     found = await _view_with_ids(call, action)
     if "note" in found:
         call.warnings.append(found["note"])

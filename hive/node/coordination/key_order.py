@@ -79,6 +79,10 @@ class _Prefix:
     reviewed_at_s: float = -math.inf
     failed_at_s: float | None = None
     """When the orderer last failed to answer, unless it has answered since."""
+    read_check_count: int = 0
+    """The checks that reads have started."""
+    completed_read_check: int = 0
+    """The number of the last of those that succeeded."""
     lock: trio.Lock = field(default_factory=trio.Lock)
 
     @property
@@ -115,11 +119,17 @@ class KeyOrder(StoreFollower):
         for state in states:
             is_read = any(covers_namespace(state.order.prefix, name) for name in namespaces)
             if is_read and state.failed_at_s is None:
-                with turns.waiting():
-                    async with state.lock:
-                        with suppress(QuorumNotMet, StateError):  # the reads that mark states warn
-                            if state.failed_at_s is None:
-                                await self._check(state)
+                with turns.waiting(), suppress(QuorumNotMet, StateError):  # reads warn of these
+                    await self._check_for_read(state)
+
+    async def _check_for_read(self, state: _Prefix) -> None:
+        """Reads that wait together share the next check, as the watches of one write do."""
+        earlier_count = state.read_check_count
+        async with state.lock:
+            if state.failed_at_s is None and state.completed_read_check <= earlier_count:
+                state.read_check_count += 1
+                await self._check(state)
+                state.completed_read_check = state.read_check_count
 
     async def await_commits(self, stored: Sequence[Held]) -> None:
         """Like `settle`, and gives the writers of these deltas a moment to commit them."""

@@ -43,6 +43,9 @@ class RowEpochs:
 
     async def epoch_of(self, row: int) -> int:
         """The epoch to hand out with a row of this store."""
+        epoch, end = next(reversed(self._ends.items()), (NO_EPOCH, 0))
+        if row <= end and self._is_saved:
+            return epoch
         async with self._lock:
             epoch, end = next(reversed(self._ends.items()), (NO_EPOCH, 0))
             if row > end:

@@ -77,6 +77,11 @@ def decide_aggregate(
     return policy.decide(Request(AGGREGATE, namespace, *who, is_owner, cross_region))
 
 
+def may_use_grants(holders: Holders, agent: Chain) -> bool:
+    """False if the agent can never read more than its capabilities cover."""
+    return any(_is_top(right.prefix, agent, holders) for right in agent.capabilities)
+
+
 def _unconfined(holders: Holders, agent: Chain, at_ms: int, region: str) -> list[Capability]:
     return [
         each

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
+from functools import cache
 from importlib import import_module
 from typing import Final
 
@@ -18,6 +19,7 @@ from starlette.types import ASGIApp, Receive, Scope, Send
 
 from hive.api.service import Api
 from hive.server.http import monitoring, operations
+from hive.server.http.direct import STREAM_PATH
 from hive.server.http.guard import Guard
 from hive.server.http.idempotency import IdempotencyKeys
 from hive.server.http.mcp_route import open_mcp_route
@@ -51,6 +53,12 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
                     others = build(api, guard, endpoint, mcp)
                 return others
 
+        @cache
+        def stream() -> ASGIApp:
+            from hive.server.http.changes import StreamEndpoint
+
+            return guard.around(StreamEndpoint(api))
+
         async def dispatch(scope: Scope, receive: Receive, send: Send) -> None:
             method = scope.get("method")
             if method == "POST" and (match := _OPERATION.fullmatch(scope["path"])):
@@ -58,6 +66,10 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
                 await guard(scope, receive, send)
             elif method in ("GET", "HEAD") and (probe := probes.get(scope["path"])):
                 await probe(scope, receive, send)
+            elif method == "GET" and scope["path"] == STREAM_PATH:
+                if others is None:
+                    await load()  # the stream needs pydantic
+                await stream()(scope, receive, send)
             else:
                 await (others or await load())(scope, receive, send)
 

@@ -1,24 +1,35 @@
-"""The change feed as server-sent events."""
+"""The change feed as server-sent events.
+
+It bypasses FastAPI, whose layers would stay in memory for as long as each stream is open.
+"""
 
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from functools import partial
-from typing import Annotated, Any, Final
+from typing import Any, Final
 
-from fastapi import APIRouter, Query, Request, Response
-from pydantic import BaseModel, Json
+from pydantic import BaseModel, Json, ValidationError
+from starlette.requests import Request
 from starlette.types import Receive, Scope, Send
 
-from hive.api.calls.call import Caller
+from hive.api.calls.schema import ECHO_MAX
 from hive.api.errors import to_problem
 from hive.api.service import Api
-from hive.errors import HiveError
+from hive.api.watches.stream import ChangeStream
+from hive.errors import ConfigError, HiveError
+from hive.node import clocks
 from hive.server.http.operations import while_connected
 from hive.server.http.shedding import mark_idle
 
-STREAM_PATH: Final = "/v1/changes/stream"
-HEARTBEAT_S: Final = 15
+_HEADERS: Final = (
+    (b"content-type", b"text/event-stream; charset=utf-8"),
+    (b"x-accel-buffering", b"no"),
+)
+RETRY_MS_MIN: Final = 1_000
+RETRY_MS_STEP: Final = 16
+"""Each stream names its own delay for reconnecting, of 1 to 5 s, so that clients spread out."""
 
 
 class StreamQuery(BaseModel, extra="forbid"):
@@ -33,49 +44,49 @@ class StreamQuery(BaseModel, extra="forbid"):
     key_prefix: str = ""
 
 
-def router(api: Api) -> APIRouter:
-    """The stream's route."""
-    routes = APIRouter()
+class StreamEndpoint:
+    """An ASGI application. It relies on the HTTP guard for the token and the limits."""
 
-    @routes.get(STREAM_PATH)
-    async def stream(request: Request, query: Annotated[StreamQuery, Query()]) -> Response:
-        query.cursor = request.headers.get("last-event-id") or query.cursor
-        # Read before the headers go out, so that a bad cursor gets an error status.
-        first = await api.call("changes", query.model_dump(), request.auth)
-        mark_idle(request.scope)
-        return _EventStream(api, request.auth, query.model_dump(exclude={"from_start"}), first)
-
-    return routes
-
-
-class _EventStream(Response):
-    """Reads the next page only after sending the last, so a slow client needs no queue."""
-
-    def __init__(
-        self, api: Api, caller: Caller, asked: dict[str, Any], first: dict[str, Any]
-    ) -> None:
-        super().__init__(media_type="text/event-stream", headers={"X-Accel-Buffering": "no"})
-        del self.headers["content-length"]
-        self._api, self._caller, self._asked, self._page = api, caller, asked, first
+    def __init__(self, api: Api) -> None:
+        self._api = api
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        await send({"type": "http.response.start", "status": 200, "headers": self.raw_headers})
-        last = await while_connected(receive, partial(self._follow, send))
-        await send({"type": "http.response.body", "body": (last or "").encode()})
+        stream = await self._start(scope, send)
+        try:
+            await while_connected(receive, partial(stream.follow, partial(_send_page, send)))
+            last = ""
+        except HiveError as error:
+            last = _event("error", to_problem(error))
+        await send({"type": "http.response.body", "body": last.encode()})
 
-    async def _follow(self, send: Send) -> str:
-        while not self._api.node.stop.is_set():
-            cursor = self._page["cursor"]
-            events = "".join(_event("change", each) for each in self._page["changes"])
-            events += f"id: {cursor}\n" + _event("checkpoint", {"cursor": cursor})
-            await send({"type": "http.response.body", "body": events.encode(), "more_body": True})
-            arguments = self._asked | {"cursor": cursor, "wait_s": HEARTBEAT_S}
-            try:
-                self._page = await self._api.call("changes", arguments, self._caller)
-            except HiveError as error:
-                return _event("error", to_problem(error))
-        return ""
+    async def _start(self, scope: Scope, send: Send) -> ChangeStream:
+        """Reads before the headers go out, so that a bad cursor gets an error status."""
+        mark_idle(scope)
+        stream, first = await ChangeStream.open(self._api, _arguments(scope), scope["auth"])
+        await send({"type": "http.response.start", "status": 200, "headers": list(_HEADERS)})
+        retry_ms = RETRY_MS_MIN + RETRY_MS_STEP * clocks.entropy(1)[0]
+        await _send_page(send, first, f"retry: {retry_ms}\n")
+        return stream
 
 
-def _event(name: str, data: object) -> str:
-    return f"event: {name}\ndata: {json.dumps(data)}\n\n"
+def _arguments(scope: Scope) -> dict[str, Any]:
+    request = Request(scope)
+    try:
+        query = StreamQuery.model_validate(dict(request.query_params))
+    except ValidationError as error:
+        first = error.errors()[0]
+        name = str(first["loc"][-1])[:ECHO_MAX]
+        raise ConfigError(f"{name!r}: {first['msg']}", hint="/docs lists the parameters") from None
+    query.cursor = request.headers.get("last-event-id") or query.cursor
+    return query.model_dump()
+
+
+async def _send_page(send: Send, page: Mapping[str, Any], fields: str = "") -> None:
+    cursor = page["cursor"]
+    events = "".join(_event("change", change) for change in page["changes"])
+    events += f"id: {cursor}\n" + _event("checkpoint", {"cursor": cursor}, fields)
+    await send({"type": "http.response.body", "body": events.encode(), "more_body": True})
+
+
+def _event(name: str, data: object, fields: str = "") -> str:
+    return f"event: {name}\ndata: {json.dumps(data)}\n{fields}\n"

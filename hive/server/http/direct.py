@@ -1,4 +1,4 @@
-"""Serves the plain `POST /v1/OPERATION` requests of a connection without hypercorn.
+"""Serves plain `POST /v1/OPERATION` requests and the change stream without hypercorn.
 
 Hypercorn spends two tasks, a channel and about twenty task switches on a request. Here the
 connection's own task calls the application. Only the narrow form of `_HEAD` is accepted, whose
@@ -24,8 +24,12 @@ HEAD_BYTES_MAX: Final = 16 * 1_024
 RECEIVE_BYTES: Final = 64 * 1_024
 BODY_BUFFERED: Final = "hive.body_buffered"
 """A key of the scope: true if the whole body arrived with the head, so reading it cannot block."""
-_START: Final = b"POST /v1/"
-_HEAD: Final = re.compile(rb"POST (/v1/\w++) HTTP/1\.1\r\n((?:[\w-]++: [ -~]*+\r\n)+)\r\n")
+STREAM_PATH: Final = "/v1/changes/stream"
+_STARTS: Final = (b"POST /v1/", b"GET " + STREAM_PATH.encode())
+_HEAD: Final = re.compile(
+    rb"(?:POST (?P<operation>/v1/\w++)|GET /v1/changes/stream(?:\?(?P<query>[!-~]*+))?)"
+    rb" HTTP/1\.1\r\n(?P<headers>(?:[\w-]++: [ -~]*+\r\n)+)\r\n"
+)
 _HEAD_END: Final = re.compile(rb"\n\r?\n")
 _LEFT_TO_HYPERCORN: Final = frozenset({b"transfer-encoding", b"expect", b"upgrade"})
 _CLOSED: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
@@ -44,6 +48,7 @@ class DirectServer:
         self._body_left = 0
         self._is_body_read = self._is_answered = self._is_last = False
         self._head = b""
+        self._is_chunked = False
 
     async def serve(self) -> bool:
         """Returns True to hand the connection to hypercorn, and False to close it."""
@@ -72,7 +77,7 @@ class DirectServer:
             if self.unread:  # pipelined requests must not keep other tasks from running
                 await trio.lowlevel.checkpoint()
             while (
-                _START.startswith(self.unread[: len(_START)])
+                any(start.startswith(self.unread[: len(start)]) for start in _STARTS)
                 and len(self.unread) < HEAD_BYTES_MAX
                 and not _HEAD_END.search(self.unread, max(0, searched - 2))
             ):
@@ -85,9 +90,11 @@ class DirectServer:
         """Consumes the head of a plain request. It leaves any other unread."""
         if not (head := _HEAD.match(self.unread, 0, HEAD_BYTES_MAX)):
             return None
-        lines = [line.partition(b":") for line in head[2].splitlines()]
+        lines = [line.partition(b":") for line in head["headers"].splitlines()]
         headers = {name.lower(): value.strip() for name, _, value in lines}
-        length, connection = headers.get(b"content-length", b""), headers.get(b"connection", b"")
+        path = head["operation"] or STREAM_PATH.encode()
+        length = headers.get(b"content-length", b"" if head["operation"] else b"0")
+        connection = headers.get(b"connection", b"")
         if (
             len(headers) < len(lines)
             or b"host" not in headers
@@ -103,10 +110,10 @@ class DirectServer:
             "type": "http",
             "asgi": {"spec_version": "2.1", "version": "3.0"},
             "http_version": "1.1",
-            "method": "POST",
-            "path": head[1].decode(),
-            "raw_path": head[1],
-            "query_string": b"",
+            "method": "POST" if head["operation"] else "GET",
+            "path": path.decode(),
+            "raw_path": path,
+            "query_string": head["query"] or b"",
             "headers": list(headers.items()),
             "state": dict(self._scope["state"]),
             BODY_BUFFERED: len(self.unread) >= self._body_left,
@@ -140,7 +147,12 @@ class DirectServer:
         if message["type"] == "http.response.start":
             self._head = self._response_head(message["status"], message["headers"])
             return
-        data, self._head = self._head + message.get("body", b""), b""
+        body = message.get("body", b"")
+        if self._is_chunked:
+            body = b"%x\r\n%b\r\n" % (len(body), body) if body else b""
+            body += b"" if message.get("more_body") else b"0\r\n\r\n"
+        data = self._head + body
+        self._head = b""
         if data:
             with suppress(*_CLOSED):  # the next read fails too, and ends the connection
                 await self._stream.send_all(data)
@@ -148,7 +160,10 @@ class DirectServer:
 
     def _response_head(self, status: int, headers: list[tuple[bytes, bytes]]) -> bytes:
         known = dict(headers)
-        self._is_last |= b"content-length" not in known or b"connection" in known
+        self._is_chunked = b"content-length" not in known
+        if self._is_chunked:
+            headers = [*headers, (b"transfer-encoding", b"chunked")]
+        self._is_last |= self._is_chunked or b"connection" in known
         closing = [(b"connection", b"close")] * (self._is_last and b"connection" not in known)
         lines = list(map(b": ".join, (*headers, *self._config.response_headers("h11"), *closing)))
         head = b"HTTP/1.1 %d \r\n%b\r\n\r\n" % (status, b"\r\n".join(lines))

@@ -7,7 +7,8 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 from hive.api.calls.operation import Operation
 from hive.api.calls.schema import Schema, compile_type
 from hive.api.registry import operations
-from hive.server.http.changes import STREAM_PATH, StreamQuery
+from hive.server.http.changes import StreamQuery
+from hive.server.http.direct import STREAM_PATH
 from hive.server.http.idempotency import KEY_PATTERN
 from hive.server.http.openapi_tags import tag_of
 from hive.server.http.problems import JSON, PROBLEM_JSON

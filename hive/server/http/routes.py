@@ -14,6 +14,7 @@ from hive.api.calls.schema import ECHO_MAX
 from hive.api.service import Api
 from hive.errors import ConfigError, NotFound
 from hive.server.http import changes, monitoring, oauth, reference
+from hive.server.http.direct import STREAM_PATH
 from hive.server.http.guard import Guard
 from hive.server.http.problems import Rejected, problem
 
@@ -33,7 +34,9 @@ def build(
     app.add_route("/v1/{name}", operation, ["POST"])
     app.routes.extend(oauth.routes(api))
     app.include_router(monitoring.router(api))
-    app.include_router(changes.router(api))
+    stream = Route(STREAM_PATH, changes.StreamEndpoint(api))
+    stream.methods = {"GET"}  # the argument would add HEAD
+    app.routes.append(stream)
     app.include_router(reference.router())
     return app
 

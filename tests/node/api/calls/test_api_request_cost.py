@@ -4,8 +4,8 @@ import pytest
 
 from hive import ConfigError, connect, initialise
 from hive.api.calls import bounds
-from hive.api.memories import log
 from hive.api.registry import operations
+from hive.api.watches import feed
 from hive.search import question
 
 
@@ -42,7 +42,7 @@ def test_a_watch_analyses_its_query_once_for_all_deltas(hive, monkeypatch):
 def test_a_scan_ends_at_its_work_limit_and_its_cursor_skips_nothing(
     hive, monkeypatch, limit, wanted
 ):
-    monkeypatch.setattr(log, limit, 64)
+    monkeypatch.setattr(feed, limit, 64)
     pages = [hive.changes(from_start=True, wait_s=60, **wanted)]
     assert (pages[0]["changes"], pages[0]["has_more"]) == ([], True)
     while pages[-1].get("has_more"):

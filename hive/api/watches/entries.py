@@ -1,0 +1,48 @@
+"""Renders deltas as entries of the log and of the change feed."""
+
+from __future__ import annotations
+
+from typing import TypeVar, cast
+
+from hive.api.calls.call import Call
+from hive.api.calls.results import Change, Entry
+from hive.api.watches.events import Event
+from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, searchable_text
+from hive.memory.deltas.log import Held
+from hive.memory.deltas.metadata import parse_metadata
+from hive.node.presentation import views
+
+E = TypeVar("E", bound=Entry)
+
+
+def entry(call: Call, held: Held) -> Entry:
+    """A delta as a line of the log."""
+    now = call.node.retention.as_of_now(held)
+    return cast(
+        "Entry", call.node.render.log_entry(now) | ({} if now is held else {"state": "expired"})
+    )
+
+
+def change_of(call: Call, event: Event) -> Change:
+    """An event as an entry of the change feed."""
+    targets = [id.hex() for id in event.targets]
+    change = cast("Change", {**entry(call, event.held), "targets": targets})
+    if content := views.content_in(call.node.retention.as_of_now(event.held).delta):
+        change["metadata"] = parse_metadata(content.metadata)
+        if content.key is not None:
+            change["key"] = content.key
+        if event.held.delta.id in call.node.graph.uncommitted:
+            change["state"] = "uncommitted"
+    if event.name:
+        change["event"], change["reason"] = event.name, event.reason
+    if event.about:
+        change["about"] = _with_link_text(entry(call, event.about), event.about)
+    return _with_link_text(change, event.held) if event.name == "link" else change
+
+
+def _with_link_text(line: E, held: Held) -> E:
+    body = views.body_of(held.delta)
+    if isinstance(body, LinkBody | LinkBodyV2):
+        text = searchable_text(body)
+        line["text"], line["is_cut"] = text[: views.LINE_TEXT_MAX], len(text) > views.LINE_TEXT_MAX
+    return line

@@ -1,0 +1,224 @@
+"""One caller's position in the change feed: it reads pages, and waits for more."""
+
+from __future__ import annotations
+
+import math
+from collections import ChainMap
+from collections.abc import Iterator, Sequence
+from contextlib import contextmanager, suppress
+from typing import Final
+
+import trio
+
+from hive.api.calls.call import Call
+from hive.api.calls.cursors import seal_cursor
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.results import Change, Changes
+from hive.api.watches.dispatcher import Dispatcher
+from hive.api.watches.entries import change_of
+from hive.api.watches.events import Event, plain_event
+from hive.api.watches.feed_filter import FeedFilter
+from hive.api.watches.topic import Topic
+from hive.api.watches.waiter import Waiter
+from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.node.storage.row_epochs import NO_EPOCH
+from hive.protocol.ports import Row
+from hive.search.embedders.errors import ModelUnavailable
+from hive.trust.capability import covers_namespace
+
+SCAN_COUNT: Final = 32
+SCAN_ROWS_MAX: Final = 65_536
+"""One call examines at most so many deltas, readable or not."""
+FILTERED_ROWS_MAX: Final = 4_096
+FILTERED_BYTES_MAX: Final = 4 * 2**20
+"""One call tests at most so many deltas against a query or filter, with bodies of this size."""
+REMOTE_POLL_S: Final = 2
+REMOTE_LAG_MS: Final = 3_600_000
+"""How late a delta may reach another holder and still be reported."""
+
+
+@dataclass(slots=True)
+class Position:
+    """The last row examined; for other holders, the oldest stamp wanted and the last event sent."""
+
+    row: int
+    since_ms: int
+    seen_us: int = 0
+    epoch: int = NO_EPOCH
+
+    @classmethod
+    def parse(cls, position: bytes, now_ms: int) -> Position:
+        row, *remote = (int.from_bytes(position[at : at + 8]) for at in range(0, len(position), 8))
+        epoch = remote.pop() if len(remote) % 2 else NO_EPOCH
+        since_ms, seen_us = remote or (now_ms, 0)
+        return cls(row, since_ms, seen_us, epoch)
+
+    def to_bytes(self, *, is_remote: bool) -> bytes:
+        fields = (self.row, self.since_ms, self.seen_us) if is_remote else (self.row,)
+        return b"".join(each.to_bytes(8) for each in (*fields, self.epoch))
+
+
+@dataclass(slots=True)
+class _Work:
+    """What one call has examined so far."""
+
+    rows: int = 0
+    filtered_rows: int = 0
+    filtered_bytes: int = 0
+
+    @property
+    def is_spent(self) -> bool:
+        return (
+            self.rows >= SCAN_ROWS_MAX
+            or self.filtered_rows >= FILTERED_ROWS_MAX
+            or self.filtered_bytes >= FILTERED_BYTES_MAX
+        )
+
+
+@dataclass(slots=True)
+class Feed:
+    """It lasts for one long poll or one stream."""
+
+    call: Call
+    prefix: str
+    count: int
+    cursor_key: bytes
+    at: Position
+    topic: Topic | None
+    only: FeedFilter | None
+    asks_remote_at: float
+    """When other holders are asked next; infinite if they never are."""
+    is_behind: bool = False
+    """The last read ended at its count or its work limit."""
+    _compared_row: int | None = None
+    """The next read ends here, because the dispatcher has compared these rows with the query."""
+
+    async def next_page(self, wait_s: float = 0) -> Changes:
+        """The next changes. It waits up to `wait_s` for the first."""
+        call = self.call
+        deadline = trio.current_time() + wait_s
+        page: Changes = {"changes": [], "cursor": ""}
+        work = _Work()
+        while True:
+            call.authorise()
+            await self._read(page, work)
+            is_over = work.is_spent or trio.current_time() >= deadline or call.node.stop.is_set()
+            if page["changes"] or is_over:
+                page["cursor"] = await self._cursor()
+                return page
+            await self.prepare_to_wait()
+            with self.waiting() as waiter:
+                await waiter.wait(min(deadline, self.asks_remote_at))
+
+    async def prepare_to_wait(self) -> None:
+        """Lets the dispatcher compare writes with the query."""
+        if self.topic:
+            with suppress(ModelUnavailable):  # the next write wakes the watch, which reports it
+                await self.topic.load_matcher()
+
+    @contextmanager
+    def waiting(self) -> Iterator[Waiter]:
+        """Waits with the dispatcher. Afterwards, the feed skips the rows that were ruled out."""
+        waiter = Waiter(self.call, self.prefix, self.topic, self.only, self.at.row)
+        if self.call.node.stop.is_set():
+            waiter.woken.set()
+            yield waiter
+            return
+        with Dispatcher.of(self.call).registered(waiter):
+            yield waiter
+        self.at.row = waiter.row
+        if waiter.examined and self.topic:
+            verdicts = filter(None, map(waiter.examined.verdicts.get, waiter.prefixes))
+            self.topic.verdicts = ChainMap(*verdicts) if waiter.matcher else {}
+            self._compared_row = waiter.examined.last_row
+        waiter.examined = None
+
+    async def cursor_of(self, waiter: Waiter) -> str:
+        """The cursor during `waiting`."""
+        if dispatcher := self.call.shared.dispatcher:
+            self.at.row = dispatcher.row_of(waiter)
+        return await self._cursor()
+
+    async def _cursor(self) -> str:
+        self.at.epoch = await self.call.node.storage.row_epochs.epoch_of(self.at.row)
+        is_remote = self.asks_remote_at < math.inf
+        return seal_cursor(self.cursor_key, self.at.to_bytes(is_remote=is_remote))
+
+    async def _read(self, page: Changes, work: _Work) -> None:
+        store = self.call.node.store
+        page["changes"] = await self._scan(self._compared_row or store.last_row(), work)
+        self._compared_row = None
+        if work.is_spent and self.at.row < store.last_row():
+            page["has_more"] = True
+        if self.topic:
+            self.topic.verdicts = {}
+            if self.asks_remote_at <= trio.current_time():
+                await self._add_remote(self.topic, page)
+                is_full = len(page["changes"]) == self.count
+                self.asks_remote_at = trio.current_time() + (0 if is_full else REMOTE_POLL_S)
+            self.call.shared.watches.put(self.topic.state)
+        if self.only:
+            self.call.shared.watches.put(self.only.state)
+        self.is_behind = work.is_spent or len(page["changes"]) == self.count
+
+    async def _scan(self, last: int, work: _Work) -> list[Change]:
+        """The readable changes up to a row. It advances the position."""
+        found: list[Change] = []
+        node = self.call.node
+        at = self.at
+        while at.row < last and not work.is_spent:
+            batch = node.store.rows_after(Row(at.row), min(SCAN_COUNT, last - at.row))
+            for event in await self._events_in(batch, work):
+                found.append(change_of(self.call, event))
+                node.driver.followers.confirm([event.held.row])
+                if len(found) == self.count:
+                    at.row = event.held.row
+                    return found
+            at.row = batch[-1].row if batch else last  # empty if the last rows were truncated
+            if at.row < last:
+                await trio.lowlevel.checkpoint()
+        return found
+
+    async def _events_in(self, batch: Sequence[Held], work: _Work) -> Sequence[Event]:
+        call = self.call
+        names = {held.delta.header.namespace for held in batch}
+        names = {
+            name for name in names if covers_namespace(self.prefix, name) and call.may_read(name)
+        }
+        readable = [held for held in batch if held.delta.header.namespace in names]
+        readable = [held for held in readable if held.delta.header.kind != Kind.READS]
+        await call.node.key_order.await_commits(readable)
+        work.rows += len(batch)
+        if self.topic or self.only:
+            work.filtered_rows += len(readable)
+        if self.only:
+            work.filtered_bytes += sum(len(held.delta.body or b"") for held in readable)
+        if self.topic is None:
+            return await self._passing([plain_event(call, held) for held in readable])
+        compared = self.topic.compared_characters
+        events = await self.topic.relevant(readable)
+        work.filtered_bytes += self.topic.compared_characters - compared
+        return await self._passing(events)
+
+    async def _add_remote(self, topic: Topic, page: Changes) -> None:
+        call = self.call
+        at = self.at
+        events, page["reach"] = await topic.remote(at.since_ms)
+        now_us = max(call.now_ms * 1_000, at.seen_us + 1)
+        seen = {topic.first_seen_us(event, now_us): event for event in await self._passing(events)}
+        new = sorted(seen_us for seen_us in seen if seen_us > at.seen_us)
+        room = self.count - len(page["changes"])
+        for at.seen_us in new[:room]:
+            page["changes"].append(change_of(call, seen[at.seen_us]))
+        if len(new) <= room and page["reach"]["complete"]:
+            at.since_ms = max(at.since_ms, call.now_ms - REMOTE_LAG_MS)
+
+    async def _passing(self, events: Sequence[Event]) -> Sequence[Event]:
+        if (only := self.only) is None:
+            return events
+        verdicts = await paced_map(
+            lambda event: only.passes(event.held, event.targets, event.about), events
+        )
+        return [event for event, passes in zip(events, verdicts, strict=True) if passes]

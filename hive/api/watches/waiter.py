@@ -1,0 +1,114 @@
+"""A watch that waits for a change, and the rights under which it waits."""
+
+from __future__ import annotations
+
+from collections.abc import Hashable
+from typing import TYPE_CHECKING
+
+import trio
+
+from hive.api.calls.call import Call
+from hive.api.watches.feed_filter import FeedFilter
+from hive.api.watches.topic import Topic
+from hive.errors import HiveError
+from hive.node.concurrency import turns
+from hive.protocol.state.access import may_use_grants
+from hive.trust.capability import RECALL, covers_namespace
+
+if TYPE_CHECKING:
+    from hive.api.watches.index import Examined
+
+
+def rights_version(call: Call) -> Hashable:
+    """Changes with each revocation, policy or workload rule. It is the same for every call."""
+    node = call.node
+    return (
+        node.trust.version,
+        node.trust.revocation_index,
+        node.access.policies.revision,
+        node.workloads.rules.version,
+        call.shared.tokens.removed_count,
+    )
+
+
+class Waiter:
+    """One wait of one watch. Creating it raises if the caller is no longer authorised."""
+
+    def __init__(
+        self, call: Call, prefix: str, topic: Topic | None, only: FeedFilter | None, row: int
+    ) -> None:
+        self.call = call
+        self.topic = topic
+        self.matcher = topic.matcher if topic else None
+        self.only = only
+        self.row = row
+        """No delta up to this row is news to the watch. The dispatcher may know a later one."""
+        self.checked_row = row
+        """The watch's row when its rights were last found unchanged."""
+        self.examined: Examined | None = None
+        """The batch of deltas that woke it."""
+        self.woken = trio.Event()
+        self._prefix = prefix
+        self._authorise()
+        self._agents = call.node.records.local_agents
+        self._agent = None if call.sees_everything else call.agent
+        self._record = self._agent and self._agents.get(self._agent)
+        self.prefixes = self._readable_prefixes()
+        """They cover every watched namespace that the caller may read."""
+
+    async def wait(self, deadline: float) -> bool:
+        """Returns whether it was woken before the deadline."""
+        with turns.waiting(), trio.move_on_at(deadline):
+            await self.woken.wait()
+        return self.woken.is_set()
+
+    def is_checked(self, version: Hashable, now_ms: int) -> bool:
+        """Whether nothing has happened that could change its rights."""
+        is_expired = 0 < self._expires_at_ms <= now_ms
+        return version == self._version and not is_expired and self._has_same_record()
+
+    def recheck(self) -> bool:
+        """Whether the caller is still authorised, and `prefixes` is still right."""
+        try:
+            self._authorise()
+            is_same = self._has_same_record() and self.prefixes == self._readable_prefixes()
+        except HiveError:  # the watch raises it again when it wakes
+            is_same = False
+        if not is_same:
+            self._version = None
+        return is_same
+
+    def may_read(self, namespace: str) -> bool:
+        """True in case of doubt, since a watch that wakes makes the check itself."""
+        try:
+            return (
+                self.call.may_read(namespace) or not self.recheck() or self.call.may_read(namespace)
+            )
+        except HiveError:
+            return True
+
+    def _has_same_record(self) -> bool:
+        return self._agent is None or self._agents.get(self._agent) == self._record
+
+    def _authorise(self) -> None:
+        call = self.call
+        call.authorise()
+        ends_ms = [call.caller.expires_at_ms]
+        if call.caller.token_hash:
+            ends_ms.append(call.shared.tokens.require(call.caller.token_hash)["expires_at_ms"])
+        if not call.sees_everything:
+            ends_ms.append(call.node.trust.accepted_until_ms(call.chain) + 1)
+        self._expires_at_ms = min(filter(None, ends_ms), default=0)
+        self._version: Hashable = rights_version(call)
+
+    def _readable_prefixes(self) -> tuple[str, ...]:
+        call = self.call
+        watched = self._prefix
+        if call.sees_everything:
+            return (watched,)
+        chain = call.agent_chain
+        held = [right.prefix for right in chain.capabilities if right.actions & RECALL]
+        is_covered = any(covers_namespace(prefix, watched) for prefix in held)
+        if is_covered or may_use_grants(call.node.access.holders, chain):
+            return (watched,)
+        return tuple(dict.fromkeys(prefix for prefix in held if covers_namespace(watched, prefix)))
