@@ -220,9 +220,15 @@ class IssuerService:
         self, subject: AgentRecord | NodeRecord
     ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey] | None:
         """The signer that may revoke or rotate `subject`: the issuer, or its issuing node."""
-        issuer, node_as_issuer = self.issuer(), self.node_as_issuer()
-        if issuer is not None or node_as_issuer is None or not isinstance(subject, AgentRecord):
-            return issuer
+        return self.issuer() or self._own_node_if_parent_of(subject)
+
+    def _own_node_if_parent_of(
+        self, subject: object
+    ) -> tuple[Signed[NodeRecord], StoredKey] | None:
+        """`node_as_issuer`, if the record is an agent's and this node's own key signed it."""
+        node_as_issuer = self.node_as_issuer()
+        if node_as_issuer is None or not isinstance(subject, AgentRecord):
+            return None
         parent = self.trust.recalled(RecordId(subject.parent_record))
         issued_by = getattr(parent.record, "inception", b"") if parent else b""
         return node_as_issuer if issued_by == node_as_issuer[0].record.inception else None
@@ -558,7 +564,7 @@ class IssuerService:
             return self._found(letter), b""
         if letter.kind == FIND_NODE:
             return self._found_node(letter), b""
-        parent, held = self._parent_for(letter.kind)
+        parent, held = self._parent_for(letter)
         old = self.trust.recalled(RecordId(letter.record_id))
         chain = self.trust.chain_of(RecordId(letter.record_id))
         if old is None or chain is None:
@@ -590,8 +596,15 @@ class IssuerService:
         records = (*self.path_to(parent.id), made.to_bytes())
         return RenewalReply(records, leaf, ""), made.to_bytes()
 
-    def _parent_for(self, kind: str) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
-        return self.require_agent_parent() if kind == RENEW_AGENT else self._require_issuer()
+    def _parent_for(
+        self, letter: RenewalLetter
+    ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
+        """An agent stays under the node that issued it, also once that node has the issuer key."""
+        if letter.kind != RENEW_AGENT:
+            return self._require_issuer()
+        old = self.trust.recalled(RecordId(letter.record_id))
+        own_node = self._own_node_if_parent_of(old.record) if old else None
+        return own_node or self.require_agent_parent()
 
     def _found_node(self, letter: RenewalLetter) -> RenewalReply:
         """The trust chain of a node that lost its store. Any node of any organisation answers."""

@@ -42,7 +42,14 @@ from hive.store.lmdb import read_only
 from hive.store.lmdb.consistency import Finding, check
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.transport.addresses import format_address
-from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RootRecord
+from hive.trust.records import (
+    AgentRecord,
+    IssuerRecord,
+    NodeRecord,
+    OrgRecord,
+    RevocationRecord,
+    RootRecord,
+)
 from hive.trust.revocation import ROTATED
 from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import Digest, RecordId
@@ -357,8 +364,9 @@ def _ended_by(node: Node, record: RecordId, otherwise: Reason) -> Reason:
     if chain.issuer in revoked_issuers(node.trust):
         remedy = f"Its issuer or organisation was revoked, and {ENROL_ANEW}."
         return replace(refusals.REVOKED, remedy=remedy)
-    ended = node.trust.locally_ended_by(chain)
-    if ended is not None and ended.reason == ROTATED:
+    ids = set(node.trust.revocations_of(chain)).difference(node.trust.own_exits())
+    records = (signed.record for signed in map(node.trust.signed, ids) if signed)
+    if all(isinstance(record, RevocationRecord) and record.reason == ROTATED for record in records):
         return replace(refusals.REVOKED, remedy=f"{ROTATED_AWAY[0].upper()}{ROTATED_AWAY[1:]}.")
     return refusals.REVOKED
 
