@@ -96,6 +96,16 @@ class Import(Command):
 
 
 @dataclass(frozen=True, slots=True)
+class KeepSealed(Command):
+    """Keeps those deltas from a file that only a seal of this organisation excludes, as cut off.
+
+    `Imported` counts those that are now kept or have no text to keep.
+    """
+
+    envelopes: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Announce(Command):
     """Publishes this node's new peer record after an address change; answered by `Done`."""
 

@@ -15,7 +15,7 @@ from hive.errors import ConfigError, StateError
 from hive.memory.deltas.log import State
 from hive.node.monitoring.postgres import status
 from hive.node.presentation.views import View
-from hive.protocol.commands import Import, Imported
+from hive.protocol.commands import Import, Imported, KeepSealed
 from hive.protocol.consensus.service import RestoreLog
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped
 from hive.store.postgres.progress import ATTACHED_META, is_attached
@@ -62,6 +62,9 @@ async def postgres_restore(
         before = absent = await _import_missing(call, follower)
         while absent and (left := await _import_missing(call, follower)) < absent:
             absent = left  # a delta may depend on one that comes later
+        admitted = before - absent
+        cut_off = await _import_missing(call, follower, KeepSealed) if absent else 0
+        absent -= cut_off
         if absent and not discard_refused:
             raise StateError(
                 f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
@@ -72,7 +75,14 @@ async def postgres_restore(
         await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
         await follower.mark_stale()  # the previous owner may have left erased rows in the files
     await follower.catch_up()
-    return {"deltas": count, "admitted": before - absent, "discarded": absent}
+    result: View = {"deltas": count, "admitted": admitted, "discarded": absent}
+    if cut_off:
+        result["cut_off"] = cut_off
+        call.warnings.append(
+            f"a revocation cut off {cut_off:,} of the deltas, which this node now keeps for a "
+            "limited time: read them with `hive cut-off list`, and run `hive cut-off restore --all`"
+        )
+    return result
 
 
 @operation(destructive=True)
@@ -111,16 +121,20 @@ async def _restore_governance(call: Call, follower: PostgresFollower, may_discar
         )
 
 
-async def _import_missing(call: Call, follower: PostgresFollower) -> int:
-    """Offers ingress every delta that the store lacks, and returns how many those were."""
+async def _import_missing(
+    call: Call, follower: PostgresFollower, command: type[Import | KeepSealed] = Import
+) -> int:
+    """Passes every delta that the logs lack to a command, and returns the sum of its counts."""
     position: Position = (-1, b"")
-    count, store = 0, call.node.store
+    count = 0
+    store = call.node.store
     while page := await trio.to_thread.run_sync(follower.mirror.deltas_after, position):
         if missing := await trio.to_thread.run_sync(_missing, store, page):
-            answer = await call.node.driver.ask(Import(missing))
+            answer = await call.node.driver.ask(command(missing))
             if not isinstance(answer, Imported):
                 raise refused(answer)
-        position, count = page[-1][0], count + len(missing)
+            count += answer.count
+        position = page[-1][0]
     return count
 
 

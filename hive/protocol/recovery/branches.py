@@ -6,7 +6,7 @@ ingress again.
 
 A holder that was away during a revocation may have the only copy of what the seal cut off. It sends
 that organisation's nodes an empty page unasked, and they fetch the deltas, verify them and keep
-them hidden for the operator.
+them hidden for the operator. `KeepSealed` does the same for the Postgres copy of a retired node.
 """
 
 from __future__ import annotations
@@ -19,8 +19,10 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
 from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
 from hive.memory.proofs.evidence import header_fault
+from hive.protocol.commands import Command, Imported, KeepSealed
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
+from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import WantRecords
@@ -87,6 +89,7 @@ class BranchFetcher(Component):
     """Requests and serves cut-off deltas. `found` says whether to keep a verified new one."""
 
     frames = (WantBranches, Branches)
+    commands = (KeepSealed,)
     version = RECOVERY
 
     def __init__(
@@ -183,17 +186,44 @@ class BranchFetcher(Component):
             leaf = RecordId(delta.header.leaf)
             writer = RecordId(parse_receipt_untrusted(delta.receipt).receipt.node_record)
             missing |= {id: None for id in (leaf, writer) if core.trust.chain_of(id) is None}
-            if core.trust.org_of(leaf) != core.own.org or not seals_of(core, delta):
-                continue
-            is_altered = commitment_of(delta.body) != delta.header.commitment
-            fault = header_fault(core.trust, delta, at_ms, is_cut_off=True)
-            if not (is_altered or fault):
+            if self._is_valid_but_sealed(delta, at_ms):
                 writes.append(PutCutOff(delta, at_ms))
         effects = self.send(sender, WantRecords(tuple(missing)[:64])) if missing else []
         if writes:
             self._keeping = core.tokens.fresh()
             effects.append(self._write_queue.store(self._keeping, tuple(writes)))
         return effects
+
+    def _is_valid_but_sealed(self, delta: Delta, at_ms: int) -> bool:
+        core = self.core
+        is_own = core.trust.org_of(RecordId(delta.header.leaf)) == core.own.org
+        if not is_own or not seals_of(core, delta):
+            return False
+        is_altered = delta.body and commitment_of(delta.body) != delta.header.commitment
+        return not (is_altered or header_fault(core.trust, delta, at_ms, is_cut_off=True))
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        assert isinstance(command, KeepSealed)
+        reader = self.core.reader
+        at_ms = now.wall_us // MILLISECOND_US
+        has_room = not reader.usage().is_warning
+        writes = []
+        settled_count = 0
+        for untrusted in command.envelopes:
+            try:
+                delta = parse_delta_untrusted(untrusted)
+                if not self._is_valid_but_sealed(delta, at_ms):
+                    continue
+            except MalformedFrame:
+                continue  # it is not counted, so the caller reports it as refused
+            if not delta.body or reader.cut_off(delta.id) or was_dropped(reader, delta.header):
+                settled_count += 1
+            elif has_room and self._may_keep_sealed(delta):
+                writes.append(PutCutOff(delta, at_ms))
+        self._keeping = self.core.tokens.fresh()
+        store = self._write_queue.store(self._keeping, tuple(writes))
+        self._write_queue.decline_on_failure(store.token, request)
+        return [store, Reply(request, Imported(settled_count + len(writes)))]
 
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._keeping:  # an expiry, or a forget of another version, may apply to them
