@@ -282,7 +282,10 @@ def certificate(session: Session, case: str, output: Path) -> None:
     for org in issued["former_members"]:
         session.say(f"Not covered: {quoted(org)} is no longer a member, and signs no receipt.")
     if not issued["is_complete"]:
-        session.say("The certificate is incomplete. Repeat the command later, with a new file.")
+        if any(entry["state"].startswith("not_searched:") for entry in issued["entries"]):
+            session.say("The certificate is incomplete: part of its scope was not searched.")
+        else:
+            session.say("The certificate is incomplete. Repeat the command later, with a new file.")
         for state, remedy in REMEDIES.items():
             if any(f"{state} (" in each for each in found["outstanding"]):
                 session.say(f"`{state}`: {remedy}.")

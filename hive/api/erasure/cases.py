@@ -4,7 +4,8 @@ A case does not store its term, only a hash of the term with each matching salte
 match a repeated request to its case, and reveal nothing once the bodies are erased.
 
 A pending write whose node was unreachable has no known body. Until a repeated request has checked
-it, the case keeps a short hash of the term with its action's id.
+it, the case keeps a short hash of the term with its action's id. It does the same for a gap in the
+scope that a repeated request on this node can close.
 
 The short hash has 24 bits.
 """
@@ -20,6 +21,7 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.erasure.receipts import org_names
+from hive.api.erasure.scope_gaps import Gap, gap_with_id
 from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
@@ -46,7 +48,15 @@ class Case:
     A queued write is kept in the same form under its provisional id. Only this node has held it.
     """
     unsearched: dict[str, list[str]] = field(default_factory=dict)
-    """By action id: the namespace of a pending write that could not be searched, and a tag."""
+    """By action id: the namespace of a pending write that could not be searched, and a tag.
+
+    A gap in the scope is kept in the same form, so that earlier releases see an incomplete case.
+    """
+
+    @property
+    def gaps(self) -> dict[str, Gap]:
+        found = (gap_with_id(id, prefix) for id, (prefix, _) in self.unsearched.items())
+        return {gap.id: gap for gap in found if gap}
 
     @property
     def proposals(self) -> dict[bytes, Proposal]:
@@ -120,6 +130,9 @@ async def record_case(
             for each in selection.unsearched
             if (id := each.id.hex()) not in case.pending
         }
+        for gap in (gap.without(selection.term) for gap in selection.gaps):
+            kept_tag = unsearched_tag(gap.id) if gap.is_temporary else ""
+            case.unsearched[gap.id] = [gap.prefix, kept_tag]
         # Earlier releases refuse a field that they do not know, so empty ones are left out.
         fields = {name: value for name, value in asdict(case).items() if value != {}}
         store.apply([PutMeta(_key(case.number), json.dumps(fields).encode())])

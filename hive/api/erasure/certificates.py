@@ -2,7 +2,8 @@
 
 A certificate is JSON. It lists delta ids, each holder's signed receipt for each, the holders that
 gave none, and the trust records of all signers. The issuing node signs the whole document, so
-nobody else can drop an entry or a holder. It has no content, term, namespace or agent name.
+nobody else can drop an entry or a holder. It has no content, term or agent name, and names only
+the namespaces that the node could not search.
 
 Format 2 adds `retired_nodes`. It is used only if there are any: a verifier that does not know them
 must refuse the file, because it would report a complete erasure without showing them.
@@ -31,6 +32,8 @@ FORMAT: Final = "hive-erasure-certificate/1"
 FORMAT_WITH_RETIRED: Final = "hive-erasure-certificate/2"
 ONLY_ON_RETIRED: Final = "only_on_retired_node"
 """The state of a pending write that no remaining node has held."""
+SCOPE_GAP: Final = "not_searched:"
+"""Begins the state of an entry that stands for a prefix. Verifiers would refuse a new key."""
 LABEL: Final = "erasure-certificate"
 PROBLEM_COUNT_MAX: Final = 20
 _HINT: Final = "get the file again from `hive subject certificate` or `hive forget --status --json`"
@@ -50,7 +53,7 @@ class CertifiedEntry(TypedDict):
     state: Annotated[
         str,
         "At the issuing node: forgotten, not_forgotten, not_stored, not_searched or "
-        "only_on_retired_node.",
+        "only_on_retired_node. For a whole prefix, not_searched:CAUSE:PREFIX.",
     ]
     receipts: list[CertifiedReceipt]
     unconfirmed: Annotated[dict[str, str], "The other holders, each with its answer."]
@@ -119,15 +122,19 @@ def is_complete(entries: Sequence[CertifiedEntry]) -> bool:
 def outstanding(certificate: Certificate) -> list[str]:
     """What keeps a certificate from being complete, with the number of entries affected."""
     counts: Counter[str] = Counter()
+    gaps = []
     for entry in certificate["entries"]:
-        if entry["state"] not in ("forgotten", ONLY_ON_RETIRED):
+        if entry["state"].startswith(SCOPE_GAP):
+            cause, _, prefix = entry["state"].removeprefix(SCOPE_GAP).partition(":")
+            gaps.append(f"not searched: {prefix or 'the store'}, {cause}")
+        elif entry["state"] not in ("forgotten", ONLY_ON_RETIRED):
             counts[entry["state"].replace("_", " ")] += 1
         for holder, state in entry["unconfirmed"].items():
             node = certificate["nodes"].get(holder, {})
             counts[f"{node.get('name', holder)} of {node.get('org_name', '?')}: {state}"] += 1
         counts.update(f"no node of {org} is known" for org in entry["orgs_without_known_nodes"])
-    total = len(certificate["entries"])
-    return [f"{what} ({count:,} of {total:,} entries)" for what, count in counts.items()]
+    total = len(certificate["entries"]) - len(gaps)
+    return gaps + [f"{what} ({count:,} of {total:,} entries)" for what, count in counts.items()]
 
 
 def parse_certificate(untrusted: bytes) -> dict[str, Any] | None:

@@ -22,6 +22,7 @@ from hive.api.erasure.certificates import (
     FORMAT_WITH_RETIRED,
     LABEL,
     ONLY_ON_RETIRED,
+    SCOPE_GAP,
     Certificate,
     CertifiedEntry,
     CertifiedRequest,
@@ -31,6 +32,7 @@ from hive.api.erasure.certificates import (
 )
 from hive.api.erasure.copies import COPY_MAY_EXIST, was_copied_without_link
 from hive.api.erasure.holders import Holders
+from hive.api.erasure.scope_gaps import Gap
 from hive.api.relocated import all_copies
 from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
@@ -255,6 +257,7 @@ async def issue_certificate(
     requests: Sequence[CertifiedRequest] = (),
     report_digest: str = "",
     unsearched: Sequence[str] = (),
+    gaps: Sequence[Gap] = (),
 ) -> Certificate:
     """Signs, with the node's key, what `collect_receipts` found for the erased among these ids.
 
@@ -270,6 +273,7 @@ async def issue_certificate(
     contents = _Contents(call)
     entries = await paced_map(lambda id: contents.entry(id, receipts.get(id)), ids)
     entries += map(contents.unsearched_entry, unsearched)
+    entries += [_empty_entry(gap.id, f"{SCOPE_GAP}{gap.cause}:{gap.prefix}") for gap in gaps]
     records = needed_records(node.trust, [issuer.leaf, *contents.cited], node.store.record)
     certificate = Certificate(
         format=FORMAT,

@@ -24,6 +24,7 @@ from hive.api.cut_off.lookup import relatives_of
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
+from hive.api.erasure.scope_gaps import Cause, Gap, scope_gaps
 from hive.api.exports import has_damage
 from hive.api.graph.arguments import scope_of
 from hive.api.memories.versions import version_ids
@@ -90,6 +91,7 @@ class Selection:
     """The versions that are not their memory's current one."""
     unsearched: list[Action] = field(default_factory=list)
     """This organisation's pending writes whose drafts could not be fetched."""
+    gaps: list[Gap] = field(default_factory=list)
 
     @property
     def matches(self) -> list[Match]:
@@ -99,7 +101,7 @@ class Selection:
 async def select(call: Call, term: Term, prefix: str) -> Selection:
     """Everything readable at or below a prefix that concerns the term; raises `StateError` if that
     is more than `MATCH_COUNT_MAX`."""
-    selection = Selection(term)
+    selection = Selection(term, gaps=scope_gaps(call, prefix))
     # First, so that a write that is approved meanwhile is found in the store instead.
     pending = await pending_matches(call, selection, open_writes(call, prefix))
     found = await _in_scope(call, term, prefix)
@@ -120,6 +122,8 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
             taken.update(held.delta.id for held in new)
             _require_few(len(taken))
     selection.groups += pending
+    if DAMAGE_WARNING in call.warnings:
+        selection.gaps.append(Gap(prefix, Cause.DAMAGED))
     return selection
 
 

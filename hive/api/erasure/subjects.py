@@ -36,6 +36,7 @@ from hive.api.erasure.requests import (
     stored_requests,
     term_of,
 )
+from hive.api.erasure.scope_gaps import Cause
 from hive.api.erasure.selection import (
     DAMAGE_WARNING,
     MATCH_COUNT_MAX,
@@ -325,8 +326,17 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     ids += [each.delta.id for each in drafts]
     sent = [await request_view(call, x) for x in await sent_requests(call, bytes.fromhex(found.id))]
     requests = [CertifiedRequest(id=x["id"], to_org=x["to_org"], state=x["state"]) for x in sent]
+    gaps = found.gaps
+    call.warnings += [gap.warning for gap in gaps.values()]
+    unsearched = [id for id in found.unsearched if id not in gaps]
     certificate = await issue_certificate(
-        call, ids, receipts, case=found.id, requests=requests, unsearched=list(found.unsearched)
+        call,
+        ids,
+        receipts,
+        case=found.id,
+        requests=requests,
+        unsearched=unsearched,
+        gaps=list(gaps.values()),
     )
     return {"certificate": certificate, "outstanding": outstanding(certificate)}
 
@@ -354,6 +364,8 @@ async def _select(
     call.warnings += former_holder_warnings(call.node.home, call.node.store, call.node.own.org)
     call.warnings += await unerasable_places(call, term, prefix)
     call.warnings += project_warnings(call.node, term, prefix)
+    # The search itself has warned of damage.
+    call.warnings += [gap.warning for gap in selection.gaps if gap.cause is not Cause.DAMAGED]
     if call.node.settings.strict_interest:
         call.warnings += filter(None, [notice_for(call, prefix)])
     if prefix and not (selection.groups or call.namespaces(prefix, 1)):

@@ -1,0 +1,83 @@
+"""A subject request names what its node cannot see, and its certificate is incomplete."""
+
+from functools import partial
+
+import pytest
+import trio
+
+from hive.api.erasure.certificates import verify_certificate
+from hive.api.erasure.scope_gaps import Cause, Gap
+from hive.memory.erasure.terms import Term
+from hive.node import config
+from hive.node.issuer.enrolment import join
+from simulations.nodes.operators import first_start
+
+
+async def erase_and_certify(world, node, term, **scope):
+    erased = await world.call(node, "subject_erase", term=term, **scope)
+    await world.advance(3)
+    for name in world.running:
+        await world.call(name, "compact")
+    issued = await world.call(node, "subject_certificate", case=erased["case"])
+    report = verify_certificate(issued["certificate"], None, world.now_ms)
+    assert report["is_valid"]
+    assert report["is_complete"] == (not report["outstanding"])
+    return erased, report["outstanding"]
+
+
+@pytest.mark.integration
+def test_a_node_names_the_namespaces_of_other_regions(in_world):
+    async def scenario(world):
+        invited = await world.call("acme-1", "invite", name="acme-3", writer=True, region="us-east")
+        machine = world.add("acme-3")
+        options = {"listen": machine.listen, "run": trio.from_thread.run}
+        await trio.to_thread.run_sync(
+            partial(join, machine.home.path, invited["invite"], **options)
+        )
+        await first_start(machine)
+        await world.settle()
+        for org in ("acme", "bell"):
+            source = f'namespace = "{org}/near"\nregions = ["local"]'
+            await world.call(f"{org}-1", "policy_propose", source=source, approve=True)
+        await world.advance(15)
+        for text, name in (("Bruno", "near/a"), ("Bruno", "orders"), ("Clara", "orders")):
+            await world.call("acme-1", "remember", text=text, namespace=f"acme/{name}")
+        await world.advance(3)
+        erased, outstanding = await erase_and_certify(world, "acme-3", "Bruno")
+        assert Gap("acme/near", Cause.OTHER_REGION).warning in erased["warnings"]
+        assert outstanding == ["not searched: acme/near, other_region"]
+        found = await world.call("acme-3", "subject_find", term="Bruno", prefix="acme/near/a")
+        assert Gap("acme/near/a", Cause.OTHER_REGION).warning in found["warnings"]
+        assert not (await erase_and_certify(world, "acme-3", "Clara", prefix="acme/orders"))[1]
+        assert not (await erase_and_certify(world, "acme-1", "Bruno"))[1]
+
+    in_world(scenario)
+
+
+@pytest.mark.integration
+def test_a_repeated_request_closes_a_temporary_gap_but_not_a_narrow_interest(in_world, monkeypatch):
+    async def scenario(world):
+        for text in ("Bruno", "Clara"):
+            await world.call("acme-2", "remember", text=text, namespace="acme")
+        with monkeypatch.context() as patch:
+            patch.setattr(
+                world.node("acme-2").networking.first_catch_up, "is_pending", lambda: True
+            )
+            first, outstanding = await erase_and_certify(world, "acme-2", "Bruno")
+        assert outstanding == ["not searched: the store, catching_up"]
+        again, outstanding = await erase_and_certify(world, "acme-2", "Bruno")
+        assert (again["case"], outstanding) == (first["case"], [])
+
+        config.amend(world.node("acme-2").home.config_file, interest=("acme",))
+        await world.stop("acme-2")
+        await world.restart("acme-2")
+        await world.advance(15)
+        _, outstanding = await erase_and_certify(world, "acme-2", "Clara")
+        assert outstanding == ["not searched: commons, outside_interest"]
+
+    in_world(scenario)
+
+
+def test_a_kept_gap_does_not_contain_the_term():
+    gap = Gap("acme/eu/bruno-meier/notes", Cause.OTHER_REGION)
+    assert gap.without(Term("Bruno Meier")).prefix == "acme/eu"
