@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import field, replace
 from typing import Protocol
 
@@ -128,6 +128,8 @@ class Core:
     """The peers with an open link, in the order in which they connected."""
     now: Now | None = None
     """The time of the current event, for code that is not handed it; None before the first."""
+    has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
+    """Whether pushes of a peer wait to be handled; see `Peer.attach_inbox`."""
     is_restored: bool = False
     """Whether the store came from a backup."""
 

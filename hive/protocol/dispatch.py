@@ -122,16 +122,19 @@ class Dispatcher(Component):
         return [*self.dispatch(self.ingress.ticked(now), now), *self._review_held_back(now)]
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
+        self.replication.load_meter.ended(token, now.monotonic_us)
         return self.dispatch(self.ingress.verified(token, verdicts, now), now)
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         return self.dispatch(self.ingress.receipt_signed(token, signature, now), now)
 
     def stored(self, token: Token, now: Now) -> Effects:
+        self.replication.load_meter.ended(token, now.monotonic_us)
         self.ingress.stored(token)
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
+        self.replication.load_meter.ended(token, now.monotonic_us)
         self.ingress.store_failed(token)
         return []
 
@@ -162,6 +165,8 @@ class Dispatcher(Component):
 
     def _dispatch_one(self, output: Output, now: Now) -> Effects:
         core = self.core
+        if isinstance(output, Verify | StoreWrites):
+            self.replication.load_meter.began(output.token, now.monotonic_us)
         match output:
             case Verify():
                 return [Verify(core.tokens.route_delta(self, output.token), output.checks)]

@@ -13,7 +13,6 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.envelope import ENVELOPE_BYTES_MAX
-from hive.wire.clock import SECOND_US
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES
@@ -23,8 +22,6 @@ DELTA_COUNT_MAX: Final = 256
 MESSAGE_BYTES: Final = 64 * 1_024
 """Bytes of deltas in one frame, unless one run is larger. Control frames cannot overtake a frame
 that is being sent, and this takes a third of a second at 1.5 Mbit/s."""
-BULK_BYTES: Final = 8 * 1_024
-"""A run of this size is bulk data: if it arrives late, more is probably queued behind it."""
 SLOWEST_BYTES_PER_S: Final = 16_000
 """The slowest supported link, 128 kbit/s."""
 ID_COUNT_MAX: Final = 1_024
@@ -150,13 +147,3 @@ MESSAGES: Final[tuple[type[Record], ...]] = (
     Forks,
     Interest,
 )
-
-
-def bulk_wait_us(run_bytes: int) -> int:
-    """How long after a run the next one may take on the slowest link; 0 if the run is not bulk.
-
-    Asking another peer for the rest before then would send it across the same line twice.
-    """
-    return (
-        SECOND_US + run_bytes * SECOND_US // SLOWEST_BYTES_PER_S if run_bytes >= BULK_BYTES else 0
-    )

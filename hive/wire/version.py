@@ -74,5 +74,8 @@ MEMBER_FRESHNESS: Final = 11
 RANKED_TREES: Final = 11
 """The first version whose nodes shape the broadcast trees by rank, and answer relay probes."""
 
-OWN: Final = Versions(4, 11)
+PACED_LINKS: Final = 12
+"""The first version with flow control for pushes."""
+
+OWN: Final = Versions(4, 12)
 """The versions that this code speaks."""

@@ -46,6 +46,7 @@ NODE_COUNT_MAX: Final = 1_000
 FLEET_NODE_COUNT_MAX: Final = 1_000_000
 LEVELS: Final = ("peers", "fleet")
 SKEW_MAX: Final = 3
+COST_US_MAX: Final = 1_000_000
 NETWORKS: Final = ("lan", "internet")
 UNDRAWN: Final = (
     "lying disk",
@@ -114,6 +115,10 @@ class WorldConfig:
     """Shrinks the DHT's buckets, so that a node meets only some others, as in a larger network."""
     upgraded_percent: int = 75
     """The share of seeds on the current formats. With voters, `pruned_percent` decides instead."""
+    frame_cost_us: int = 0
+    """The CPU time that a node takes for each frame that it receives."""
+    delta_cost_us: int = 0
+    """The CPU time that a node takes for each new delta or trust record."""
 
     def __post_init__(self) -> None:
         if self.level not in LEVELS:
@@ -154,6 +159,8 @@ class WorldConfig:
         _require_between(self, "cluster_skew", 0, SKEW_MAX)
         _require_between(self, "root_holders", 1, KEY_COUNT_MAX)
         _require_between(self, "upgraded_percent", 0, 100)
+        _require_between(self, "frame_cost_us", 0, COST_US_MAX)
+        _require_between(self, "delta_cost_us", 0, COST_US_MAX)
 
     def _check_org_sizes(self) -> None:
         sizes = self.org_sizes

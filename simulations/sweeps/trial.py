@@ -679,7 +679,9 @@ def _build(case: Case, make: PeerFactory, journal: Journal | None) -> World:
             agents=(org.agent(f"agent-{number}"),),
             is_issuer=number < len(settings.orgs),
         )
-        world.add(identity, place)
+        added = world.add(identity, place)
+        added.frame_cost_us = settings.frame_cost_us
+        added.delta_cost_us = settings.delta_cost_us
     return world
 
 

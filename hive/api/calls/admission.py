@@ -75,7 +75,6 @@ async def _require_holders(call: Writer, namespace: str, drafts: Sequence[Draft]
         return
     if any(each.kind != Kind.FORGET for each in drafts):
         if call.node.writes.has_enough_holders(namespace, call.durability):
-            call.node.driver.expect_receipt_request()
             return
         answer = await call.node.driver.ask(CheckWrite(namespace, call.durability))
         if isinstance(answer, Declined):

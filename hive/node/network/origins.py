@@ -13,9 +13,10 @@ from hive.errors import StoreError
 from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.messages import Submit, WantClose
 from hive.protocol.core import Core
-from hive.protocol.dissemination.messages import IHave, Push
-from hive.protocol.messages import MESSAGE_BYTES, Deltas
+from hive.protocol.dissemination.messages import FLOW_LABELS, IHave, Push
+from hive.protocol.messages import MESSAGE_BYTES, Deltas, Records, RevocationList, WantRevocations
 from hive.protocol.reconciliation.messages import Served
+from hive.trust.records import RevocationRecord
 from hive.wire.codec import peek_untrusted
 from hive.wire.ids import DIGEST_BYTES, RecordId
 from hive.wire.schema import label_of_untrusted
@@ -31,6 +32,8 @@ _BULK: Final = (*_FIRST_ENVELOPE, IHave.LABEL, BranchHeads.LABEL)
 _ROUTINE: Final = (Submit.LABEL, WantClose.LABEL, WantBranches.LABEL, BranchHeads.LABEL)
 _GOSSIP: Final = (Push.LABEL, IHave.LABEL)
 _REPLY: Final = (Deltas.LABEL, Served.LABEL)
+_PRIORITY: Final = (*FLOW_LABELS, RevocationList.LABEL, WantRevocations.LABEL)
+_REVOCATION: Final = RevocationRecord.LABEL.encode()
 _LEAF_IN_RUN: Final = (5, 4)
 _LEAF_IN_HEADER: Final = 6
 
@@ -83,6 +86,15 @@ def overtaken_count(untrusted: bytes, newest_first: Iterable[bytes]) -> int:
         else:
             break
     return count if room >= 0 else 0
+
+
+def is_priority(untrusted: bytes) -> bool:
+    """Whether a frame overtakes a backlog: flow control, and whatever may spread a revocation.
+
+    Records are searched for the label instead of decoded. A false match is only handled sooner.
+    """
+    label = label_of_untrusted(untrusted)
+    return label in _PRIORITY or (label == Records.LABEL and _REVOCATION in untrusted)
 
 
 def is_consensus(untrusted: bytes) -> bool:

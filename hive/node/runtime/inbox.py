@@ -6,8 +6,12 @@ large frames do not delay membership, one for proposals and anchors, one for the
 and one for each other organisation whose deltas it relays. Each lane keeps its order, except that
 pushes overtake reconciliation replies.
 
-A node without a lease or without freshness cannot write at all. So each peer has two *urgent* lanes
-for these, which go first, also while the disk lags. Their turns in a row are bounded too.
+A node without a lease or without freshness cannot write at all, and revocations and flow control
+must not wait for a backlog. So each peer has three *urgent* lanes for these, which go first, also
+while the disk lags. Their turns in a row are bounded too.
+
+Other trust records have a lane of their own. Deltas never overtake their sender's records,
+revocations or flow control.
 
 A stream that fills the queue is not read further. For relayed frames that would be unfair: an
 honest relay of one organisation's flood would be blocked with all its other frames. So relayed
@@ -16,6 +20,8 @@ of discovery and governance are dropped once their sender has stopped waiting, a
 a queued governance request, so that an overloaded node can catch up.
 
 Lanes go by sender first and only then by author, because the author is unverified until ingress.
+
+The queue does no I/O. Simulated peers use it too.
 """
 
 from __future__ import annotations
@@ -23,7 +29,8 @@ from __future__ import annotations
 from collections import Counter, OrderedDict, deque
 from collections.abc import Callable
 from dataclasses import field
-from typing import Final, TypeAlias
+from enum import Enum
+from typing import Final, NamedTuple, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
@@ -32,6 +39,7 @@ from hive.node.network.origins import (
     DIRECT,
     ends_reply,
     is_consensus,
+    is_priority,
     is_urgent,
     overtaken_count,
 )
@@ -40,6 +48,7 @@ from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.final_past.roots.branches import WantBranches
 from hive.protocol.consensus.messages import Fetch, Read, Submit
 from hive.protocol.discovery.messages import is_request_untrusted
+from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import (
     DISCOVERY,
     SCOPED_DISCOVERY,
@@ -51,7 +60,7 @@ from hive.protocol.events import (
     StreamClosed,
     StreamOpened,
 )
-from hive.protocol.messages import Records, StatementsWanted
+from hive.protocol.messages import Records, StatementsWanted, WantRecords
 from hive.protocol.policy.leases import LEASE_US
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
@@ -67,6 +76,8 @@ DATAGRAMS_OF_PEER_MAX: Final = 1_024
 oldest is dropped."""
 MARKED_OF_PEER_MAX: Final = 16
 """The most datagrams in one lane that a timer waits for, so that a flood cannot delay timers."""
+TICK_WAIT_US_MAX: Final = SECOND_US
+"""The longest time that a due tick waits for the datagrams that were queued before it."""
 QUESTION_LIFE_US: Final = 2 * SECOND_US
 """How long a discovery request stays useful: its sender waits no longer for one attempt."""
 REQUEST_LIFE_US: Final = {
@@ -84,14 +95,46 @@ RELAYED_BYTES_MAX: Final = 32 * 1024 * 1024
 RELAYED_FRAME_BYTES_MIN: Final = 16 * 1024
 """A relayed frame counts as at least this size, so at most 2,048 are queued."""
 
-_Queued: TypeAlias = tuple[Event, int | None]
-"""An event and the monotonic time at which it becomes stale, if any."""
-_Key: TypeAlias = tuple[PeerId, bytes | None]
-"""A sender and the origin of its frames, None for its datagrams, or one of the urgent lanes."""
-_LEASES: Final = b"leases"
-_FRESHNESS: Final = b"freshness"
+PROBE_BYTES_MAX: Final = 64
+"""A push of up to this size holds no delta."""
+
+
+class _Kind(bytes, Enum):
+    """A kind of lane. The value names its `Flow`."""
+
+    DATAGRAMS = b"datagrams"
+    FRESHNESS = b"freshness"
+    LEASES = b"leases"
+    PRIORITY = b"priority"
+    RECORDS = b"records"
+    CONSENSUS = CONTROL
+    STREAM = DIRECT
+
+
+_OF_DATAGRAMS: Final = (_Kind.DATAGRAMS, _Kind.FRESHNESS)
+_URGENT: Final = (_Kind.LEASES, _Kind.FRESHNESS, _Kind.PRIORITY)
+_NOT_OVERTAKEN: Final = (_Kind.PRIORITY, _Kind.RECORDS)
+_OF_CONSENSUS: Final = (_Kind.LEASES, _Kind.CONSENSUS)
+
+
+class _Key(NamedTuple):
+    sender: PeerId
+    kind: _Kind = _Kind.STREAM
+    origin: bytes = DIRECT
+    """In a `STREAM` lane, the organisation whose deltas the sender relays."""
+
+
+class _Queued(NamedTuple):
+    event: Event
+    number: int
+    """Its position in the order of arrival."""
+    arrived_us: int
+    stale_at_us: int | None
+    is_push: bool
+
+
 _Turns: TypeAlias = "OrderedDict[tuple[bytes, bool], deque[_Lane]]"
-_UNKNOWN_SENDERS: Final[_Key] = (PeerId(b""), None)
+_UNKNOWN_SENDERS: Final = _Key(PeerId(b""), _Kind.DATAGRAMS)
 
 
 @dataclass(slots=True, eq=False)
@@ -105,12 +148,12 @@ class _Lane:
 
     @property
     def group(self) -> tuple[bytes, bool]:
-        return self.org, self.key[1] in (None, _FRESHNESS)
+        return self.org, self.key.kind in _OF_DATAGRAMS
 
     @property
     def flow(self) -> Flow | None:
-        origin = self.key[1]
-        return None if origin is None or origin == _FRESHNESS else (self.org, origin)
+        key = self.key
+        return None if key.kind in _OF_DATAGRAMS else (self.org, key.origin or key.kind.value)
 
 
 class Inbox:
@@ -137,6 +180,8 @@ class Inbox:
         """The counted bytes in each lane of relayed frames, ordered by the lane's latest frame."""
         self._marked: dict[_Lane, int] = {}
         """For each lane, how many of its first events `mark_datagrams` has marked."""
+        self._push_counts: dict[PeerId, int] = {}
+        self._arrival_count = 0
         self._lane_count = 0
         self.bytes_count = 0
         self.dropped_count = 0
@@ -149,9 +194,8 @@ class Inbox:
         """Appends the event to its lane."""
         match event:
             case DatagramOpened():
-                self._put_datagram(
-                    (event.sender, _FRESHNESS if _is_freshness(event) else None), event
-                )
+                kind = _Kind.FRESHNESS if _is_freshness(event) else _Kind.DATAGRAMS
+                self._put_datagram(_Key(event.sender, kind), event)
             case FrameReceived():
                 self._put_frame(event)
             case StreamOpened() | StreamClosed():
@@ -161,43 +205,56 @@ class Inbox:
             case _:
                 self._local.append(event)
 
-    def _put_datagram(self, key: _Key, event: Event) -> None:
-        stale_at = (
-            self._read().monotonic_us + QUESTION_LIFE_US if _is_discovery_request(event) else None
+    def _entry(self, event: Event, life_us: int | None = None) -> _Queued:
+        now_us = self._read().monotonic_us
+        frame = _frame_of(event)
+        is_push = len(frame) > PROBE_BYTES_MAX and label_of_untrusted(frame) == Push.LABEL
+        self._arrival_count += 1
+        return _Queued(
+            event, self._arrival_count, now_us, now_us + life_us if life_us else None, is_push
         )
-        lane = self._append(key, event, stale_at)
+
+    def _put_datagram(self, key: _Key, event: Event) -> None:
+        life_us = QUESTION_LIFE_US if _is_discovery_request(event) else None
+        lane = self._append(key, self._entry(event, life_us))
         if len(lane.events) > DATAGRAMS_OF_PEER_MAX:
             self._removed(lane, lane.events.popleft())
             self.dropped_count += 1
 
-    def _put_frame(self, event: FrameReceived) -> None:
-        sender, untrusted = event.sender, event.untrusted_payload
-        direct = self._lanes.get((sender, DIRECT))
-        origin: bytes | None
+    def _key_of(self, sender: PeerId, untrusted: bytes) -> _Key:
+        direct = self._lanes.get(_Key(sender))
         if direct is not None and direct.barrier_count:
-            origin = DIRECT
-        elif is_consensus(untrusted):
-            self._put_consensus((sender, _LEASES if is_urgent(untrusted) else CONTROL), event)
+            return direct.key
+        if is_consensus(untrusted):
+            return _Key(sender, _Kind.LEASES if is_urgent(untrusted) else _Kind.CONSENSUS)
+        if is_priority(untrusted):
+            return _Key(sender, _Kind.PRIORITY)
+        if label_of_untrusted(untrusted) in (Records.LABEL, WantRecords.LABEL):
+            return _Key(sender, _Kind.RECORDS)
+        if self._relayed and ends_reply(untrusted):
+            return next((lane.key for lane in reversed(self._relayed_by(sender))), _Key(sender))
+        return _Key(sender, origin=self._origin_of(untrusted, self._org_of(sender)))
+
+    def _put_frame(self, event: FrameReceived) -> None:
+        key = self._key_of(event.sender, event.untrusted_payload)
+        if key.kind in _OF_CONSENSUS:
+            self._put_consensus(key, event)
             return
-        elif self._relayed and ends_reply(untrusted):
-            origin = next((lane.key[1] for lane in reversed(self._relayed_by(sender))), DIRECT)
-        else:
-            origin = self._origin_of(untrusted, self._org_of(sender))
-        lane = self._append((sender, origin), event)
-        if origin != DIRECT:
+        lane = self._append(key, self._entry(event))
+        if key.origin != DIRECT:
             self._relayed[lane] = self._relayed.pop(lane, 0) + _weight(event)
             self._shed()
 
     def _put_consensus(self, key: _Key, event: FrameReceived) -> None:
         """Queues a frame. A retransmitted request only prolongs the life of its queued copy."""
         life_us = REQUEST_LIFE_US.get(label_of_untrusted(event.untrusted_payload))
-        stale_at = self._read().monotonic_us + life_us if life_us else None
+        entry = self._entry(event, life_us)
         if life_us and (lane := self._lanes.get(key)):
             for distance in range(1, min(len(lane.events), COPY_DISTANCE_MAX) + 1):
-                if _frame_of(lane.events[-distance][0]) == event.untrusted_payload:
-                    lane.events[-distance] = event, stale_at
+                if _frame_of(lane.events[-distance].event) == event.untrusted_payload:
+                    lane.events[-distance] = entry
                     return
-        self._append(key, event, stale_at)
+        self._append(key, entry)
 
     def _shed(self) -> None:
         """Drops relayed frames above the limit, newest first, so that the rest have no gaps."""
@@ -210,12 +267,13 @@ class Inbox:
             self.dropped_count += 1
 
     def _put_barrier(self, event: StreamOpened | StreamClosed) -> None:
-        key = event.peer, DIRECT
-        consensus = (self._lanes.get((event.peer, each)) for each in (_LEASES, CONTROL))
-        for lane in (*self._relayed_by(event.peer), *consensus):
+        key = _Key(event.peer)
+        records = [self._lanes.get(_Key(event.peer, kind)) for kind in _NOT_OVERTAKEN]
+        consensus = [self._lanes.get(_Key(event.peer, kind)) for kind in _OF_CONSENSUS]
+        for lane in (*records, *self._relayed_by(event.peer), *consensus):
             while lane and lane.events:
-                self._append(key, *self._removed(lane, lane.events.popleft()))
-        direct = self._append(key, event)
+                self._append(key, self._removed(lane, lane.events.popleft()))
+        direct = self._append(key, self._entry(event))
         direct.barrier_count += 1
         if isinstance(event, StreamOpened):
             self._drop_old_backlog(direct)
@@ -227,32 +285,37 @@ class Inbox:
         """
         tail = [lane.events.pop() for _ in range(len(lane.events) - CLOSED_BACKLOG_COUNT_MAX)]
         for queued in reversed(tail):
-            if isinstance(queued[0], FrameReceived):
+            if isinstance(queued.event, FrameReceived):
                 self._removed(lane, queued)
                 self.dropped_count += 1
             else:
                 lane.events.append(queued)
 
     def _relayed_by(self, sender: PeerId) -> list[_Lane]:
-        return [lane for lane in self._relayed if lane.key[0] == sender]
+        return [lane for lane in self._relayed if lane.key.sender == sender]
 
     def _turns_of(self, lane: _Lane) -> _Turns:
-        return self._urgent_turns if lane.key[1] in (_LEASES, _FRESHNESS) else self._turns
+        return self._urgent_turns if lane.key.kind in _URGENT else self._turns
 
-    def _append(self, key: _Key, event: Event, stale_at: int | None = None) -> _Lane:
+    def _append(self, key: _Key, entry: _Queued) -> _Lane:
+        event = entry.event
         lane = self._lanes.get(key)
         if lane is None:
-            lane = self._lanes[key] = _Lane(key, self._org_of(key[0]))
+            lane = self._lanes[key] = _Lane(key, self._org_of(key.sender))
             self._turns_of(lane).setdefault(lane.group, deque()).append(lane)
-        queued = (_frame_of(each) for each, _ in reversed(lane.events))
+        queued = (_frame_of(earlier.event) for earlier in reversed(lane.events))
         passed = overtaken_count(_frame_of(event), queued) if lane.events and lane.flow else 0
-        lane.events.insert(len(lane.events) - passed, (event, stale_at))
+        lane.events.insert(len(lane.events) - passed, entry)
+        if entry.is_push:
+            self._push_counts[key.sender] = self._push_counts.get(key.sender, 0) + 1
         self._lane_count += 1
         self.bytes_count += _frame_bytes(event)
         return lane
 
     def _removed(self, lane: _Lane, waiting: _Queued) -> _Queued:
-        event = waiting[0]
+        event = waiting.event
+        if waiting.is_push and (push_count := self._push_counts.pop(lane.key.sender)) > 1:
+            self._push_counts[lane.key.sender] = push_count - 1
         self._lane_count -= 1
         self.bytes_count -= _frame_bytes(event)
         if lane.barrier_count and not isinstance(event, FrameReceived):
@@ -272,7 +335,17 @@ class Inbox:
 
     def has_frames_of(self, sender: PeerId) -> bool:
         """True if the sender's stream has queued events. Relayed deltas do not count."""
-        return any((sender, each) in self._lanes for each in (DIRECT, CONTROL, _LEASES))
+        kinds = (_Kind.STREAM, *_OF_CONSENSUS, *_NOT_OVERTAKEN)
+        return any(_Key(sender, kind) in self._lanes for kind in kinds)
+
+    def has_pushes_of(self, sender: PeerId) -> bool:
+        """True if deltas that the sender has pushed are queued."""
+        return sender in self._push_counts
+
+    def oldest_wait_us(self, now_us: int) -> int:
+        """The longest that the first frame of any lane has waited; 0 without frames."""
+        arrivals = (lane.events[0].arrived_us for lane in self._lanes.values() if lane.flow)
+        return now_us - min(arrivals, default=now_us)
 
     def mark_datagrams(self) -> None:
         """Marks the datagrams that are queued now, in place of those marked earlier."""
@@ -303,9 +376,9 @@ class Inbox:
             return self._local.popleft()
         self._local_in_a_row = 0
         while lane is not None:
-            event, stale_at = self._pop(lane)
-            if stale_at is None or self._read().monotonic_us < stale_at:
-                return event
+            entry = self._pop(lane)
+            if entry.stale_at_us is None or self._read().monotonic_us < entry.stale_at_us:
+                return entry.event
             self.dropped_count += 1
             lane = self._lane(with_streams)
         return self._local.popleft() if self._local else None
@@ -332,7 +405,16 @@ class Inbox:
             turns[group].remove(lane)
             turns[group].append(lane)
         self.last_flow = lane.flow or self.last_flow
-        return self._removed(lane, lane.events.popleft())
+        source = self._lane_ahead_of(lane) or lane
+        return self._removed(source, source.events.popleft())
+
+    def _lane_ahead_of(self, lane: _Lane) -> _Lane | None:
+        """A lane whose first frame must precede this lane's, and therefore gets its turn."""
+        for kind in _NOT_OVERTAKEN if lane.key.kind is _Kind.STREAM else ():
+            other = self._lanes.get(_Key(lane.key.sender, kind))
+            if other is not None and other.events[0].number < lane.events[0].number:
+                return other
+        return None
 
 
 def _weight(event: Event) -> int:

@@ -88,7 +88,7 @@ class TreeConfig:
     """As `graft_next_us`, after a graft to another region. It should cover a round trip and
     ingress, or two copies cross between the regions.
     """
-    graft_longest_us: int = 5 * SECOND_US
+    graft_longest_us: int = 2 * SECOND_US
     """Upper bound of the adaptive first wait. The wait grows when pushed payloads arrive after
     their announcements, because grafts would then only duplicate them.
     """
@@ -134,7 +134,7 @@ class TreeConfig:
     message_bytes_max: int = MESSAGE_BYTES
     """Bytes of envelopes in one message. A larger delta is sent alone. Must fit in a frame."""
     link_burst_bytes: int = 8 * MEBIBYTE
-    """Burst size of a link's byte budget. Over the budget, the neighbour gets digests instead."""
+    """Burst size of a link's byte budget. Over it, payloads wait; older peers get digests."""
     link_refill_bytes_per_s: int = 8 * MEBIBYTE
     """Refill rate of that budget. A rate above the slowest link's only fills its outbox."""
     link_max: int = 1_024

@@ -32,6 +32,7 @@ _Namespace = Annotated[str, Text(NAMESPACE_BYTES_MAX)]
 _Ids = Annotated[bytes, Octets(0, ID_BYTES * DIGEST_COUNT_MAX)]
 _Peer = Annotated[bytes, Octets(PEER_ID_BYTES, PEER_ID_BYTES)]
 _Peers = Annotated[tuple[bytes, ...], Array(Octets(PEER_ID_BYTES, PEER_ID_BYTES), NAMED_MAX)]
+_Count = Annotated[int, Integer(0, 2**63 - 1)]
 _Layer = Annotated[int, Integer(CELL, RING)]
 _Walk = Annotated[int, Integer(0, WALK_HOPS_MAX)]
 
@@ -79,6 +80,43 @@ class Prune(Record):
     """Undoes the sender's graft for a namespace, or else refuses the receiver's."""
 
     namespace: _Namespace
+
+
+@record("push-credit", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class Credit(Record):
+    """The envelope bytes of the pushes taken from a link, and the time wanted between batches."""
+
+    received_bytes: _Count
+    spacing_ms: Annotated[int, Integer(0, 65_535)]
+
+
+@record("push-sent", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class Sent(Record):
+    """The last `CancelPushes` handled, the envelope bytes pushed on this link, and the number of
+    payloads that wait for credit."""
+
+    cancel_number: _Count
+    sent_bytes: _Count
+    queued_count: _Count
+
+
+@record("push-cancel", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class CancelPushes(Record):
+    """Asks that these ids be announced instead of pushed. It is answered by `Sent`."""
+
+    number: _Count
+    ids: _Ids
+
+
+@record("push-want", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class WantPushes(Record):
+    """Requests announced payloads. Unlike `Graft`, it leaves the edge lazy."""
+
+    ids: _Ids
 
 
 @record("view-join", 1, bytes_max=64)
@@ -145,7 +183,11 @@ class ShuffleReply(Record):
     peers: _Peers
 
 
-TREE_LABELS: Final = (IHave.LABEL, Graft.LABEL, Prune.LABEL)
+FlowMessage = Credit | Sent | CancelPushes | WantPushes
+FLOW_MESSAGES: Final = (Credit, Sent, CancelPushes, WantPushes)
+"""They are sent only to peers that speak `PACED_LINKS`."""
+FLOW_LABELS: Final = tuple(cls.LABEL for cls in FLOW_MESSAGES)
+TREE_LABELS: Final = (IHave.LABEL, Graft.LABEL, Prune.LABEL, *FLOW_LABELS)
 ViewMessage = Join | ForwardJoin | Neighbour | NeighbourReply | Disconnect | Shuffle | ShuffleReply
 VIEW_MESSAGES: Final[dict[str, type[ViewMessage]]] = {
     cls.LABEL: cls

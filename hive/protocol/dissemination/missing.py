@@ -6,12 +6,10 @@ import heapq
 from collections import OrderedDict
 from collections.abc import Callable
 from dataclasses import field
-from typing import NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.limits.backoff import Delays
-from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 
@@ -30,6 +28,14 @@ class MissingId:
     due_at: MonotonicUs
     announced_at: MonotonicUs
     asked: dict[PeerId, int] = field(default_factory=dict)
+    number: int = 0
+    """Its position among all announced ids."""
+    is_pulled: bool = False
+    """Whether its pushes were cancelled; see `pulls`."""
+
+    @property
+    def last_asked(self) -> PeerId | None:
+        return next(reversed(self.asked), None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +48,6 @@ class GraftRequest:
     failed: PeerId | None
 
 
-class _Hold(NamedTuple):
-    since_us: int
-    until_us: int
-    is_long: bool
-
-
 class Missing:
     """The graft timers. Cancelled entries stay in the heap and are skipped when popped."""
 
@@ -56,7 +56,7 @@ class Missing:
         self._lacks: dict[bytes, MissingId] = {}
         self._told_by: dict[PeerId, OrderedDict[bytes, None]] = {}
         self._due: list[tuple[MonotonicUs, bytes]] = []
-        self._holds: BoundedMap[str, _Hold] = BoundedMap(config.tree_max)
+        self._announced_count = 0
         self.to_reconcile: dict[PeerId, None] = {}
         """The announcers of the ids that were given up. The caller clears it."""
         self.dropped_count = 0
@@ -68,6 +68,14 @@ class Missing:
 
     def __contains__(self, id: bytes) -> bool:
         return id in self._lacks
+
+    def has_old(self, now_us: int) -> bool:
+        """Whether an id has been missing for longer than any first wait."""
+        oldest = next(iter(self._lacks.values()), None)
+        return oldest is not None and now_us > oldest.announced_at + self._config.graft_longest_us
+
+    def is_pulled(self, id: bytes) -> bool:
+        return id in self._lacks and self._lacks[id].is_pulled
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -96,6 +104,8 @@ class Missing:
             if len(self._lacks) >= self._config.missing_max and not self._make_room(peer):
                 return
             lack = self._lacks[id] = MissingId(namespace, peer, {}, due_at, now_us)
+            self._announced_count += 1
+            lack.number = self._announced_count
             self._told_by.setdefault(peer, OrderedDict())[id] = None
             heapq.heappush(self._due, (due_at, id))
         elif not lack.asked and due_at < lack.due_at:
@@ -139,31 +149,24 @@ class Missing:
         for lack in self._lacks.values():
             lack.announcers.pop(peer, None)
 
-    def bulk_arrived(self, namespace: str, now_us: int, wait_us: int, *, is_late: bool) -> None:
-        """Holds a namespace's grafts for `wait_us`, if its bulk data is queueing on a slow line.
-
-        A hold starts with a payload that comes after its announcement, and lasts while more follow.
-        After `graft_longest_us`, missing ids are left to reconciliation, which asks one peer at a
-        time and no faster than the line delivers.
-        """
-        hold = self._holds.get(namespace)
-        if hold and now_us < hold.until_us:
-            is_long = now_us - hold.since_us > self._config.graft_longest_us
-            self._holds.put(namespace, _Hold(hold.since_us, now_us + wait_us, is_long))
-        elif is_late:
-            self._holds.put(namespace, _Hold(now_us, now_us + wait_us, False))
-
-    def _postpone(self, id: bytes, lack: MissingId, now_us: MonotonicUs) -> bool:
-        hold = self._holds.get(lack.namespace)
-        if hold and hold.is_long and lack.announced_at < hold.until_us:
+    def give_up(self, id: bytes) -> None:
+        """Leaves an id to reconciliation."""
+        if (lack := self.remove(id)) is not None:
             self.to_reconcile[lack.told_by] = None
-            self.remove(id)
-            return True
-        if hold and now_us < hold.until_us:
-            lack.due_at = MonotonicUs(hold.until_us)
-            heapq.heappush(self._due, (lack.due_at, id))
-            return True
-        return False
+
+    def postpone(self, id: bytes, due_us: int) -> None:
+        """Sets the timer of a missing id."""
+        self._lacks[id].due_at = MonotonicUs(due_us)
+        heapq.heappush(self._due, (MonotonicUs(due_us), id))
+
+    def take_due(self, now_us: int) -> list[tuple[bytes, MissingId]]:
+        """The ids whose timer has run out, in the order of their announcements. The caller must
+        postpone or remove each."""
+        due: dict[bytes, MissingId] = {}
+        while (due_us := self.deadline) is not None and due_us <= now_us:
+            _, id = heapq.heappop(self._due)
+            due[id] = self._lacks[id]
+        return sorted(due.items(), key=lambda entry: entry[1].number)
 
     def due(self, now_us: MonotonicUs, patience_us: Callable[[PeerId], int]) -> list[GraftRequest]:
         """Returns the grafts to send now, and gives up on ids with no announcer left.
@@ -175,9 +178,9 @@ class Missing:
         while self._due and self._due[0][0] <= now_us:
             due, id = heapq.heappop(self._due)
             lack = self._lacks.get(id)
-            if lack is None or lack.due_at != due or self._postpone(id, lack, now_us):
+            if lack is None or lack.due_at != due:
                 continue
-            failed = next(reversed(lack.asked), None)
+            failed = lack.last_asked
             asked = next(iter(lack.announcers), None)
             asks.append(GraftRequest(id, lack.namespace, asked, failed))
             if asked is None:

@@ -21,21 +21,24 @@ class Counts:
     grafts: int = 0
     prunes: int = 0
     deferred: int = 0
-    """Payloads announced instead of pushed because the link's budget was used up."""
+    """Payloads of a batch that did not fit the link's window or budget."""
     digests_dropped: int = 0
     withheld: int = 0
     """Payloads and ids that were not sent because of residency."""
     blamed: int = 0
+    pulled: int = 0
+    """Overdue payloads that were fetched under load, without a graft."""
 
 
 def parcels(
     payloads: Iterable[Payload], is_aside: bool, config: TreeConfig
 ) -> list[tuple[int, int, bytes]]:
-    """Packs payloads with equal hop counts. Returns (count, envelope bytes, body) per message."""
+    """Packs payloads that took alike routes. Returns (count, bytes, body) per message."""
     groups: list[list[bytes]] = [[]]
     size, hops, gateway = 0, 0, b""
     for payload in payloads:
-        hops, gateway = payload.origin.hops, payload.origin.gateway
+        hops = max(hops, payload.origin.hops)
+        gateway = payload.origin.gateway
         length = len(payload.envelope)
         is_too_big = size + length > config.message_bytes_max
         if groups[-1] and (is_too_big or len(groups[-1]) == DELTA_COUNT_MAX):

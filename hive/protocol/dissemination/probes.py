@@ -39,8 +39,6 @@ FULL_ROUND_EVERY: Final = 8
 """One round in this many probes all neighbours anyway, to find good replacements in advance."""
 INGRESS_SAMPLES: Final = 4
 """Ingress counts as fast as the fastest of this many deltas, since one may wait for a record."""
-BULK_US: Final = 20 * SECOND_US
-"""How long after bulk data a link's queue may still delay an echo."""
 
 
 class _Echo(NamedTuple):
@@ -57,8 +55,13 @@ class RelayProbes:
     """Probes one node's relays, and answers its neighbours' probes."""
 
     def __init__(
-        self, config: TreeConfig, links: Mapping[PeerId, Link], send: Callable[[Send], None]
+        self,
+        config: TreeConfig,
+        links: Mapping[PeerId, Link],
+        send: Callable[[Send], None],
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
+        self._is_busy = is_busy
         self._config = config
         self._links = links
         self._send = send
@@ -185,10 +188,12 @@ class RelayProbes:
         return median_low(map(median_low, by_org.values())) if by_org else None
 
     def _is_excused(self, link: Link, now_us: int) -> bool:
-        """Bulk data delays an echo if either end has a slow line. If replacing one relay has not
-        helped, the slow line is this node's."""
-        is_busy = now_us < link.bulk_until_us and now_us < link.heard_us + BULK_US
-        return is_busy and any(peer in self.demoted for peer in self._links)
+        """Load delays echoes, so a busy node demotes nobody. A backlog delays them if either end
+        has a slow line. If replacing one relay has not helped, the slow line is this node's."""
+        if self._is_busy():
+            return True
+        has_backlog = now_us < link.inflow.line.busy_until_us or bool(link.outflow.reported_count)
+        return has_backlog and any(peer in self.demoted for peer in self._links)
 
     def _count(self, link: Link, *, is_late: bool) -> bool:
         """Counts a round's result, and returns whether it demoted or restored the peer."""

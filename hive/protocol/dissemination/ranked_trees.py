@@ -213,14 +213,21 @@ class RankedTrees:
             self._send(self._links[peer], Prune(hold.namespace))
 
     def on_duplicate(
-        self, namespace: str, first: PeerId | None, second: Link, now_us: MonotonicUs
+        self,
+        namespace: str,
+        first: PeerId | None,
+        second: Link,
+        now_us: MonotonicUs,
+        *,
+        is_loaded: bool = False,
     ) -> None:
         """Prunes a repair edge that delivered one of two copies, or else an edge that should be
-        lazy already."""
+        lazy already. Under load, even a new repair edge is pruned."""
+        kept_us = 0 if is_loaded else self._config.repair_us
         tree = self.of(namespace)
         self.attach(namespace, now_us)
         for peer in (second.peer, first):
-            if peer in tree.held and now_us - tree.held[peer].needed_us > self._config.repair_us:
+            if peer in tree.held and now_us - tree.held[peer].needed_us > kept_us:
                 self._release(tree, peer)
                 return
         if self.is_eager(namespace, second) or self._views.is_in_mesh(second.peer):

@@ -80,9 +80,12 @@ class ReceiptCollector(Component):
         gossip: Disseminator,
         copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None,
         relay: Relay | None = None,
+        flush: Callable[[PeerId, Now], Effects] = lambda peer, now: [],
     ) -> None:
+        """`flush` sends the pushes that wait for a peer's next batch."""
         super().__init__(core)
         self._relay = relay
+        self._flush = flush
         self.placement, self._pins, self._gossip = placement, pins, gossip
         self.signer = ReceiptSigner(core, placement, gossip.wants, self._count)
         self.copied = copied
@@ -185,6 +188,7 @@ class ReceiptCollector(Component):
                     # During the first attempt, the link may just be opening.
                     effects += self._relay.ask(peer, page, now, may_search=wait.attempts > 1)
                 elif core.access.may_hold(peer, name):
+                    effects += self._flush(peer, now)
                     effects += self.send(peer, page)
                     is_first = wait.attempts == 1 and wait.command.is_new
                     is_sent = is_first and self._gossip.tree.has_pushed(peer, page.ids[-1])

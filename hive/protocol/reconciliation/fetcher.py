@@ -24,11 +24,13 @@ from collections import deque
 from collections.abc import Container, Iterable
 from dataclasses import field, replace
 from enum import Enum
+from functools import cache
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import StoreReader
 from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.reconciliation.holds import REVIEW_US, Holds
 from hive.protocol.reconciliation.messages import (
     PREVIOUS_BYTES,
     RANGE_COUNT_MAX,
@@ -159,6 +161,14 @@ class _Claim:
     until: int
 
 
+@dataclass(frozen=True, slots=True)
+class _Held:
+    """A gap that waits for pushes; see `holds`."""
+
+    gap: Gap
+    since_us: int
+
+
 @dataclass(slots=True)
 class Advance:
     """The result of `Fetcher.advance`: requests to send, deltas stored, and finished peers."""
@@ -172,8 +182,13 @@ class Fetcher:
     """The bounded request queues of all peers."""
 
     def __init__(
-        self, config: ReconciliationConfig, reader: StoreReader, stalls: Stalls | None = None
+        self,
+        config: ReconciliationConfig,
+        reader: StoreReader,
+        stalls: Stalls | None = None,
+        holds: Holds | None = None,
     ) -> None:
+        self.holds = holds or Holds()
         self._config = config
         self._stalls = stalls or Stalls()
         self._reader = reader
@@ -183,7 +198,8 @@ class Fetcher:
         self._offer_positions: dict[tuple[PeerId, str], tuple[bytes, int]] = {}
         self._interrupted: BoundedMap[PeerId, None] = BoundedMap(config.peers_max)
         self._unfinished: BoundedMap[PeerId, _Unfinished] = BoundedMap(UNFINISHED_COUNT_MAX)
-        self._pushed_until: BoundedMap[Digest, int] = BoundedMap(config.peers_max)
+        self._held: dict[PeerId, dict[Digest, _Held]] = {}
+        self._review_at = _UNSET
         self._allowance = Allowance(config)
         self.ask_count = 0
         self._asked_at_us = 0
@@ -201,7 +217,7 @@ class Fetcher:
             else fetch.deadline
             for fetch in self._fetches.values()
         ]
-        return min(pending, default=None)
+        return min([*pending, self._review_at] if self._held else pending, default=None)
 
     def remaining(self, now_us: int) -> dict[PeerId, int]:
         """How many deltas each peer is known to have that are still to be fetched from it."""
@@ -244,6 +260,42 @@ class Fetcher:
         """
         if self._is_fruitless(peer + gap.chain, gap.their_head, now_us):
             return False
+        if gap.is_fork or not self.holds.range_wait_us(gap.namespace):
+            return self._queue(peer, gap, now_us)
+        if not self._held:
+            self._review_at = MonotonicUs(now_us + REVIEW_US)
+        held = self._held.setdefault(peer, {})
+        if len(held) < self._config.asks_waiting_max:
+            held.setdefault(gap.chain, _Held(gap, now_us))
+        return True
+
+    def _review_held(self, now_us: MonotonicUs) -> None:
+        """Trims the held gaps to what is still missing, and queues those that waited enough."""
+        self._review_at = MonotonicUs(now_us + REVIEW_US)
+        wait_us = cache(self.holds.range_wait_us)
+        for peer, entries in self._held.items():
+            for chain, held in list(entries.items()):
+                first = held.gap.last - self._missing_count(held.gap) + 1
+                if first > held.gap.last:
+                    del entries[chain]
+                elif first > held.gap.first:
+                    entries[chain] = _Held(replace(held.gap, first=first), now_us)
+                elif now_us >= held.since_us + wait_us(held.gap.namespace):
+                    self._queue(peer, entries.pop(chain).gap, now_us)
+        self._held = {peer: entries for peer, entries in self._held.items() if entries}
+
+    def is_holding(self, peer: PeerId) -> bool:
+        """Whether something that the peer has is left to pushes for now."""
+        return peer in self._held or peer in self.holds.skipped
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether a fetch is under way that has delivered deltas."""
+        return any(
+            fetch.has_progress and not fetch.was_fruitless for fetch in self._fetches.values()
+        )
+
+    def _queue(self, peer: PeerId, gap: Gap, now_us: MonotonicUs) -> bool:
         if self.is_claimed(gap.chain, peer, now_us):
             return True
         fetch, claim = self._fetch_of(peer), self._claims.get(gap.chain)
@@ -263,8 +315,8 @@ class Fetcher:
         return claim is not None and (claim.peer == peer or now_us < claim.until)
 
     def is_fetching(self, chain: Digest) -> bool:
-        """Whether this log is claimed, because a peer has shown that it holds more of it."""
-        return chain in self._claims
+        """Whether this log is claimed or held, because a peer has shown more of it."""
+        return chain in self._claims or any(chain in held for held in self._held.values())
 
     def reconsider(self, chain: Digest) -> None:
         """Clears the log's backoff, because deltas that were refused may be accepted now."""
@@ -324,14 +376,6 @@ class Fetcher:
         wait_us = config.ask_timeout_us if is_asked else self._settle_us(fetch)
         fetch.deadline = MonotonicUs(now_us + wait_us)
 
-    def is_asking(self, peer: PeerId) -> bool:
-        """Whether a request to the peer is outstanding."""
-        return peer in self._fetches and self._fetches[peer].stage is not _Stage.IDLE
-
-    def pushed(self, chain: Digest, until_us: int) -> None:
-        """Bulk data of a log is arriving by push or gap repair, so requests for it must wait."""
-        self._pushed_until.put(chain, until_us)
-
     def _settle_us(self, fetch: _Fetch) -> int:
         """`Served` can overtake the frames of other organisations, which then follow as slowly."""
         return self._config.settle_us + 2 * fetch.pace.silence_us
@@ -374,6 +418,8 @@ class Fetcher:
     def advance(self, now_us: MonotonicUs) -> Advance:
         """Advances every fetch: handles timeouts and finished requests, and starts new ones."""
         result = Advance()
+        if self._held and now_us >= self._review_at:
+            self._review_held(now_us)
         for peer, fetch in self._fetches.items():
             if fetch.stage is _Stage.ASKED and now_us >= fetch.deadline:
                 self.timed_out_count += 1
@@ -383,9 +429,7 @@ class Fetcher:
                 self._settle(peer, fetch, now_us, result)
             if fetch.stage is _Stage.IDLE and now_us >= fetch.pace.rests_until:
                 self._drop_needless(peer, fetch)
-                fetch.pace.rests_until = self._pushes_end(fetch, now_us)
-                is_due = not fetch.is_over and now_us >= fetch.pace.rests_until
-                count = self._allowance.take(fetch.pace.size, now_us) if is_due else 0
+                count = 0 if fetch.is_over else self._allowance.take(fetch.pace.size, now_us)
                 if count:
                     result.asks.append((peer, self._next_ask(peer, fetch, count, now_us)))
         for peer, _ in result.asks:  # the others get the shared allowance first next time
@@ -408,13 +452,6 @@ class Fetcher:
             if all(each.chain != gap.chain for each in fetch.waiting):
                 self._free(peer, (gap,))
 
-    def _pushes_end(self, fetch: _Fetch, now_us: MonotonicUs) -> MonotonicUs:
-        """The time at which some queued request no longer waits for pushes."""
-        if fetch.parcels or not len(self._pushed_until):
-            return now_us
-        ends = (self._pushed_until.get(gap.chain) or 0 for gap in fetch.waiting)
-        return MonotonicUs(max(now_us, min(ends, default=0)))
-
     def try_once(self, key: bytes, now_us: MonotonicUs) -> bool:
         """Returns True and starts a backoff for `key`, or False if it is still backed off."""
         if self._is_fruitless(key, b"", now_us):
@@ -424,6 +461,8 @@ class Fetcher:
 
     def forget(self, peer: PeerId) -> None:
         """Drops the requests and claims of a peer that disconnected."""
+        self._held.pop(peer, None)
+        self.holds.skipped.pop(peer, None)
         if (fetch := self._fetches.pop(peer, None)) is not None:
             self._abandon(peer, fetch)
         for key in [key for key in self._offer_positions if key[0] == peer]:

@@ -54,6 +54,7 @@ from hive.protocol.reconciliation.events import (
     Taken,
 )
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
+from hive.protocol.reconciliation.holds import Holds, Pushes
 from hive.protocol.reconciliation.messages import (
     SESSION_BYTES,
     Done,
@@ -108,6 +109,7 @@ class Reconciler:
         view_key: ViewKey = lambda peer: None,
         gives_way: Callable[[], bool] = lambda: False,
         stalls: Stalls | None = None,
+        pushes: Callable[[str], Pushes] = lambda namespace: Pushes.IDLE,
     ) -> None:
         self._stalls = stalls or Stalls()
         self._config = config
@@ -122,7 +124,8 @@ class Reconciler:
         self._replica = Replica(
             reader, admissible, self._digests, is_standing, prefixes_for, view_key
         )
-        self._fetcher = Fetcher(config, reader, self._stalls)
+        self._holds = Holds(pushes)
+        self._fetcher = Fetcher(config, reader, self._stalls, self._holds)
         party_of = owner_of or (lambda header: header.author)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream, party_of)
         self._server = Server(config, self._replica, owner_of or (lambda header: b""))
@@ -151,7 +154,6 @@ class Reconciler:
         self.uncompared: dict[PeerId, None] = {}
         """Peers with which no session has ended since they connected."""
         self.is_fetching, self.reconsider = self._fetcher.is_fetching, self._fetcher.reconsider
-        self.pushed, self.is_asking = self._fetcher.pushed, self._fetcher.is_asking
         self.reconsider_all = self._fetcher.reconsider_all
         self.is_claimed = self._fetcher.is_claimed
         self.malformed_count = 0
@@ -163,8 +165,8 @@ class Reconciler:
 
     def _next_due(self) -> MonotonicUs | None:
         times = [*self._due.values(), *(each.deadline for each in self._sessions.values())]
-        parts = (self._round_at, self._fetcher.deadline, self._jobs.deadline)
-        times += [at for at in parts if at is not None]
+        parts = (self._round_at, self._fetcher.deadline, self._jobs.deadline, self._holds.deadline)
+        times += [MonotonicUs(at) for at in parts if at is not None]
         times += [self._reply_at] if self._replies else []
         return min(times, default=None)
 
@@ -216,9 +218,20 @@ class Reconciler:
 
     def probe_soon(self, peer: PeerId, now_us: MonotonicUs) -> None:
         """Plans a session with a peer that has deltas which this node lacks."""
-        if peer in self._peers:
+        if peer in self._peers and peer not in self._holds.skipped:
             self._due.setdefault(peer, MonotonicUs(now_us + self._config.follow_up_us))
             self.deadline = self._next_due()
+
+    def fetch(self, peer: PeerId, gap: Gap, now_us: MonotonicUs) -> None:
+        """Fetches a gap that was found outside a session."""
+        if peer in self._peers:
+            self._fetcher.add(peer, gap, now_us)
+            self.deadline = self._next_due()
+
+    @property
+    def is_catching_up(self) -> bool:
+        """Whether a fetch is under way that has delivered deltas."""
+        return self._fetcher.is_catching_up
 
     def want_chain(
         self, author: Inception, writer: Inception, namespace: str, first: int, last: int
@@ -235,7 +248,7 @@ class Reconciler:
     def has_fetched_from(self, peer: PeerId, now_us: int) -> bool:
         """Whether a comparison with the peer has ended, and no fetch or follow-up remains."""
         is_comparing = peer in self.uncompared or peer in self._due or self._is_under_way(peer)
-        is_fetching = peer in self._fetcher.remaining(now_us)
+        is_fetching = peer in self._fetcher.remaining(now_us) or self._fetcher.is_holding(peer)
         return peer in self._peers and not (is_comparing or is_fetching)
 
     @property
@@ -301,6 +314,8 @@ class Reconciler:
         return self._stream.sample(list(self._peers), self._config.round_peers)
 
     def _tick(self, now_us: MonotonicUs) -> None:
+        if (skipped := self._holds.take_due(now_us)) is not None:
+            self._open(skipped, now_us)
         if self._replies and now_us >= self._reply_at:
             self._reply(*next(iter(self._replies.items())), now_us)
         for key in [key for key, each in self._sessions.items() if now_us >= each.deadline]:

@@ -361,5 +361,9 @@ class WindowsStep:
     def _queue_pull(
         self, session: Session, namespace: str, count: int, now_us: MonotonicUs
     ) -> None:
-        if count and self._fetcher.add_parcel(session.peer, session.id, namespace, count):
+        fetcher = self._fetcher
+        if count and (
+            fetcher.holds.skips_offer(session.peer, namespace, now_us)
+            or fetcher.add_parcel(session.peer, session.id, namespace, count)
+        ):
             session.found += 1

@@ -297,4 +297,7 @@ class Links:
             self._enqueue(node, ev.StreamClosed(self._world.nodes[event.entity].id))
 
     def _enqueue(self, node: Node, event: ev.Event) -> None:
-        self._world.put(0, node.number, node.number, LocalEvent(node.boot, event))
+        if node.is_draining:  # the stream's frames may be read next, and must follow this event
+            node.lanes.put(event)
+        else:
+            self._world.put(0, node.number, node.number, LocalEvent(node.boot, event))

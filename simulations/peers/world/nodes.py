@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import Protocol
 
 from hive.node.network.datagrams import Datagrams
+from hive.node.runtime.inbox import Inbox
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer
 from hive.protocol.core import Core, Effects
@@ -104,10 +105,22 @@ class Node:
 
     # The CPU: the time that each event takes, and the events that wait for it.
     cost_us: int = 0
+    frame_cost_us: int = 0
+    delta_cost_us: int = 0
+    """Further time for each frame received, and for each new delta or trust record."""
+    cpu_us: int = 0
+    """The time spent so far."""
     agent_sign_us: int = 0
     """Extra time for the next signature by its agent's key, as with a slow hardware token."""
     free_us: int = 0
     inbox: deque[tuple[int, NodeEvent]] = field(default_factory=deque)
+    """What has arrived while the CPU was busy, as in a socket's buffer."""
+    lanes: Inbox = field(default_factory=Inbox)
+    """The events for the peer, in the queue of a real node."""
+    is_draining: bool = False
+    """Whether the CPU is working through those two, so that new events must queue."""
+    tick_by_us: int | None = None
+    """When a due tick stops waiting for the datagrams that were queued before it."""
     dropped_count: int = 0
     alarm_us: int | None = None
     power_cut: int | None = None
@@ -154,5 +167,8 @@ class Node:
             table.clear()
         self.datagrams = None
         self.inbox.clear()
+        self.lanes = Inbox()
+        self.is_draining = False
+        self.tick_by_us = None
         self.alarm_us = self.power_cut = None
         self.free_us = 0

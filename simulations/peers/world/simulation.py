@@ -1,8 +1,8 @@
 """Simulates whole peers with real bytes and signatures under virtual time.
 
 Effects are performed as in a real driver: a `Store` and everything after it wait for the disk, and
-events queue while the CPU is busy. Faults and user actions run between engine steps, so they do not
-reorder events.
+events queue in the node's `Inbox` while the CPU is busy. Faults and user actions run between engine
+steps, so they do not reorder events.
 
 A watcher sees durable writes, replies, reports and exceptions. A node that raised stays down.
 """
@@ -11,9 +11,12 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final, Protocol
 
 from hive.errors import StoreError
+from hive.node.network.origins import origin_of
+from hive.node.runtime.inbox import TICK_WAIT_US_MAX, Inbox
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch
 from hive.policy.rules import CapabilityRules
@@ -184,6 +187,9 @@ class World:
         seed = self.seed + node.boot.to_bytes(4, "big")
         self.links.begin(node, shown, seed)
         peer = self._make(self._config, self.federation.id, own, signed, ports, seed=seed)
+        core = peer.core
+        node.lanes = Inbox(partial(self.now, node), core.budgets.org_of, partial(origin_of, core))
+        peer.attach_inbox(node.lanes.has_pushes_of)
         for started in self.on_start:
             started(peer, node)
         wrap, node.unwrapped = self.wraps.get(node.number), peer
@@ -278,32 +284,62 @@ class World:
         elif isinstance(what, CpuFree):
             if what.boot == node.boot:
                 self._drain_inbox(node)
-        elif node.inbox or node.free_us > self.now_us:
+        elif node.is_draining or node.free_us > self.now_us:
             self._queue_in_inbox(node, source, what)
         else:
             self._dispatch(node, source, what)
 
     def _queue_in_inbox(self, node: Node, source: int, what: NodeEvent) -> None:
-        inbox = node.inbox
-        if len(inbox) >= INBOX_COUNT_MAX and not isinstance(what, LocalEvent | Alarm | Synced):
+        is_full = len(node.inbox) + len(node.lanes) >= INBOX_COUNT_MAX
+        if is_full and not isinstance(what, LocalEvent | Alarm | Synced):
             node.dropped_count += 1
             return
-        if not inbox:
+        if not node.is_draining:
+            node.is_draining = True
             self.put(node.free_us - self.now_us, node.number, node.number, CpuFree(node.boot))
-        inbox.append((source, what))
+        node.inbox.append((source, what))
 
     def _drain_inbox(self, node: Node) -> None:
-        while node.inbox and node.peer is not None:
+        """Works as the driver does: reads the sockets, handles an event, and runs due timers."""
+        while node.inbox or node.lanes or node.tick_by_us is not None:
             if node.free_us > self.now_us:
                 left = node.free_us - self.now_us
                 self.put(left, node.number, node.number, CpuFree(node.boot))
                 return
-            source, what = node.inbox.popleft()
-            self._dispatch(node, source, what)
+            while node.inbox:
+                self._dispatch(node, *node.inbox.popleft())
+            if (event := node.lanes.take()) is not None:
+                self._handle_now(node, event)
+            if node.tick_by_us is None or (node.lanes.has_marked and self.now_us < node.tick_by_us):
+                continue
+            node.tick_by_us = None
+            node.alarm_us = None
+            self._wake(node)
+        node.is_draining = False
+
+    def _spend(self, node: Node, event: ev.Event, effects: Sequence[ev.Effect]) -> None:
+        """Keeps the CPU busy for the time that the event has cost."""
+        cost_us = node.cost_us
+        if isinstance(event, ev.FrameReceived):
+            cost_us += node.frame_cost_us
+        for effect in effects if node.delta_cost_us else ():
+            if isinstance(effect, ev.Admitted):
+                cost_us += node.delta_cost_us * sum(run.count for run in effect.runs)
+            elif isinstance(effect, ev.TrustNews):
+                cost_us += node.delta_cost_us
+        if cost_us:
+            node.cpu_us += cost_us
+            node.free_us = max(node.free_us, self.now_us) + cost_us
+
+    def _on_alarm(self, node: Node) -> None:
+        if not node.is_draining:
+            node.alarm_us = None
+            self._wake(node)
+        elif node.tick_by_us is None:
+            node.tick_by_us = self.now_us + TICK_WAIT_US_MAX
+            node.lanes.mark_datagrams()
 
     def _dispatch(self, node: Node, source: int, what: NodeEvent) -> None:
-        if node.cost_us:
-            node.free_us = self.now_us + node.cost_us
         match what:
             case LocalEvent():
                 if what.boot == node.boot:
@@ -311,8 +347,7 @@ class World:
             case Alarm():
                 is_stale = node.alarm_us is None or node.alarm_us > self.now_us
                 if what.boot == node.boot and not is_stale:
-                    node.alarm_us = None
-                    self._wake(node)
+                    self._on_alarm(node)
             case Synced():
                 if what.boot == node.boot:
                     self._synced(node)
@@ -322,7 +357,13 @@ class World:
                 self.links.arrived(node, source, what)
 
     def handle(self, node: Node, event: ev.Event) -> None:
-        """Passes an event to the node's peer, and performs the effects."""
+        """Passes an event to the node's peer, at once unless others are waiting."""
+        if node.is_draining:
+            node.lanes.put(event)
+        else:
+            self._handle_now(node, event)
+
+    def _handle_now(self, node: Node, event: ev.Event) -> None:
         if node.peer is None:
             return
         if isinstance(event, ev.FrameReceived | ev.DatagramOpened):
@@ -338,6 +379,7 @@ class World:
             return
         finally:
             self.inline_checks.node = None
+        self._spend(node, event, effects)
         self._perform(node, effects)
         self.arm(node, deadline)
 
@@ -351,7 +393,7 @@ class World:
         node.watch.wakes(node.machine, self.now_us, self.now(node).monotonic_us)
         deadline = node.machine.deadline
         if deadline is None or deadline <= self.now(node).monotonic_us:
-            self.handle(node, Ticked())
+            self._handle_now(node, Ticked())
         else:
             self.arm(node, deadline)
         self.links.tick(node)

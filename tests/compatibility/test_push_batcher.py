@@ -1,11 +1,10 @@
-"""Bursts of local pushes are merged; no delta is lost, reordered or held beyond one window."""
+"""The `PushBatcher` of an early release still merges bursts, and loses or reorders no delta."""
 
 import pytest
-
 from hive.node.network.push_batcher import BURST_COUNT, HELD_BYTES_MAX, WINDOW_US, PushBatcher
+
 from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import DELTA_COUNT_MAX, Records
-from hive.wire.codec import encode
+from hive.protocol.messages import DELTA_COUNT_MAX
 from hive.wire.randomness import Stream
 
 ANN, BOB = b"a" * 20, b"b" * 20
@@ -84,31 +83,3 @@ def test_each_peer_gets_the_same_deltas_in_the_same_order():
     assert len(sent) < len(given)
     for peer in (ANN, BOB):
         assert deltas(sent, peer) == deltas(given, peer)
-
-
-def records(*labels):
-    return Records(tuple(encode((encode((label, 1)), ())) for label in labels)).to_body()
-
-
-def test_authors_records_are_merged_ahead_of_their_pushes_but_a_revocation_never_waits():
-    batcher, sent = bursting()
-    for frame in (push(b"1"), records("agent"), push(b"2"), records("agent"), push(b"3")):
-        batcher.send(ANN, frame, 0)
-    assert sent == []
-    batcher.send(ANN, records("revocation"), 0)
-    expected = records("agent", "agent"), push(b"1", b"2", b"3"), records("revocation")
-    assert sent == [(ANN, frame) for frame in expected]
-
-
-@pytest.mark.parametrize("is_requested", [True, False])
-def test_a_push_waits_for_its_receipt_request_or_for_the_end_of_the_window(is_requested):
-    batcher, sent = recording()
-    batcher.expect_request()
-    batcher.send(ANN, push(b"1"), 0)
-    assert (sent, batcher.deadline) == ([], WINDOW_US)
-    if is_requested:
-        batcher.send(ANN, b"request", 1)
-    else:
-        batcher.flush()
-    batcher.send(ANN, push(b"2"), 2)
-    assert [frame for _, frame in sent] == [push(b"1"), *[b"request"] * is_requested, push(b"2")]

@@ -1,0 +1,86 @@
+"""Tells whether missing deltas may merely be queued, here or on their way.
+
+The network counts as *loaded* if this node or a neighbour is busy, or if pushes arrive faster than
+the slowest supported line could carry them. Grafts then give way to `pulls`.
+
+Reconciliation would find the same deltas missing, and fetch them a second time. So it asks here
+whether pushes are still delivering a namespace. That answer rests only on what this node has
+measured itself, so a neighbour cannot stop reconciliation by claiming to be busy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.dissemination.edges import Link
+from hive.protocol.dissemination.flow import REPORT_LIFE_US, SlowestLine
+from hive.protocol.dissemination.pacing import FlowPorts
+from hive.protocol.limits.bounded import BoundedMap
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import PeerId
+
+LINGER_US: Final = 3 * SECOND_US
+"""How long a sign of load stays valid, since queues elsewhere may drain later."""
+
+
+class Congestion:
+    """Times are on the `TimeoutClock`."""
+
+    def __init__(self, config: TreeConfig, links: Mapping[PeerId, Link], ports: FlowPorts) -> None:
+        self._links = links
+        self._ports = ports
+        self._line = SlowestLine()
+        """For the pushes of all links together."""
+        self._delivering_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
+        self._catching_up_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
+
+    def pushed(self, link: Link, size: int, new_count: int, count: int, now_us: int) -> None:
+        """Counts a push of `count` envelopes, of which `new_count` are no duplicates."""
+        link.inflow.received_bytes += size
+        link.inflow.received_at_us = now_us
+        link.inflow.line.carried(size * new_count // count, now_us)
+        self._line.carried(size * new_count // count, now_us)
+        self._ports.load.payload_count += new_count
+
+    def stored(self, namespace: str, now_us: int) -> None:
+        """A pushed payload has passed ingress."""
+        if self._has_measured_load(now_us):
+            self._delivering_until.put(namespace, max(now_us, self._line.busy_until_us) + LINGER_US)
+
+    def fetched_old(self, namespace: str, now_us: int) -> None:
+        """Reconciliation has brought a delta that is too old for any push."""
+        self._catching_up_until.put(namespace, now_us + LINGER_US)
+
+    def _has_measured_load(self, now_us: int) -> bool:
+        busy_until_us = self._line.busy_until_us
+        is_fast = busy_until_us > 0 and now_us < busy_until_us + LINGER_US
+        return is_fast or self._ports.load.spacing_us > 0
+
+    def is_loaded(self, now_us: int) -> bool:
+        return self._has_measured_load(now_us) or any(
+            link.outflow.spacing_us(now_us)
+            or (link.inflow.is_owed and now_us < link.inflow.reported_at_us + REPORT_LIFE_US)
+            or self._ports.has_queued_pushes(peer)
+            for peer, link in self._links.items()
+        )
+
+    def batching_us(self, now_us: int) -> int:
+        """How long a payload may wait for batches on its way. A neighbour's word counts less."""
+        load = self._ports.load
+        told_us = max((link.outflow.spacing_us(now_us) for link in self._links.values()), default=0)
+        return max(4 * load.spacing_us, 2 * told_us) // load.stretch
+
+    def is_delivering(self, namespace: str, now_us: int) -> bool:
+        """Whether pushes under load will probably bring what this node lacks of the namespace."""
+        from_us = self._catching_up_until.get(namespace) or 0
+        return from_us <= now_us < (self._delivering_until.get(namespace) or 0)
+
+    def is_behind(self, now_us: int) -> bool:
+        """Whether a link has a backlog, or has delivered a frame that may take it seconds."""
+        return self.backlog_count(now_us) > 0 or self._line.busy_until_us > now_us + LINGER_US
+
+    def backlog_count(self, now_us: int) -> int:
+        """The payloads that neighbours say they hold until this node has taken earlier ones."""
+        return sum(link.inflow.backlog_count(now_us) for link in self._links.values())

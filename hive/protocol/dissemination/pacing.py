@@ -1,0 +1,244 @@
+"""Paces the pushes on each link.
+
+There is one rule: a link sends all that it has once its *spacing* has passed, as far as its
+*window* has room. The receiver sets both with `Credit`. The spacing is zero unless one end is busy
+(`load`), and the window holds a second or two of what the receiver takes (`flow`). So nothing waits
+in a quiet network. Otherwise the backlog stays at the sender, whether a CPU, a disk or the line is
+slow. There it merges into large frames, organisations take turns, and `pulls` can still cancel it.
+
+A frame holds the deltas of one organisation, by any authors and in any namespaces. Their new trust
+records go in one frame before it.
+
+Queues hold ids, not envelopes. Each payload is read from the cache and checked when it is sent, so
+a body that was erased meanwhile stays erased. What has left the cache is left to reconciliation.
+
+A peer of an older release sends no credit. It has no window, and only the sender's spacing.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import field
+from itertools import takewhile
+from typing import Final, Protocol
+
+from hive.lazy_dataclass import dataclass
+from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.dissemination.edges import Link
+from hive.protocol.dissemination.flow import BATCH_BYTES, REPORT_US, RESERVE_BYTES
+from hive.protocol.dissemination.load import SPACING_US_MIN, LoadMeter
+from hive.protocol.dissemination.messages import HOPS_MAX, CancelPushes, Credit, Sent, ids_in
+from hive.protocol.dissemination.payloads import Payload, Payloads
+from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.wire.clock import MonotonicUs
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record
+
+SENDER_DIVISOR: Final = 4
+"""A busy sender uses this fraction of its own spacing, since sending is cheaper than receiving."""
+COMMIT_WAIT_US_MIN: Final = 1_000
+"""The first wait for the commit of a local write. Later waits are half the write's age."""
+
+
+@dataclass(slots=True)
+class FlowPorts:
+    """What flow control needs to know from the rest of the peer."""
+
+    is_paced: Callable[[PeerId], bool] = lambda peer: False
+    """Whether the peer's release has flow control."""
+    has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
+    """Whether pushes of the peer wait in this node's inbox."""
+    is_refusing: Callable[[], bool] = lambda: False
+    """Whether further pushes would only be deferred, so that no credit should be given."""
+    load: LoadMeter = field(default_factory=LoadMeter)
+
+
+class Sender(Protocol):
+    """The part of `PlumTree` that `Pacer` and `Pulls` use."""
+
+    payloads: Payloads
+
+    @property
+    def links(self) -> Mapping[PeerId, Link]:
+        """The open links."""
+
+    @property
+    def is_durable(self) -> Callable[[Payload], bool]:
+        """Tells whether a local write is committed."""
+
+    def may_send(self, link: Link, payload: Payload) -> bool:
+        """Whether the peer may hold the payload now."""
+
+    def push(self, link: Link, batch: Sequence[Payload], now_us: MonotonicUs) -> bool:
+        """Sends one frame after its records. False if the link's byte budget is used up."""
+
+    def announce(self, link: Link, payloads: Sequence[Payload], now_us: MonotonicUs) -> None:
+        """Queues ids of one namespace for the link's next digest."""
+
+    def send(self, link: Link, message: Record) -> None:
+        """Sends a message that names no namespace."""
+
+
+class Pacer:
+    """The queues of all links. Times are on the `TimeoutClock`."""
+
+    def __init__(self, config: TreeConfig, own: PeerId, sender: Sender, ports: FlowPorts) -> None:
+        self._config = config
+        self._sender = sender
+        self._ports = ports
+        self._phase_us = int.from_bytes(own[:3], "big")
+        self._due: dict[PeerId, int] = {}
+
+    @property
+    def deadline(self) -> int | None:
+        return min(self._due.values(), default=None)
+
+    def is_open(self, link: Link, now_us: int) -> bool:
+        """Whether a new payload may be sent at once."""
+        outflow = link.outflow
+        is_waiting = outflow.queues or now_us < outflow.next_batch_us
+        return not is_waiting and not self.is_blocked(link, now_us)
+
+    def is_blocked(self, link: Link, now_us: int) -> bool:
+        return link.outflow.is_window_full(now_us) and self._ports.is_paced(link.peer)
+
+    def sending(self, link: Link, size: int, now_us: int) -> None:
+        """Counts a frame just before it is sent, and starts the spacing.
+
+        Spacings end on a common grid, so that one wake-up serves all links. A large frame is
+        reported first, because on a slow line the receiver would see only silence.
+        """
+        outflow = link.outflow
+        load = self._ports.load
+        outflow.sent_bytes += size
+        spacing_us = max(outflow.spacing_us(now_us), load.spacing_us // SENDER_DIVISOR)
+        if spacing_us := spacing_us // load.stretch:
+            outflow.next_batch_us = now_us + spacing_us - (now_us + self._phase_us) % spacing_us
+        if size >= BATCH_BYTES and now_us >= outflow.next_report_us:
+            self._report(link, now_us)
+
+    def queue(self, link: Link, payloads: Iterable[Payload], now_us: MonotonicUs) -> None:
+        """Adds payloads to the link's next batch."""
+        outflow = link.outflow
+        for payload in payloads:
+            if not outflow.put(payload.org, payload.id, payload.size):
+                self._sender.announce(link, [payload], now_us)
+        is_full = outflow.queued_bytes >= BATCH_BYTES and not self.is_blocked(link, now_us)
+        self._wake(link, now_us if is_full else max(now_us, outflow.next_batch_us))
+
+    def _wake(self, link: Link, at_us: int) -> None:
+        self._due[link.peer] = min(at_us, self._due.get(link.peer, at_us))
+
+    def ticked(self, now_us: MonotonicUs) -> None:
+        for peer in [peer for peer, at_us in self._due.items() if at_us <= now_us]:
+            del self._due[peer]
+            if (link := self._sender.links.get(peer)) is not None:
+                self.flush(link, now_us)
+
+    def flush(self, link: Link, now_us: MonotonicUs) -> None:
+        """Sends what the window allows, one frame for each organisation in turn."""
+        outflow = link.outflow
+        self._due.pop(link.peer, None)
+        self._sender.payloads.expire(now_us)
+        turns = list(outflow.queues)
+        while turns:
+            turns = [org for org in turns if self._take_turn(link, org, now_us)]
+        if outflow.queues and self.is_blocked(link, now_us):
+            if now_us >= outflow.next_report_us or not outflow.reported_count:
+                self._report(link, now_us)
+            outflow.next_batch_us = max(outflow.next_batch_us, now_us + SPACING_US_MIN)
+            self._wake(link, outflow.next_report_us)
+        elif outflow.reported_count:
+            self._report(link, now_us)
+
+    def _take_turn(self, link: Link, org: bytes, now_us: MonotonicUs) -> bool:
+        """Sends one frame. Returns whether the organisation should have another turn."""
+        outflow = link.outflow
+        cache = self._sender.payloads
+        for id in list(takewhile(lambda id: cache.get(id) is None, outflow.queues[org])):
+            outflow.remove(org, id)
+        if org not in outflow.queues:
+            return False
+        reserve_used = outflow.reserve_used.get(org, 0)
+        if self.is_blocked(link, now_us):
+            reserve_used += sum(outflow.queues[org].values())
+            if reserve_used > RESERVE_BYTES:
+                return False
+        batch = self._next_batch(link, org, now_us)
+        if not batch:
+            return False
+        if not self._sender.push(link, batch, now_us):
+            self._wake(link, now_us + SPACING_US_MIN)
+            return False
+        outflow.reserve_used[org] = reserve_used
+        outflow.queues[org] = outflow.queues.pop(org)
+        for payload in batch:
+            outflow.remove(org, payload.id)
+        return org in outflow.queues
+
+    def _next_batch(self, link: Link, org: bytes, now_us: int) -> list[Payload]:
+        """The oldest payload that is ready, and the later ones that can share its frame.
+
+        A local write waits for its commit. If it were lost in a crash, its log position would be
+        signed again, and a copy elsewhere would look like a fork by an honest author.
+        """
+        sender = self._sender
+        batch: list[Payload] = []
+        dropped: list[bytes] = []
+        room = self._config.message_bytes_max
+        for id, size in link.outflow.queues[org].items():
+            payload = sender.payloads.get(id)
+            if payload is None or not sender.may_send(link, payload):
+                dropped.append(id)
+            elif batch and (size > room or len(batch) == DELTA_COUNT_MAX):
+                break
+            elif payload.origin.source is None and not sender.is_durable(payload):
+                wait_us = max(COMMIT_WAIT_US_MIN, (now_us - payload.kept_at) // 2)
+                self._wake(
+                    link, now_us + max(wait_us, self._ports.load.spacing_us // SENDER_DIVISOR)
+                )
+            elif not batch or _route(payload) == _route(batch[0]):
+                batch.append(payload)
+                room -= size
+        for id in dropped:
+            link.outflow.remove(org, id)
+        return batch
+
+    def _report(self, link: Link, now_us: int) -> None:
+        if not self._ports.is_paced(link.peer):
+            return
+        outflow = link.outflow
+        is_blocked = self.is_blocked(link, now_us)
+        outflow.reported_count = sum(map(len, outflow.queues.values())) if is_blocked else 0
+        outflow.next_report_us = now_us + REPORT_US // self._ports.load.stretch
+        report = Sent(outflow.cancel_number, outflow.sent_bytes, outflow.reported_count)
+        self._sender.send(link, report)
+
+    # Messages from the receiving end.
+
+    def credited(self, link: Link, credit: Credit, now_us: MonotonicUs) -> None:
+        link.outflow.credited(credit, now_us)
+        if link.outflow.reported_count:
+            self.flush(link, now_us)
+
+    def cancelled(self, link: Link, cancel: CancelPushes, now_us: MonotonicUs) -> None:
+        """Announces these ids instead of pushing them, now or when they arrive."""
+        for id in ids_in(cancel.ids):
+            payload = self._sender.payloads.get(id)
+            link.outflow.cancelled.put(id, None)
+            if payload is not None and link.outflow.remove(payload.org, id):
+                self._sender.announce(link, [payload], now_us)
+        link.outflow.cancel_number = cancel.number
+        self._report(link, now_us)
+
+    def requested(self, link: Link, ids: Iterable[bytes], now_us: MonotonicUs) -> None:
+        """Sends cached payloads, oldest first, without waiting for the spacing."""
+        cached = filter(None, map(self._sender.payloads.get, ids))
+        allowed = [payload for payload in cached if self._sender.may_send(link, payload)]
+        self.queue(link, sorted(allowed, key=lambda payload: payload.kept_at), now_us)
+        self.flush(link, now_us)
+
+
+def _route(payload: Payload) -> tuple[bool, bool]:
+    """What decides how the receiver forwards a push: from another region, and off the tree."""
+    return bool(payload.origin.gateway), payload.origin.hops + 1 >= HOPS_MAX
