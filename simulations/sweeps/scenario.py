@@ -58,10 +58,11 @@ UNDRAWN: Final = (
     "long outage",
     "overload",
     "full restart",
+    "write burst",
 )
 """The faults that `all` does not enable.
 
-No guarantee covers the first, the last four need a long inject phase, and the others need an
+No guarantee covers the first, the last five need a long inject phase, and the others need an
 operator's action.
 """
 OCCURRENCES: Final = (

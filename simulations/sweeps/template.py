@@ -66,6 +66,8 @@ COMMENTS: Final[dict[str, str]] = {
     "freshness. At most 16.",
     "world.small_dht": "If true, DHT buckets hold 5 contacts instead of 20. A node then meets only "
     "some of the others, as in a larger network, and a run costs less.",
+    "world.frame_cost_us": "A node's CPU time for each frame that it receives, in microseconds.",
+    "world.delta_cost_us": "The same for each new delta or trust record.",
     "world.upgraded_percent": "The share of seeds that use the current formats. With voters, "
     "governance.pruned_percent decides instead.",
     "shape": "Each seed draws its nodes, organisations, clusters, cells, DHT size and preset, "

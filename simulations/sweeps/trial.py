@@ -50,7 +50,7 @@ from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
 from ..peers.faults.planned import planned_faults
 from ..peers.faults.replacement import Replacement
-from ..peers.faults.swarm import FaultScope, draw_faults
+from ..peers.faults.swarm import WRITE_BURST, FaultScope, draw_faults
 from ..peers.governance.charters import upgrade
 from ..peers.governance.policies import race_faults, race_of
 from ..peers.governance.workload import GovernanceWorkload, shortened
@@ -76,6 +76,7 @@ from ..peers.world.workload import (
     RememberAsNewAgent,
     Revoke,
     UserAction,
+    draw_burst,
     draw_user_actions,
 )
 from ..peers.years.workload import YearsWorkload
@@ -266,20 +267,20 @@ def case_of(scenario: Scenario, seed: int) -> Case:
     planted = race_faults(race_of(key, races), world.nodes, scope.until_us) if races else []
     planted += region_loss(scenario.agents, scope, seed)
     planted += planned_faults(key, scenario.events, scope, world.orgs)
-    return Case(
-        scenario=scenario,
-        seed=seed,
-        faults=(*draw_faults(key, scenario.chances_ppm, scope), *planted),
-        deeds=draw_user_actions(
-            key,
-            scenario.users,
-            world.orgs,
-            world.nodes,
-            (scope.from_us, scope.until_us),
-            bound=tuple(prefix for prefix, _ in scenario.residency),
-            issuers=scope.orgs,
-        ),
+    faults = (*draw_faults(key, scenario.chances_ppm, scope), *planted)
+    deeds = draw_user_actions(
+        key,
+        scenario.users,
+        world.orgs,
+        world.nodes,
+        (scope.from_us, scope.until_us),
+        bound=tuple(prefix for prefix, _ in scenario.residency),
+        issuers=scope.orgs,
     )
+    if burst := next((fault for fault in faults if fault.name == WRITE_BURST), None):
+        writes = draw_burst(key, world.nodes, (burst.at_us, burst.ends_us), len(deeds))
+        deeds = tuple(sorted((*deeds, *writes), key=lambda deed: deed.at_us))
+    return Case(scenario=scenario, seed=seed, faults=faults, deeds=deeds)
 
 
 def fault_scope(scenario: Scenario, seed: int) -> FaultScope:

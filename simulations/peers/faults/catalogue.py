@@ -403,6 +403,22 @@ class Processor(NodeFault):
         node.cost_us = max((each.cost_us for each in _active(Processor, node)), default=0)
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class SlowIngress(NodeFault):
+    """A node takes this much longer for each frame, and for each new delta or trust record."""
+
+    frame_cost_us: int = 0
+    delta_cost_us: int = 0
+
+    def strike(self, world: World, node: Node) -> None:
+        node.frame_cost_us += self.frame_cost_us
+        node.delta_cost_us += self.delta_cost_us
+
+    def mend(self, world: World, node: Node) -> None:
+        node.frame_cost_us -= self.frame_cost_us
+        node.delta_cost_us -= self.delta_cost_us
+
+
 def start_again(world: World, node: Node) -> None:
     """Restarts a stopped node and lets it rejoin, unless an active fault keeps it down."""
     if node.is_up or any(fault.keeps_down for fault in node.troubles):
@@ -445,6 +461,7 @@ _CLASSES: Final = (
     TornRecord,
     ClockFault,
     Processor,
+    SlowIngress,
     OtherBuild,
     Surrounded,
     PartialView,

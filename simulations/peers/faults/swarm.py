@@ -29,6 +29,7 @@ from ...engine.link_faults import (
 )
 from ...engine.randomness import MILLION, exponential
 from ...engine.topology import Topology
+from ..world.workload import BURST_US, burst_write_count
 from .catalogue import (
     Absent,
     BitFlip,
@@ -43,6 +44,7 @@ from .catalogue import (
     OtherDisk,
     PartialView,
     Processor,
+    SlowIngress,
     Surrounded,
     TornRecord,
     case_kind,
@@ -68,6 +70,7 @@ DOWN_MEAN_US: Final = 4 * SECOND_US
 """The mean uptime and downtime of a node under churn."""
 LONG_US: Final = 45 * SECOND_US
 """Longer than freshness, a lease and the time to declare a node dead."""
+WRITE_BURST: Final = "write burst"
 
 
 class Span(TypedDict):
@@ -202,6 +205,25 @@ def _overload(draws: FaultDraws) -> Iterator[Fault]:
     for node in dict.fromkeys((0, *nodes[1:]) if draws.hits(2 * MILLION // 3) else nodes):
         cost_us = draws.between(100, 1_000) * MILLISECOND_US
         yield Processor(name=draws.name, node=node, cost_us=cost_us, **draws.long_span())
+
+
+def _write_burst(draws: FaultDraws) -> Iterator[Fault]:
+    """Some or all nodes need two to eight times as long for a burst of writes as it lasts.
+
+    The case adds the writes. They come early, before long faults make the nodes refuse them.
+    """
+    scope = draws.scope
+    at_us = draws.between(scope.from_us, scope.from_us + (scope.until_us - scope.from_us) // 8)
+    is_all = draws.hits(MILLION // 2)
+    for node in range(scope.node_count) if is_all else draws.some(1, scope.node_count // 3):
+        yield SlowIngress(
+            name=draws.name,
+            node=node,
+            at_us=at_us,
+            for_us=min(12 * BURST_US, scope.until_us - at_us),
+            frame_cost_us=draws.between(1, 10) * MILLISECOND_US,
+            delta_cost_us=draws.between(2, 8) * BURST_US // burst_write_count(scope.node_count),
+        )
 
 
 def _full_restart(draws: FaultDraws) -> Iterator[Fault]:
@@ -529,6 +551,7 @@ DRAWS: Final[dict[str, Draw]] = {
     "long outage": _long_outage,
     "overload": _overload,
     "full restart": _full_restart,
+    WRITE_BURST: _write_burst,
 }
 """Every fault class, by its name in scenarios and reports."""
 

@@ -27,6 +27,9 @@ from .simulation import World
 
 SALT_BYTES: Final = 32
 WRITE_RATE_MAX: Final = 100_000
+BURST_US: Final = SECOND_US
+BURST_DELIVERY_COUNT: Final = 600
+"""A burst's writes times the nodes, which is what it costs to simulate."""
 WORDS: Final = ("aurora", "basalt", "cedar", "delta", "ember", "fjord", "glacier", "harbour")
 
 
@@ -250,6 +253,27 @@ def draw_user_actions(
     for of in stream.sample(range(node_count), config.revoke_count):
         deeds.append(Revoke(at_us=when(), node=issuers[of] if issuers else of % len(orgs), of=of))
     return tuple(sorted(deeds, key=lambda deed: (deed.at_us, deed.node, repr(deed))))
+
+
+def burst_write_count(node_count: int) -> int:
+    return max(1, BURST_DELIVERY_COUNT // node_count)
+
+
+def draw_burst(
+    seed: bytes, node_count: int, span: tuple[int, int], first_number: int
+) -> list[UserAction]:
+    """Single writes to the commons in the first `BURST_US` of the span, a fourth by new agents."""
+    stream = Stream(seed, "burst")
+    from_us, until_us = span
+    count = burst_write_count(node_count)
+    return [
+        (Remember if stream.below(4) else RememberAsNewAgent)(
+            at_us=from_us + turn * min(BURST_US, until_us - from_us) // count,
+            node=stream.below(node_count),
+            number=first_number + turn,
+        )
+        for turn in range(count)
+    ]
 
 
 def _varied(write: Remember, config: UserConfig) -> Remember:
