@@ -105,6 +105,10 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         session.say(f"Read {quoted(each['text'])} as {period}.")
     if found.get("match") == "weak" and not session.is_json:
         session.say("No memory is a strong match: hive may not know the answer.")
+    if found.get("links_truncated") and not session.is_json:
+        session.say("Related links were left out. `hive kg query` lists all links of an entity.")
+        for more in found.get("more_links", ()):
+            session.say(f"{quoted(more['entity'])} has more {quoted(more['relation'])} links.")
     if found.get("final") and not session.is_json:
         session.say("Final: nothing will be added at or before that time.")
     if found.get("omitted") and not session.is_json:

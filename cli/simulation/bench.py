@@ -112,6 +112,7 @@ _QUESTION_SETS: Final = {
         ("--stores", "Memories with questions: a JSON file, or a folder of them."),
         ("--hotpotqa", "Multi-hop questions: JSON lines with `question` and `paragraphs`."),
         ("--locomo", "Conversations: the file locomo10.json."),
+        ("--graphs", "Graphs with questions: a folder, or one NAME.graph.json."),
         ("--languages", "NAME.LANGUAGE.json files like XQuAD's, or /usr/share/locale."),
     )
 }

@@ -11,9 +11,11 @@ from typing import Final
 
 from hive.graph.evidence import EvidenceReader
 from hive.graph.index import GraphIndex
-from hive.graph.model import Scope
+from hive.graph.model import Link, Scope
 from hive.graph.partial import Lookup
-from hive.graph.relevance import relevant_links
+from hive.graph.recall.lookups import LinkFilter, Lookups
+from hive.graph.recall.question import Lexicon, Question
+from hive.graph.recall.selection import LINK_COUNT, choose_links
 from hive.graph.view import VERSION_COUNT_MAX, View
 from hive.graph.words import ID
 from hive.wire.ids import DeltaId
@@ -33,6 +35,7 @@ BRIEF: Final = "brief"
 ANSWERED: Final = b"evidence"
 """The payload of an answer from a node that knows these lookups."""
 CHILD_COUNT_MAX: Final = 1_000
+HOLDER_LINK_COUNT: Final = 2 * LINK_COUNT
 
 
 def is_about_evidence(lookups: Sequence[Lookup]) -> bool:
@@ -40,7 +43,7 @@ def is_about_evidence(lookups: Sequence[Lookup]) -> bool:
 
 
 def used_by(
-    index: GraphIndex, scope: Scope, untrusted: Sequence[Lookup], now_ms: int
+    index: GraphIndex, scope: Scope, untrusted: Sequence[Lookup], now_ms: int, lexicon: Lexicon
 ) -> list[bytes]:
     """The ids of the deltas that answer these lookups."""
     reader = EvidenceReader(index, scope, now_ms)
@@ -55,7 +58,7 @@ def used_by(
     questions = [name for what, name in untrusted if what == WORDS]
     relevant = reader.view.links_of(links)
     if questions:
-        relevant += relevant_links(reader.view, questions[0], (), lambda link: True, reader.now_ms)
+        relevant += _links_for(reader, Question(questions[0], lexicon))
     for link in relevant:
         reader.statements.update(dict.fromkeys(filter(None, (link.invalidated_by, link.id))))
     children = reader.lineage.children_of([id for what, id in named if what == CHILDREN])
@@ -64,6 +67,16 @@ def used_by(
     used = dict.fromkeys((*reader.used(), *cited_by))
     # Erased versions are not sent, so an asker would take the ones before them for current.
     return [id for id in used if id not in known and not reader.is_gone(id)]
+
+
+def _links_for(reader: EvidenceReader, question: Question) -> list[Link]:
+    """More links than the asker shows, so that it can tell if it leaves some out."""
+    lookups = Lookups(reader.view, LinkFilter(), reader.now_ms)
+    facts = choose_links(lookups, question, count=HOLDER_LINK_COUNT).facts
+    links = [link for fact in facts for link in {x.origin.org: x for x in reversed(fact)}.values()]
+    for link in links:
+        reader.statements.update(dict.fromkeys(lookups.naming_ids(link)))
+    return links
 
 
 def versions_behind_marks(

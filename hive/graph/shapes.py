@@ -38,6 +38,18 @@ class FlawedSource(TypedDict):
     foreign: Annotated[bool, "Another organisation wrote `reason`."]
 
 
+class Statement(TypedDict):
+    """Another memory or link that states the same as a recalled one."""
+
+    id: str
+    namespace: str
+    author: str
+    author_name: str
+    org_name: str
+    foreign: bool
+    created_at_ms: int
+
+
 class LinkView(TypedDict):
     """A link with its interval and provenance. `subject` and `object` are as signed;
     `subject_entity` and `object_entity` are their canonical names in the author's organisation.
@@ -70,6 +82,10 @@ class LinkView(TypedDict):
     rests_on: NotRequired[list[FlawedSource]]
     author_revoked: NotRequired[str]
     evidence_truncated: NotRequired[bool]
+    foreign: NotRequired[Annotated[bool, "In a recall: another organisation wrote it."]]
+    also_stated_by: NotRequired[Annotated[list[Statement], "In a recall: folded duplicates."]]
+    copy_count: NotRequired[int]
+    corroboration: NotRequired[Annotated[int, "How many organisations state it."]]
 
 
 class UsedName(TypedDict):

@@ -10,6 +10,7 @@ It ignores the rows that they add. SQLite cannot pause inside a statement, so a 
 
 from __future__ import annotations
 
+import copy
 import json
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -115,6 +116,10 @@ class View:
         self.has_names, self.has_links = index.db.execute(
             "SELECT EXISTS (SELECT 1 FROM names), EXISTS (SELECT 1 FROM links)"
         ).fetchone()
+
+    @property
+    def index(self) -> GraphIndex:
+        return self._index
 
     def share_index(self, sharing: Sharing) -> None:
         self.sharing = sharing
@@ -307,7 +312,7 @@ class View:
 
     def marks(self, targets: Sequence[str], now_ms: int, count: int) -> list[Mark]:
         """The newest `count` marks of each target, kind and organisation that hold at a time."""
-        sql = f"""{_lanes("marks", "target", "lane")}
+        sql = f"""{skip_scan("marks", "target", "lane")}
             SELECT hlc, id, target, kind, text, other, valid_until, origin
             FROM lanes CROSS JOIN marks WHERE marks.rowid IN (
                 SELECT m.rowid FROM marks m WHERE m.target = lanes.wanted AND m.lane = lanes.number
@@ -319,14 +324,19 @@ class View:
         rows, origins = self._index.db.execute(sql, values), self._index.origins
         return [Mark._make((*row[:-1], origins[row[-1]])) for row in rows]
 
-    def links_with_terms(self, keys: Iterable[int], count: int) -> list[Link]:
-        """The newest `count` links of each term and organisation."""
-        rows = f"""{_lanes("terms", "key", "org")}
-            SELECT found.row FROM lanes CROSS JOIN links found WHERE found.row IN (
-                SELECT t.row FROM terms t CROSS JOIN links k ON k.row = t.row
-                WHERE t.key = lanes.wanted AND t.org = lanes.number AND {self._in_scope("k")}
-                ORDER BY t.hlc DESC, k.id DESC LIMIT :count)"""
-        return list(self._links(f"AND l.row IN ({rows})", wanted=json.dumps([*keys]), count=count))
+    def links_in(self, rows: Sequence[int]) -> list[Link]:
+        """Those of these rows that are in scope. It charges no steps: the caller limits them."""
+        sql = f"{self._links_sql} AND l.row IN (SELECT value FROM json_each(:rows))"
+        found = self._index.db.execute(sql, self._values | {"rows": json.dumps(rows)})
+        origins = self._index.origins
+        return [Link._make((*row[:-1], origins[row[-1]], "")) for row in found]
+
+    def with_names_of(self, org: str, steps: int) -> View:
+        """A view with only one organisation's entity statements, and a budget of its own."""
+        view = copy.copy(self)
+        view.steps_left = steps
+        view._names_sql += f" AND n.org = {self._index.orgs[org]}"
+        return view
 
     def links_of(self, marks: Iterable[Mark]) -> list[Link]:
         """The links that made these marks."""
@@ -359,7 +369,7 @@ class View:
     def _spelled_like(self, name: str, is_wanted: Callable[[str], bool]) -> list[NameUse]:
         plain = plain_spelling(name)
         key = key_of(plain)
-        orgs = f"{_lanes('spellings', 'key', 'org')} SELECT number FROM lanes WHERE number >= 0"
+        orgs = f"{skip_scan('spellings', 'key', 'org')} SELECT number FROM lanes WHERE number >= 0"
         names = """SELECT name FROM spellings WHERE key = :key AND org = :org AND name != :name
             ORDER BY name"""
         found: list[NameUse] = []
@@ -402,7 +412,7 @@ class View:
         return [each for each in versions if not each.is_cut_off and len(versions) > 1]
 
 
-def _lanes(table: str, key: str, lane: str) -> str:
+def skip_scan(table: str, key: str, lane: str) -> str:
     """A skip scan: the distinct values of `lane` for each key in the JSON list `:wanted`.
 
     Reading each lane up to a limit costs the same however many rows one organisation has added.

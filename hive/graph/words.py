@@ -8,13 +8,12 @@ from __future__ import annotations
 import hashlib
 import re
 import unicodedata
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 NAME_WORD_COUNT_MAX: Final = 8
-PHRASE_WORD_COUNT_MAX: Final = 4
-RELATION_WORD_COUNT_MAX: Final = 3
+RELATION_WORD_COUNT_MAX: Final = 8
 STEM_LENGTH: Final = 7
 
 ID: Final = re.compile("[0-9a-f]{64}")
@@ -55,12 +54,25 @@ def _space_between_digits(gap: re.Match[str]) -> str:
     return " " if after.isdigit() and not before.isalpha() else ""
 
 
-def words(text: str) -> list[str]:
-    """The stems of a text in order. Stop words count only if it has nothing else."""
+class Word(NamedTuple):
+    """`text` is in lower case and without accents."""
+
+    text: str
+    stem: str
+
+
+def tokens(text: str) -> list[str]:
+    """The words and numbers of a text, without accents."""
     if not text.isascii():
         text = _ACCENT.sub("", unicodedata.normalize("NFKD", text))
-    found = _WORD.findall(text.casefold())
-    return [*filter(None, map(_stem, found))] or found
+    return _WORD.findall(text)
+
+
+def split(text: str) -> list[Word]:
+    """The words of a text in order. Stop words count only if it has nothing else."""
+    found = [token.casefold() for token in tokens(text)]
+    stemmed = [Word(token, stem) for token in found if (stem := _stem(token))]
+    return stemmed or [Word(token, token) for token in found]
 
 
 def _stem(word: str) -> str:
@@ -72,48 +84,31 @@ def _stem(word: str) -> str:
 
 
 @lru_cache(maxsize=16_384)
-def name_words(name: str) -> tuple[str, ...]:
-    return () if ID.fullmatch(name) else tuple(words(name)[:NAME_WORD_COUNT_MAX])
+def split_name(name: str) -> tuple[Word, ...]:
+    return () if ID.fullmatch(name) else tuple(split(name)[:NAME_WORD_COUNT_MAX])
 
 
 @lru_cache(maxsize=1_024)
+def split_relation(relation: str) -> tuple[Word, ...]:
+    """Its last distinct words, which are the specific ones of a path or URL."""
+    distinct = dict.fromkeys(split(_CAMEL_CASE.sub(" ", relation)))
+    return tuple(distinct)[-RELATION_WORD_COUNT_MAX:]
+
+
 def relation_words(relation: str) -> tuple[str, ...]:
-    return tuple(words(_CAMEL_CASE.sub(" ", relation))[:RELATION_WORD_COUNT_MAX])
-
-
-def link_terms(subject: str, relation: str, object: str) -> set[int]:
-    """Each word of either end, each whole name, and each name with a word of the relation.
-
-    The last kind finds the one `based_in` among thousands of links about Acme.
-    """
-    found: set[int] = set()
-    for keys in filter(None, (_name_keys(subject), _name_keys(object))):
-        found.update(keys, [keys[0] ^ each for each in _relation_keys(relation)])
-    return found
+    return tuple(word.stem for word in split_relation(relation))
 
 
 @lru_cache(maxsize=16_384)
-def _name_keys(name: str) -> tuple[int, ...]:
-    """Of the whole name, then of each word."""
-    found = name_words(name)
-    return tuple(map(key_of, (" ".join(found[:PHRASE_WORD_COUNT_MAX]), *found))) if found else ()
+def name_terms(name: str) -> tuple[int, ...]:
+    """The keys of the whole name and of each stem."""
+    words = split_name(name)
+    return (phrase_key(words), *(key_of(word.stem) for word in words)) if words else ()
 
 
-@lru_cache(maxsize=1_024)
-def _relation_keys(relation: str) -> tuple[int, ...]:
-    return tuple(key_of(f"|{word}") for word in relation_words(relation) if not word.isdigit())
-
-
-def phrases(question: Sequence[str]) -> Iterator[str]:
-    """The runs of a question's words that could be names."""
-    for length in range(1, PHRASE_WORD_COUNT_MAX + 1):
-        for start in range(len(question) - length + 1):
-            yield " ".join(question[start : start + length])
-
-
-def qualified(phrase: str, relation_word: str) -> int:
-    """The term of a name with a word of the relation."""
-    return key_of(phrase) ^ key_of(f"|{relation_word}")
+def phrase_key(words: Iterable[Word]) -> int:
+    """The same for any order of the words, and for their regular plurals."""
+    return key_of("=" + " ".join(sorted(word.text.removesuffix("s") for word in words)))
 
 
 def key_of(text: str) -> int:

@@ -7,10 +7,13 @@ import pytest
 from hive.graph.evidence import EvidenceReader
 from hive.graph.model import Origin, Scope
 from hive.graph.partial import PartialGraph
-from hive.graph.relevance import relevant_links
+from hive.graph.recall.lookups import LinkFilter, Lookups
+from hive.graph.recall.question import Question
+from hive.graph.recall.selection import choose_links
 from hive.graph.words import spelling
 from hive.memory.deltas.bodies import InvalidateBody, LinkBody, MemoryBody, SupersedeBody
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
+from hive.search.embedders.single_words import WORD_MODEL
 
 ZERO = bytes(32)
 KINDS = {
@@ -101,7 +104,9 @@ def test_a_flood_adds_no_work_and_hides_nobody(world):
         steps = []
         world.index.db.set_progress_handler(lambda: steps.append(1), 10)
         found = world.evidence(fact)
-        links = relevant_links(world.reader().view, "status of pump 7", (), lambda link: True, 0)
+        lookups = Lookups(world.reader().view, LinkFilter(), 0)
+        chosen = choose_links(lookups, Question("status of pump 7", WORD_MODEL))
+        links = [fact[0] for fact in chosen.facts]
         world.index.db.set_progress_handler(None, 0)
         ids = {each.id for each in (*found.standing.disputes, *links)}
         return ids | {each.held.delta.id for each in found.citations}, len(steps)
@@ -122,7 +127,10 @@ def test_erasing_a_link_leaves_no_name_term_or_reason(world):
     world.link("acme", "Bob", "likes", "Tea")
     world.index.erase([1, 2])
     assert "secret" not in "".join(world.index.db.iterdump()).lower()
-    assert world.index.db.execute("SELECT DISTINCT row FROM terms").fetchall() == [(3,)]
+    assert world.index.db.execute("SELECT DISTINCT name FROM terms ORDER BY 1").fetchall() == [
+        ("Bob",),
+        ("Tea",),
+    ]
     assert [name for name, _, _ in world.reader().view.spellings("BOB")] == ["Bob"]
 
 

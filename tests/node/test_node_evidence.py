@@ -280,7 +280,7 @@ async def recall_finds_a_fact_stored_as_a_link(acme, bell, corp):
 
     assert job in await links("Where does alice work?")
     assert (await links("In which city is ACME based?"))[0] == home
-    assert await links("What does Alice Smith earn?", as_of=before) == [job]
+    assert await links("What does Alice Smith earn?", as_of=before) == [job, home]
     assert await links("Alice Smith", org="acme") == [job]
     assert await links("Alice Smith", tags=["t"]) == await links("the weather") == []
     await acme.write("kg_invalidate", id=job)

@@ -10,6 +10,7 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 from hive.graph.shapes import FlawedSource as FlawedSource
 from hive.graph.shapes import LinkView, Remark
 from hive.graph.shapes import Stance as Stance
+from hive.graph.shapes import Statement as Statement
 from hive.memory.deltas.attributes import Attributes
 
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"
@@ -157,16 +158,11 @@ class Current(Memory, Warned):
     conflicts: NotRequired[Annotated[list[ConcurrentVersion], "Shown until the next write."]]
 
 
-class Statement(TypedDict):
-    """Another memory that states the same as a hit."""
+class MoreLinks(TypedDict):
+    """The arguments of a `kg_query`, in both directions, that lists links which were left out."""
 
-    id: str
-    namespace: str
-    author: str
-    author_name: str
-    org_name: str
-    foreign: bool
-    created_at_ms: int
+    entity: str
+    relation: str
 
 
 class DateRead(TypedDict):
@@ -245,6 +241,8 @@ class Recollection(Warned):
     final: Annotated[bool, "Whether nothing will ever be added at or before `as_of`."]
     reach: NotRequired[ReachReport]
     links: NotRequired[Annotated[list[LinkView], "Graph links about the question or the hits."]]
+    links_truncated: NotRequired[Annotated[bool, "Related links were left out."]]
+    more_links: NotRequired[Annotated[list[MoreLinks], "Lists of which `links` has only a part."]]
     evidence_incomplete: NotRequired[Annotated[str, "Why marks or links may be missing."]]
     incomplete: NotRequired[Annotated[bool, "Other nodes' writes are still being indexed."]]
 

@@ -14,6 +14,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Memory, ReachReport
 from hive.api.graph.evidence import add_evidence
+from hive.api.graph.recalled_links import LinkRequest
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Hit, Recall, Recalled
 
@@ -36,11 +37,12 @@ def next_page(answer: Recalled, earlier: Recalled, count: int) -> Recalled:
 
 @dataclass(slots=True)
 class Selection:
-    """The hits that one call wants."""
+    """The hits and links that one call wants."""
 
     call: Call
     strong_only: bool
     exclude_disputed: bool
+    links: LinkRequest
     gap: str = ""
     """Why a dispute may have been missed."""
 

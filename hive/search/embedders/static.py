@@ -119,6 +119,10 @@ class StaticEmbedder:
         rows = table.take(np.array(ids, dtype=np.intp), axis=0)
         return _normalised_one(np.array(factors, dtype=np.int64).dot(rows))
 
+    def piece_count(self, word: str) -> int:
+        _, vocabulary = self._loaded or self._load()
+        return len(vocabulary.word_pieces(word))
+
     def recognises(self, text: str) -> bool:
         """False if the text falls apart into tiny pieces, as ids and random letters do."""
         _, vocabulary = self._loaded or self._load()

@@ -15,6 +15,12 @@ Without `--stores`, HotpotQA and LoCoMo are compared with BM25 and divided among
 organisations. `--languages` compares each language with BM25. `records=N` measures generated lists
 and model-written short facts: the development set, or with `held_out=1` the held-out set.
 
+`--graphs` counts how often the ten links of a recall hold a chain that answers a question. It draws
+200 questions of each set; `held_out=1` draws again. The folder may hold checkouts of
+github.com/zmtkeke/IRN and github.com/soledad921/ATISE, and files NAME.graph.json such as
+{"links": [["Ann", "leads", "Ops"]], "sets": {"mine": [{"text": "Who heads Ops?", "paths": [["Ops",
+"leads_inverse"]]}]}}.
+
 Without any option, it runs a known-item search over the standard library's docstrings. The first
 sentence is the query, without words that at most two documents have, and the rest is the document.
 Settings were tuned on the even queries, so the odd ones count. `minilm=0` skips the slow models.
@@ -46,6 +52,7 @@ from hive.search.models import (
 )
 from hive.testbed.docstrings import Docstring, docstrings
 
+from .graph_questions import GraphQuestionsReport, measure_graph_questions
 from .languages import LanguagesReport, measure_languages
 from .question_answering import AnsweringReport, measure_answering, read_sets
 from .question_sets import read_stores
@@ -157,8 +164,18 @@ def measure(
     held_out: int = 0,
     stores: Path | None = None,
     rerank: int = 0,
-) -> QualityReport | AnsweringReport | RulesReport | LanguagesReport | RealTextReport:
+    graphs: Path | None = None,
+) -> (
+    QualityReport
+    | AnsweringReport
+    | RulesReport
+    | LanguagesReport
+    | RealTextReport
+    | GraphQuestionsReport
+):
     """The module's docstring explains the options."""
+    if graphs:
+        return measure_graph_questions(graphs, seed=1 + held_out)
     if stores:
         require_installed(WORDLLAMA, reranks=bool(rerank))
         reranker = make_reranker(rerank, cache_folder())

@@ -37,6 +37,7 @@ from hive.protocol.reach.holder import Evaluated, Findings
 from hive.protocol.reach.kinds import RECALL_KINDS, GraphQuestion, unpack_time
 from hive.protocol.reach.messages import DELTA_COUNT_MAX, DELTAS_BYTES_MAX, WITH_HEADERS
 from hive.search.backend import EXTRA_COUNT_MAX, Query
+from hive.search.embedders.single_words import WORD_MODEL
 from hive.wire.ids import DeltaId
 
 EVALUATION_S_MAX: Final = 60
@@ -127,7 +128,10 @@ class Questions:
                     return await trio.to_thread.run_sync(self._load_versions, versions)
             question = scope, asked.lookups, now_ms
             ids, versions = await read(
-                lambda index: (used_by(index, *question), versions_behind_marks(index, *question))
+                lambda index: (
+                    used_by(index, *question, WORD_MODEL),
+                    versions_behind_marks(index, *question),
+                )
             )
             if versions:
                 wanted = dict.fromkeys(ids, True) | versions

@@ -1,0 +1,307 @@
+"""The index lookups of a recall. Each reads a bounded number of rows, even at a hub.
+
+A *lane* holds one organisation's statements in one namespace. A *group* is the links of one lane
+that have the same relation and the same name at one end. Every limit applies within readable lanes
+of one organisation, so neither unreadable links nor another organisation's use it up.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import chain
+from typing import Final, NamedTuple
+
+from hive.graph.entities import Entities
+from hive.graph.index import Lane
+from hive.graph.marks import MarkKind
+from hive.graph.model import OPEN_END, Link
+from hive.graph.view import End, View, WorkLimitReached, skip_scan
+
+SCAN_COUNT_MAX: Final = 512
+"""Rows examined among a group's open links, those that end later, and those that have ended."""
+BATCH_COUNT: Final = 12
+NAMES_PER_TERM: Final = 8
+NAMESPACE_COUNT_MAX: Final = 32
+"""For one name or term, in each organisation."""
+FEW_LANES: Final = 8
+"""Up to this many are tried one by one, which is faster than finding those that have a name."""
+RELATION_COUNT_MAX: Final = 256
+ALIAS_COUNT_MAX: Final = 16
+ALIAS_STEP_COUNT_MAX: Final = 2_000
+_ENDS: Final[tuple[End, End]] = ("subject", "object")
+
+
+class LinkFilter(NamedTuple):
+    """The links that a recall wants, among those in its scope."""
+
+    accepts_lane: Callable[[Lane], bool] = lambda lane: True
+    authors: frozenset[str] = frozenset()
+    since_ms: int | None = None
+    until_ms: int | None = None
+    undisputed_by: str = ""
+    """Leave out what this organisation disputes."""
+
+
+class Group(NamedTuple):
+    """`name` is at this `end` of the links."""
+
+    name: str
+    relation: str
+    end: End
+    lane: Lane
+
+    def far_end(self, link: Link) -> str:
+        return link.object if self.end == "subject" else link.subject
+
+
+class Lookups:
+    """One recall's access to the index. `limit_count` says how often a limit left rows unread."""
+
+    def __init__(self, view: View, filter: LinkFilter, now_ms: int) -> None:
+        self._index = view.index
+        self._view = view
+        self._filter = filter
+        self.now_ms = now_ms
+        self.limit_count = 0
+        self._lanes = {
+            number: lane
+            for namespace, _ in view.scope.namespaces
+            for lane, number in view.index.lanes.get(namespace, {}).items()
+            if filter.accepts_lane(lane)
+        }
+        self._numbers = {lane: number for number, lane in self._lanes.items()}
+        self._entities: dict[str, Entities] = {}
+        self._groups: dict[str, list[Group]] = {}
+        self._known_hlc = _last_hlc(view.scope.as_of_ms)
+        self._first_hlc = _last_hlc(filter.since_ms or 0) - 0xFFFF
+        self._last_hlc = min(self._known_hlc, _last_hlc(filter.until_ms))
+
+    def names(self, keys: Iterable[int]) -> dict[str, set[str]]:
+        """For each organisation, its shortest names with each of these terms."""
+        lanes = f"{skip_scan('terms', 'key', 'lane')} SELECT * FROM lanes WHERE number >= 0"
+        present: dict[int, list[int]] = defaultdict(list)
+        for key, number in self._index.db.execute(lanes, {"wanted": json.dumps([*keys])}):
+            present[key].append(number)
+        pairs = [(key, number) for key in present for number in self._readable(present[key])]
+        sql = f"""SELECT json_extract(value, '$[1]'), (SELECT json_group_array(name) FROM (
+                SELECT name FROM terms
+                WHERE key = json_extract(value, '$[0]') AND lane = json_extract(value, '$[1]')
+                AND first_hlc <= ? ORDER BY word_count, name LIMIT {NAMES_PER_TERM}))
+            FROM json_each(?)"""
+        found: dict[str, set[str]] = defaultdict(set)
+        for number, names in self._index.db.execute(sql, (self._known_hlc, json.dumps(pairs))):
+            found[self._lanes[number].org].update(json.loads(names))
+        return found
+
+    def aliases(self, org: str, name: str) -> Sequence[str]:
+        """The name, and the others that this organisation has for the same entity."""
+        if not self._view.has_names:
+            return (name,)
+        try:
+            names = name, self.canonical(org, name), *self._entities[org].names(org, name)
+        except WorkLimitReached:
+            self.limit_count += 1
+            return (name,)
+        distinct = list(dict.fromkeys(names))
+        self.limit_count += len(distinct) > ALIAS_COUNT_MAX
+        return distinct[:ALIAS_COUNT_MAX]
+
+    def naming_ids(self, link: Link) -> list[bytes]:
+        """The statements that give other names to a link's ends."""
+        if not self._view.has_names:
+            return []
+        org = link.origin.org
+        view = self._view.with_names_of(org, ALIAS_STEP_COUNT_MAX)
+        names = *self.aliases(org, link.subject), *self.aliases(org, link.object)
+        try:
+            return [naming.id for name in names for naming in view.namings(name)]
+        except WorkLimitReached:
+            self.limit_count += 1
+            return []
+
+    def canonical(self, org: str, name: str) -> str:
+        if org not in self._entities:
+            self._entities[org] = Entities(self._view.with_names_of(org, ALIAS_STEP_COUNT_MAX))
+        try:
+            return self._entities[org].canonical(org, name)
+        except WorkLimitReached:
+            self.limit_count += 1
+            return name
+
+    def groups(self, name: str, stems: Sequence[str]) -> list[Group]:
+        """The groups of a name in every organisation, and of each alias in its own.
+
+        If a name has too many relations, those that start with one of the `stems` are still found.
+        """
+        found = list(self._groups_at(name, stems))
+        if self._view.has_names:
+            for org in sorted({lane.org for lane in self._numbers}):
+                for alias in self.aliases(org, name)[1:]:
+                    groups = self._groups_at(alias, stems)
+                    found += [group for group in groups if group.lane.org == org]
+        return found
+
+    def _groups_at(self, name: str, stems: Sequence[str]) -> list[Group]:
+        if name not in self._groups:
+            found = self._groups[name] = []
+            for number in self._lanes_at(name):
+                rows = self._relations(name, number, "", RELATION_COUNT_MAX)
+                if len(rows) >= RELATION_COUNT_MAX:
+                    self.limit_count += 1
+                    for start in chain(stems, map(str.upper, stems)):
+                        rows |= self._relations(name, number, start, NAMES_PER_TERM)
+                found += [Group(name, *row, self._lanes[number]) for row in sorted(rows)]
+        return self._groups[name]
+
+    def _relations(self, name: str, lane: int, start: str, count: int) -> set[tuple[str, End]]:
+        values = {"name": name, "lane": lane, "start": start, "count": count}
+        return set(self._index.db.execute(_RELATIONS_SQL, values))
+
+    def _lanes_at(self, name: str) -> list[int]:
+        if len(self._lanes) <= FEW_LANES:
+            return sorted(self._lanes, key=self._lanes.__getitem__)
+        rows = self._index.db.execute(_LANES_SQL, {"wanted": json.dumps([name])})
+        return self._readable(number for (number,) in rows)
+
+    def _readable(self, numbers: Iterable[int]) -> list[int]:
+        by_org: dict[str, list[int]] = defaultdict(list)
+        for number in sorted(filter(self._lanes.get, numbers), key=self._lanes.__getitem__):
+            by_org[self._lanes[number].org].append(number)
+        self.limit_count += any(len(lanes) > NAMESPACE_COUNT_MAX for lanes in by_org.values())
+        return [number for lanes in by_org.values() for number in lanes[:NAMESPACE_COUNT_MAX]]
+
+    def links(self, group: Group, next_to: Sequence[str] = ()) -> Iterator[Link]:
+        """A group's wanted links: those that hold come first, and then the newest.
+
+        With `next_to`, only those whose far end may have a link with one of these names.
+        """
+        is_past = self._view.scope.as_of_ms is not None
+        first: list[int] = []
+        if not (next_to or is_past):  # a few rows are usually enough
+            first, has_more = self._rows(group, BATCH_COUNT)
+            yield from self._load(first)
+            if not has_more:
+                return
+        rows, has_more = self._rows(group, SCAN_COUNT_MAX)
+        if next_to:
+            rows = self._adjacent(rows, group.end, next_to)
+        yield from self._load([row for row in rows if row not in first])
+        self.limit_count += has_more
+
+    def _rows(self, group: Group, count: int) -> tuple[list[int], bool]:
+        """Up to `count` rows of each range, and whether a range may have more."""
+        scope = self._view.scope
+        values = {
+            "name": group.name,
+            "lane": self._numbers[group.lane],
+            "relation": group.relation,
+            "count": count,
+            "first": self._first_hlc,
+            "last": self._last_hlc,
+            "at": self.now_ms if scope.valid_at_ms is None else scope.valid_at_ms,
+        }
+        # An invalidation that was written after `as_of` has moved its link among the ended ones.
+        needs_ended = scope.valid_at_ms is None or scope.as_of_ms is not None
+        texts = self._index.db.execute(_ROWS_SQL[group.end], values).fetchone()
+        parts = [json.loads(text) for text in texts[: 2 + needs_ended] if text != "[]"]
+        return list(chain(*parts)), any(len(part) == count for part in parts)
+
+    def _adjacent(self, rows: Sequence[int], near: End, names: Sequence[str]) -> list[int]:
+        far = "object" if near == "subject" else "subject"
+        pairs = f"""SELECT 1 FROM links x INDEXED BY links_by_ends WHERE +x.hlc <= :last
+            AND +x.lane IN ({",".join(map(str, self._lanes))})"""
+        sql = f"""SELECT l.row FROM json_each(:rows) j CROSS JOIN links l ON l.row = j.value
+            WHERE EXISTS ({pairs} AND x.subject = l.{far} AND x.object = :name)
+            OR EXISTS ({pairs} AND x.object = l.{far} AND x.subject = :name)"""
+        values = {"rows": json.dumps(rows), "last": self._last_hlc}
+        results = (self._index.db.execute(sql, values | {"name": name}) for name in names)
+        found = {row for (row,) in chain.from_iterable(results)}
+        return [row for row in rows if row in found]
+
+    def between(self, pairs: Iterable[tuple[str, str]]) -> list[Link]:
+        """The wanted links among the newest of each lane with one of these subjects and objects."""
+        sql = f"""SELECT row FROM links INDEXED BY links_by_ends
+            WHERE subject = ? AND object = ? AND lane = ? AND hlc BETWEEN ? AND ?
+            ORDER BY hlc DESC LIMIT {2 * BATCH_COUNT}"""
+        rows: list[int] = []
+        for subject, object in pairs:
+            for number in self._lanes_at(subject):
+                values = subject, object, number, self._first_hlc, self._last_hlc
+                rows += [row for (row,) in self._index.db.execute(sql, values)]
+        return self._load(rows)
+
+    def has_parallel(self, link: Link) -> bool:
+        """Whether `between` could return another link with the same ends."""
+        sql = """SELECT 1 FROM links INDEXED BY links_by_ends
+            WHERE subject = ? AND object = ? LIMIT 1 OFFSET 1"""
+        return self._index.db.execute(sql, (link.subject, link.object)).fetchone() is not None
+
+    def _load(self, rows: Sequence[int]) -> list[Link]:
+        links = self.wanted(self._view.links_in(rows)) if rows else []
+        return sorted(links, key=self._recency, reverse=True)
+
+    def wanted(self, links: Iterable[Link]) -> list[Link]:
+        """The links that pass the filter."""
+        authors = self._filter.authors
+        found = [
+            link
+            for link in links
+            if self._first_hlc <= link.hlc <= self._last_hlc
+            and (link.origin.org, link.origin.namespace) in self._numbers
+            and (not authors or link.origin.author in authors)
+        ]
+        if not (found and self._filter.undisputed_by):
+            return found
+        disputed = {
+            mark.target
+            for mark in self._view.marks([link.id.hex() for link in found], self.now_ms, 1)
+            if mark.kind == MarkKind.DISPUTE and mark.origin.org == self._filter.undisputed_by
+        }
+        return [link for link in found if link.id.hex() not in disputed]
+
+    def holds(self, link: Link) -> bool:
+        is_dated = self._view.scope.valid_at_ms is not None
+        return is_dated or link.valid_from_ms <= self.now_ms < link.valid_until_ms
+
+    def _recency(self, link: Link) -> tuple[bool, Link]:
+        return self.holds(link), link
+
+
+def _last_hlc(at_ms: int | None) -> int:
+    """The last stamp of a millisecond, within the range of SQLite's integers."""
+    largest = 2**63 - 1
+    return largest if at_ms is None else min(max(at_ms, -1) << 16 | 0xFFFF, largest)
+
+
+def _relations_sql(end: End) -> str:
+    """A skip scan over the relations of a name in one lane."""
+    least = f"""SELECT min(relation) FROM links INDEXED BY groups_by_{end}
+        WHERE {end} = :name AND lane = :lane AND relation"""
+    return f"""SELECT * FROM (WITH RECURSIVE found(text) AS (
+        SELECT ({least} >= :start)
+        UNION ALL SELECT ({least} > text) FROM found WHERE text IS NOT NULL LIMIT :count)
+        SELECT text, '{end}' FROM found WHERE text IS NOT NULL)"""
+
+
+def _rows_sql(end: End) -> str:
+    ranges = (
+        f"""ends_at = {OPEN_END} AND hlc BETWEEN :first AND :last
+            ORDER BY hlc DESC, fingerprint DESC""",
+        f"ends_at > :at AND ends_at < {OPEN_END} ORDER BY ends_at, hlc, fingerprint",
+        "ends_at <= :at ORDER BY ends_at DESC, hlc DESC, fingerprint DESC",
+    )
+    return "SELECT " + ", ".join(
+        f"""(SELECT json_group_array(row) FROM (SELECT row FROM links INDEXED BY groups_by_{end}
+            WHERE {end} = :name AND lane = :lane AND relation = :relation AND {condition}
+            LIMIT :count))"""
+        for condition in ranges
+    )
+
+
+_RELATIONS_SQL: Final = " UNION ALL ".join(map(_relations_sql, _ENDS))
+_ROWS_SQL: Final = {end: _rows_sql(end) for end in _ENDS}
+_LANES_SQL: Final = " UNION ".join(
+    f"SELECT * FROM ({skip_scan('links', end, 'lane')} SELECT number FROM lanes)" for end in _ENDS
+)
