@@ -4,6 +4,9 @@ Calls share one interpreter, so running many at once only makes all of them late
 lanes instead, and a lane is charged the time that its calls run. **The lane that has used the least
 time goes next.** An idle lane saves no credit.
 
+Reads together may always use half of the time, however many agents write. Equal shares alone would
+starve them, because most of a small write's work is done in a shared commit and charged to no lane.
+
 A running call cannot be interrupted. Its time counts while it runs, though, so the next call starts
 beside it once it is ahead by twice that call's expected time, or after `BLOCK_S_MAX`.
 So similar calls run one at a time, and a short call does not wait for a long one to end.
@@ -15,23 +18,27 @@ lane of long calls rests after each one. Other lanes may use that time.
 A call that waits for anything but this node's CPU does so inside `waiting()`. It then holds
 no turn and is not charged. It then goes on without queueing again, because it may hold a lock.
 
-A call is refused only before it starts, and only if its `Patience` allows that. The queue reads
-only trio's clock, so it is deterministic in virtual time. The servers' connection limits bound it.
+A call is refused only before it starts, under overload, and if its `Patience` allows that. The
+queue reads only trio's clock, so it is deterministic in virtual time. The servers' connection
+limits bound it to thousands of lanes, so a decision looks only at the first `POOL_COUNT` of them.
 """
 
 from __future__ import annotations
 
 import math
+from bisect import bisect_left, insort
 from collections import deque
 from collections.abc import Callable, Hashable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cached_property
+from operator import attrgetter, itemgetter
 from typing import Final, Literal, NamedTuple
 
 import trio
 
 from hive.errors import ResourceError
+from hive.node.concurrency.overload import FEW_COUNT, POOL_COUNT, OverloadDetector
 from hive.protocol.limits.bounded import BoundedMap
 
 BLOCK_S_MAX: Final = 1.0
@@ -53,16 +60,11 @@ DEBT_S_MAX: Final = 2.0
 FIRST_COST_S: Final = 0.01
 """The expected time of an operation that has not run yet."""
 LANE_COUNT_MAX: Final = 4_096
-FEW_COUNT: Final = 8
-BURST_S: Final = 1.0
-OVERLOADED_S: Final = 5.0
-"""The node counts as overloaded for this long after a call would have waited too long behind at
-least `FEW_COUNT` others, in a queue that has not been empty for `BURST_S`. So neither a slow
-machine with few callers nor a single burst causes refusals."""
 LATE_MULTIPLE: Final = 1.5
 """Under overload, a queued call is refused once it has waited this multiple of its limit."""
 SWEEP_S: Final = 0.1
-"""How often the queue looks for calls that are late, or whose client has gone."""
+"""How often the queue looks for calls that are late, or whose client has gone. A long queue
+looks less often, because each call costs a system call."""
 NEWEST_FIRST_S: Final = 2.0
 """After a client gave up, its lane serves the newest call first for this long. The oldest would
 be answered just too late."""
@@ -115,6 +117,9 @@ class _Lane:
         """The other agent's lane for which it rests, until `reader_until`."""
         self.reader_until = -math.inf
         self.rests_until = -math.inf
+
+
+_USED_S: Final = attrgetter("used_s")
 
 
 class Turn:
@@ -171,9 +176,15 @@ class CallQueue:
     def __init__(self, width: int = 1) -> None:
         """`width` is the number of calls that can usefully run at once."""
         self.queued_count = 0
+        self.overload = OverloadDetector()
         self._width = width
         self._lanes: BoundedMap[LaneKey, _Lane] = BoundedMap(LANE_COUNT_MAX)
-        self._backlogged: dict[_Lane, None] = {}
+        self._backlogged: list[_Lane] = []
+        """The lanes with queued calls, ordered by `used_s` and then by arrival."""
+        self._backlogged_reads: list[_Lane] = []
+        """The read lanes among them, in the same order."""
+        self._reads_due_at = -math.inf
+        """From when the other calls have had as much time as the latest read."""
         self._running: dict[Turn, float] = {}
         """When each running call started or resumed."""
         self._costs_s: dict[str, float] = {}
@@ -182,9 +193,7 @@ class CallQueue:
         self._last_task_id = 0
         self._unyielded_s = 0.0
         """The running time of calls since the dispatcher last yielded."""
-        self._busy_since: float | None = None
-        """When the dispatcher started; None while it does not run."""
-        self._overloaded_until = -math.inf
+        self._is_dispatching = False
         self._dispatcher_sleep = trio.CancelScope()
 
     async def take(self, key: LaneKey, operation: str, patience: Patience = UNLIMITED) -> Turn:
@@ -199,7 +208,7 @@ class CallQueue:
                 self._note_reader(lane)
         turn = Turn(self, lane, operation, patience)
         try:
-            if self._backlogged or self._start_time(turn) > turn.arrived_at:
+            if self._must_queue(turn):
                 self._enqueue(turn)
                 await turn.decided.wait()
             else:
@@ -235,7 +244,9 @@ class CallQueue:
             return False
         elapsed_s = trio.current_time() - started_at
         turn.used_s += elapsed_s
-        turn.lane.used_s = min(turn.lane.used_s + elapsed_s, self._virtual_s + DEBT_S_MAX)
+        if turn.lane.key.kind == "read":
+            self._reads_due_at = started_at + 2 * turn.used_s
+        self._move(turn.lane, min(turn.lane.used_s + elapsed_s, self._virtual_s + DEBT_S_MAX))
         if self._backlogged:
             # The clock must also advance while every call comes from a lane that was idle.
             self._virtual_s += min(elapsed_s, DEBT_S_MAX) / (len(self._backlogged) + 1)
@@ -245,17 +256,37 @@ class CallQueue:
 
     def resume(self, turn: Turn) -> None:
         """Undoes `pause`."""
-        turn.lane.used_s = max(turn.lane.used_s, self._virtual_s)
+        self._move(turn.lane, max(turn.lane.used_s, self._virtual_s))
         self._running[turn] = trio.current_time()
 
     # Whose turn it is.
+
+    def _move(self, lane: _Lane, used_s: float) -> None:
+        if lane.queued:
+            self._unlist(lane)
+        lane.used_s = used_s
+        if lane.queued:
+            self._list(lane)
+
+    def _lists_of(self, lane: _Lane) -> Iterator[list[_Lane]]:
+        yield self._backlogged
+        if lane.key.kind == "read":
+            yield self._backlogged_reads
+
+    def _list(self, lane: _Lane) -> None:
+        for lanes in self._lists_of(lane):
+            insort(lanes, lane, key=_USED_S)
+
+    def _unlist(self, lane: _Lane) -> None:
+        for lanes in self._lists_of(lane):
+            del lanes[lanes.index(lane, bisect_left(lanes, lane.used_s, key=_USED_S))]
 
     def _cost_s(self, turn: Turn) -> float:
         usual_s = self._costs_s.get(turn.operation, FIRST_COST_S)
         return turn.lane.costs_s.get(turn.operation, usual_s)
 
     def _note_reader(self, reader: _Lane) -> None:
-        for lane in (*self._backlogged, *(turn.lane for turn in self._running)):
+        for lane in (*self._backlogged[:POOL_COUNT], *(turn.lane for turn in self._running)):
             if lane.key.agent != reader.key.agent:
                 lane.reader = reader
                 lane.reader_until = trio.current_time() + READER_S
@@ -269,11 +300,27 @@ class CallQueue:
             multiple = WRITE_REST_MULTIPLE if lane.key.kind == "write" else REST_MULTIPLE
             lane.rests_until = max(lane.rests_until, now + multiple * excess_s)
 
-    def _next(self, now: float) -> Turn:
-        heads = (
-            lane.queued[-1 if now < lane.newest_first_until else 0] for lane in self._backlogged
+    def _must_queue(self, turn: Turn) -> bool:
+        """A read that is due skips the dispatcher, which takes several passes of a busy loop."""
+        if not self._backlogged:
+            return self._start_time(turn) > turn.arrived_at
+        return (
+            turn.lane.key.kind != "read"
+            or turn.arrived_at < max(self._reads_due_at, turn.lane.rests_until)
+            or bool(self._backlogged_reads)
+            or any(other.lane.key.kind == "read" for other in self._running)
         )
-        return min(heads, key=lambda turn: (max(now, self._start_time(turn)), turn.lane.used_s))
+
+    def _next(self, now: float) -> Turn:
+        blocked = []
+        due = self._backlogged_reads[:1] if now >= self._reads_due_at else []
+        for lane in due + self._backlogged[:POOL_COUNT]:
+            turn = lane.queued[-1 if now < lane.newest_first_until else 0]
+            start_at = self._start_time(turn)
+            if start_at <= now:
+                return turn
+            blocked.append((start_at, turn))
+        return min(blocked, key=itemgetter(0))[1]
 
     def _start_time(self, turn: Turn) -> float:
         """When the running calls stop blocking this one, and its lane has rested."""
@@ -302,7 +349,7 @@ class CallQueue:
             now = trio.current_time()
             if now >= sweep_at:
                 self._sweep(now)
-                sweep_at = now + SWEEP_S
+                sweep_at = now + SWEEP_S * max(1.0, math.sqrt(self.queued_count / POOL_COUNT))
             if not self._backlogged:
                 break
             turn = self._next(now)
@@ -314,7 +361,7 @@ class CallQueue:
             else:
                 with trio.move_on_at(min(start_at, sweep_at)) as self._dispatcher_sleep:
                     await trio.sleep_forever()
-        self._busy_since = None
+        self._is_dispatching = False
 
     async def _yield_to_servers(self) -> None:
         """Lets new requests reach the queue, which takes each several passes of the event loop.
@@ -332,35 +379,42 @@ class CallQueue:
     # Joining and leaving the queue.
 
     def _enqueue(self, turn: Turn) -> None:
-        if self._busy_since is None:
-            self._busy_since = turn.arrived_at
+        now = turn.arrived_at
+        if not self._is_dispatching:
+            self._is_dispatching = True
+            self.overload.restart(now, 0)
             trio.lowlevel.spawn_system_task(self._dispatch)
+        self.overload.note_arrival(now, self.queued_count)
         if turn.patience.wait_s_max < math.inf:
-            self._require_short_wait(turn, is_burst=turn.arrived_at < self._busy_since + BURST_S)
+            self._require_short_wait(turn)
         if not turn.lane.queued:
-            self._backlogged[turn.lane] = None
+            self._list(turn.lane)
             self._dispatcher_sleep.cancel()
         turn.lane.queued.append(turn)
         self.queued_count += 1
 
-    def _require_short_wait(self, turn: Turn, *, is_burst: bool) -> None:
-        ahead_count, wait_s = self._ahead_of(turn)
+    def _require_short_wait(self, turn: Turn) -> None:
+        is_overloaded = self.overload.is_overloaded(turn.arrived_at)
+        wait_s_max = turn.patience.wait_s_max
+        ahead_count, wait_s = self._ahead_of(turn, wait_s_max if is_overloaded else 0.0)
         turn.is_refusable = ahead_count >= FEW_COUNT or bool(turn.lane.queued)
-        if not turn.is_refusable or wait_s <= turn.patience.wait_s_max:
-            return
-        if ahead_count >= FEW_COUNT and not is_burst:
-            self._overloaded_until = turn.arrived_at + OVERLOADED_S
-        if turn.arrived_at < self._overloaded_until:
+        if is_overloaded and turn.is_refusable and wait_s > wait_s_max:
+            self.overload.note_shed(turn.arrived_at)
             raise _too_late(turn)
 
-    def _ahead_of(self, turn: Turn) -> tuple[int, float]:
-        """How many queued calls would start before a new one, and how long it would wait."""
+    def _ahead_of(self, turn: Turn, enough_s: float) -> tuple[int, float]:
+        """How many queued calls would start before a new one, and how long it would wait.
+
+        It stops counting once it has found `FEW_COUNT` calls and a wait of over `enough_s`.
+        """
         own = turn.lane.queued
         position_s = turn.lane.used_s + sum(map(self._cost_s, own))
         count = 0
         work_s = 0.0
         for lane in self._backlogged:
             used_s = lane.used_s
+            if used_s > position_s or (count >= FEW_COUNT and work_s > enough_s * self._width):
+                break
             for other in lane.queued:
                 if used_s > position_s:
                     break
@@ -378,10 +432,11 @@ class CallQueue:
             is_late = turn.is_refusable and waited_s > LATE_MULTIPLE * wait_s_max
             if is_gone and waited_s >= SWEEP_S and is_gone():
                 self._dequeue(turn)
+                self.overload.note_lost()
                 turn.lane.newest_first_until = now + NEWEST_FIRST_S
                 turn.refusal = Overloaded("the client closed its connection while the call waited")
                 turn.decided.set()
-            elif is_late and now < self._overloaded_until:
+            elif is_late and self.overload.is_overloaded(now):
                 self._dequeue(turn)
                 turn.refusal = _too_late(turn)
                 turn.decided.set()
@@ -390,7 +445,7 @@ class CallQueue:
         turn.lane.queued.remove(turn)
         self.queued_count -= 1
         if not turn.lane.queued:
-            del self._backlogged[turn.lane]
+            self._unlist(turn.lane)
 
 
 def _too_late(turn: Turn) -> Overloaded:

@@ -69,7 +69,7 @@ class Guard:
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
         self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
         self._running = Counter[str]()
-        self._shedder = LoadShedder(api.node.connections)
+        self._shedder = LoadShedder(api.node.connections, api.node.calls.overload)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._serve(self._app, scope, receive, send)
@@ -92,7 +92,7 @@ class Guard:
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
             is_exempt = "auth" not in scope or scope["path"] == "/metrics"
             load = nullcontext() if is_exempt else self._shedder.admitted(account, scope)
-            with self._admitted(account), load:
+            with self._admitted(account, is_call=not is_exempt), load:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
@@ -128,8 +128,10 @@ class Guard:
             raise Rejected(429, Unauthenticated(message, hint=error.hint)) from None
 
     @contextmanager
-    def _admitted(self, account: str) -> Iterator[None]:
+    def _admitted(self, account: str, *, is_call: bool) -> Iterator[None]:
         if self._running[account] >= CONCURRENT_COUNT_MAX:
+            if is_call:
+                self._api.node.calls.overload.note_lost()
             message = f"more than {CONCURRENT_COUNT_MAX} requests at once, counting open streams"
             raise Overloaded(message, is_over_share=True)
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):

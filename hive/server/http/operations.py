@@ -27,7 +27,7 @@ from hive.server.http.shedding import mark_idle
 T = TypeVar("T")
 
 WAIT_S_MAX: Final = 0.5
-"""The longest wait for a turn, unless the request has `Prefer: wait=SECONDS` (RFC 7240)."""
+"""The longest wait for a turn under overload, without `Prefer: wait=SECONDS` (RFC 7240)."""
 _PREFERRED_WAIT: Final = re.compile(r'(?:^|,)\s*wait\s*=\s*"?([0-9]{1,9})\b', re.IGNORECASE)
 
 

@@ -18,6 +18,7 @@ from typing import Final
 from starlette.types import Scope
 
 from hive.node.concurrency.connections import ConnectionSlots, Use
+from hive.node.concurrency.overload import OverloadDetector
 from hive.node.concurrency.turns import Overloaded
 from hive.server.http.connection import Connection
 
@@ -29,8 +30,9 @@ _START_WAITING: Final = "hive.start_waiting"
 class LoadShedder:
     """Counts the calls in progress of each agent."""
 
-    def __init__(self, slots: ConnectionSlots) -> None:
+    def __init__(self, slots: ConnectionSlots, overload: OverloadDetector) -> None:
         self._slots = slots
+        self._overload = overload
         self._count_max = min(CALL_COUNT_MAX, slots.limit)
         self._counts = Counter[str]()
         self._total = 0
@@ -64,9 +66,11 @@ class LoadShedder:
         busy_count = self._count_max // 2
         own = self._counts[agent]
         if self._total >= busy_count and own and own >= (share := busy_count // len(self._counts)):
+            self._overload.note_lost()
             message = f"the node is overloaded, and allows each agent {share or 1} calls at once"
             raise Overloaded(message, is_over_share=True)
         if self._total >= self._count_max:
+            self._overload.note_lost()
             raise Overloaded("the node is overloaded")
 
     def _take_slot(self, connection: Connection, agent: str) -> None:

@@ -8,7 +8,7 @@ import pytest
 import trio
 from trio.testing import MockClock
 
-from hive.node.concurrency import turns
+from hive.node.concurrency import overload, turns
 from hive.node.concurrency.turns import UNLIMITED, CallQueue, LaneKey, Overloaded, Patience
 
 HTTP = Patience(0.5)
@@ -48,6 +48,8 @@ class Service:
     async def repeat(self, *arguments):
         while True:
             await self.call(*arguments)
+            if self.outcomes["refused"]:
+                return
 
     async def offer(self, agent_count, cost_s, load, wait_s_max, timeout_s):
         """Offers `load` times the work of 200 calls."""
@@ -107,6 +109,65 @@ async def test_a_slow_machine_with_few_callers_refuses_nothing():
                 nursery.start_soon(service.repeat, "agent", 0.9, HTTP)
     assert service.outcomes.keys() == {"in time", "late"}
     assert service.queue.queued_count == 0
+
+
+@pytest.mark.parametrize(
+    ("caller_count", "agent_count", "start_s"),
+    [(32, 1, 0), (32, 32, 0), (64, 4, 10), (200, 200, 1.5)],
+)
+@virtual
+async def test_a_fixed_pool_of_callers_is_never_refused(caller_count, agent_count, start_s):
+    service = Service()
+    with trio.move_on_after(70):
+        async with trio.open_nursery() as nursery:
+            for number in range(caller_count):
+                nursery.start_soon(service.repeat, number % agent_count, 0.2, HTTP)
+                await trio.sleep(start_s / caller_count)
+    assert service.outcomes.keys() == {"in time", "late"}
+
+
+@virtual
+async def test_a_pool_is_served_in_full_again_after_overload():
+    service = Service()
+
+    async def caller():
+        while True:
+            await service.call("pool", 0.1, HTTP)
+            await trio.sleep(1)
+
+    async with trio.open_nursery() as nursery:
+        for _ in range(32):
+            nursery.start_soon(caller)
+        await service.offer(4, 0.05, 2, 0.5, math.inf)
+        assert service.outcomes["refused"]
+        await trio.sleep(overload.EVIDENCE_S)
+        service.outcomes.clear()
+        await trio.sleep(20)
+        assert service.outcomes.keys() <= {"in time", "late"}
+        nursery.cancel_scope.cancel()
+
+
+@virtual
+async def test_callers_that_keep_giving_up_are_overload_although_the_queue_does_not_grow():
+    service = Service()
+    await service.offer(1_000, 0.05, 2, 0.5, 1)
+    assert service.outcomes["refused"] > 100
+    assert service.outcomes["in time"] >= 140
+
+
+@virtual
+async def test_choosing_the_next_call_does_not_look_at_every_waiting_agent(monkeypatch):
+    service = Service()
+    looks = []
+    start_time = service.queue._start_time
+    monkeypatch.setattr(
+        service.queue, "_start_time", lambda turn: looks.append(1) or start_time(turn)
+    )
+    async with trio.open_nursery() as nursery:
+        for agent in range(600):
+            nursery.start_soon(service.call, agent, 0.001)
+    assert service.steps.total() == 600
+    assert len(looks) < 600 * 2 * overload.POOL_COUNT
 
 
 @pytest.mark.parametrize("step_count", [1, 40])
@@ -171,6 +232,42 @@ async def test_most_reads_meet_neither_a_bulk_write_nor_its_indexing():
             await service.call("quiet", 0.02)
         assert free_count > 50
         nursery.cancel_scope.cancel()
+
+
+async def write_without_pause(service, agent):
+    while True:
+        turn = await service.queue.take(LaneKey(agent, "write"), "remember")
+        async with service.cpu:
+            await trio.sleep(0.004)
+        service.queue.end(turn)
+        service.steps["writers"] += 1
+
+
+@virtual
+async def test_an_occasional_read_does_not_wait_for_each_of_many_writers():
+    service = Service()
+    async with trio.open_nursery() as nursery:
+        for agent in range(32):
+            nursery.start_soon(write_without_pause, service, agent)
+        for _ in range(10):
+            await trio.sleep(0.1)
+            before = service.steps["writers"]
+            await service.call("quiet", 0.02)
+            assert service.steps["writers"] - before <= 2
+        nursery.cancel_scope.cancel()
+
+
+@pytest.mark.parametrize("caller_count", [1, 4])
+@virtual
+async def test_reads_without_pause_and_many_writers_get_half_of_the_time_each(caller_count):
+    service = Service()
+    with trio.move_on_after(2):
+        async with trio.open_nursery() as nursery:
+            for agent in range(32):
+                nursery.start_soon(write_without_pause, service, agent)
+            for _ in range(caller_count):
+                nursery.start_soon(service.repeat, "reader", 0.02)
+    assert 0.4 <= service.steps["writers"] * 0.004 / 2 <= 0.6
 
 
 @virtual

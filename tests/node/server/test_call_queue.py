@@ -99,8 +99,6 @@ def test_a_waiting_read_is_dropped_when_its_client_has_gone(node, monkeypatch):
 
 def test_a_shed_write_can_be_repeated_and_the_python_client_waits(node, monkeypatch):
     monkeypatch.setattr(turns, "FEW_COUNT", 0)
-    monkeypatch.setattr(turns, "BURST_S", 0)
-    monkeypatch.setattr(node.living.node.calls, "_overloaded_until", 0)
     monkeypatch.setattr(http, "READ_S", 10**6)
     token = node.token_of("writer")
 
@@ -111,6 +109,7 @@ def test_a_shed_write_can_be_repeated_and_the_python_client_waits(node, monkeypa
 
     with connect(node.url, token=token) as client, ThreadPoolExecutor() as pool:
         with blocked(node, monkeypatch) as started, monkeypatch.context() as patch:
+            patch.setattr(node.living.node.calls.overload, "is_overloaded", lambda now: True)
             patch.setattr(operations, "WAIT_S_MAX", -1)
             assert write() == (503, "1")
             burst = [pool.submit(client.remember, "burst") for _ in range(3)]

@@ -31,6 +31,9 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
     with serving(tmp_path) as served, ExitStack() as stack:
         second, third = served.token_of("second"), served.token_of("third")
 
+        lost = []
+        monkeypatch.setattr(served.living.node.calls.overload, "note_lost", lambda: lost.append(1))
+
         def hold(token, total):
             """A call whose body has not arrived stays in progress."""
             head = served.head("destination", 2).replace(served.token.encode(), token.encode())
@@ -56,6 +59,7 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
         assert (full.status_code, full.headers["retry-after"]) == (503, "1")
         with connect(served.url, token=third) as client, pytest.raises(ResourceError, match="load"):
             client.recall("x")
+        assert len(lost) == 3
         assert served.http.get("/healthz").is_success
 
         for connection in held:

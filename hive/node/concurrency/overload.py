@@ -1,0 +1,71 @@
+"""Tells overload from a long queue.
+
+A fixed pool of callers, each of which waits for its answer, keeps the queue long, but slows down
+with the node. Refusing its calls would gain nothing. Under overload, calls arrive whether or not
+earlier ones were answered, so the *unmet demand* keeps rising: the calls in the queue, plus those
+that were lost because their callers gave up or had too many in progress.
+
+A pool or a burst raises that demand once or twice. Overload is `RISE_COUNT` rises in a row, during
+which the queue is never empty. Shedding then hides the evidence, because it keeps the queue short.
+So it continues while calls are being shed, but for at most `EVIDENCE_S` after the last rise.
+"""
+
+from __future__ import annotations
+
+import math
+from typing import Final
+
+FEW_COUNT: Final = 8
+BURST_S: Final = 1.0
+"""A rise is at least `FEW_COUNT` calls, and comes at least `BURST_S` after the previous one."""
+RISE_COUNT: Final = 4
+POOL_COUNT: Final = 64
+"""Up to this demand is never overload, because a pool that starts slowly also rises."""
+OVERLOADED_S: Final = 5.0
+"""Overload ends after this long without a rise or a shed call."""
+EVIDENCE_S: Final = 30.0
+
+
+class OverloadDetector:
+    """Watches one queue. Times are in seconds, on any monotonic clock."""
+
+    def __init__(self) -> None:
+        self._detected_at = -math.inf
+        self._overloaded_until = -math.inf
+        self.restart(-math.inf, 0)
+
+    def restart(self, now: float, queued_count: int) -> None:
+        """Forgets the rises so far. Call it when the queue was empty."""
+        self._lost_count = 0
+        self._rise_count = 0
+        self._level = queued_count
+        self._rose_at = now - BURST_S
+
+    def is_overloaded(self, now: float) -> bool:
+        """Whether calls that would wait too long are to be shed."""
+        return now < self._overloaded_until
+
+    def note_arrival(self, now: float, queued_count: int) -> None:
+        """A call is about to queue behind `queued_count` others."""
+        if now > self._rose_at + EVIDENCE_S:
+            self.restart(now, queued_count)
+        demand = queued_count + self._lost_count
+        if demand < self._level + FEW_COUNT or now < self._rose_at + BURST_S:
+            return
+        is_last_rise = self._rise_count >= RISE_COUNT - 1
+        if is_last_rise and demand <= POOL_COUNT:
+            return
+        self._rise_count += 1
+        self._level = demand
+        self._rose_at = now
+        if is_last_rise:
+            self._detected_at = now
+            self._overloaded_until = now + OVERLOADED_S
+
+    def note_lost(self) -> None:
+        """A caller gave up, or was refused for the number of calls in progress."""
+        self._lost_count += 1
+
+    def note_shed(self, now: float) -> None:
+        """A call was refused because it would wait too long."""
+        self._overloaded_until = min(now + OVERLOADED_S, self._detected_at + EVIDENCE_S)

@@ -1,0 +1,36 @@
+"""What `hive status` and `hive doctor` report about the connections of clients."""
+
+from __future__ import annotations
+
+from hive.node.node import Node
+from hive.node.presentation.views import View
+
+
+def status(node: Node) -> View:
+    """The slots in use, their limit, the refusals since the start, and the limit of open files."""
+    slots = node.connections
+    return {
+        "count": slots.count,
+        "limit": slots.limit,
+        "refused": slots.refused_count,
+        "open_files_limit": slots.file_count,
+    }
+
+
+def findings(node: Node) -> list[View]:
+    """A warning while most slots are taken."""
+    slots = node.connections
+    if not slots.is_scarce:
+        return []
+    limit = "the hard limit of open files (`ulimit -Hn`, or LimitNOFILE in a systemd unit)"
+    if slots.limit == node.settings.connections_max:
+        limit = "`connections_max`"
+    finding = {
+        "code": "connections_near_limit",
+        "step": 0,
+        "severity": "warning",
+        "cause": "Clients hold most of the connections that this node allows.",
+        "remedy": f"Raise {limit} and restart the node, or move agents to another node.",
+        "detail": f"connections: {slots.count} of {slots.limit}",
+    }
+    return [finding]
