@@ -59,6 +59,9 @@ def _identity(found: _Report) -> _Rows:
 def _network(found: _Report) -> _Rows:
     address, peers = found["node"]["address"], found["peers"]
     yield "Network", f"on; advertises {address}" if address else "off; `hive up` starts it"
+    if address and (clients := found.get("connections")):
+        refused = f"; {clients['refused']:,} refused since the start" if clients["refused"] else ""
+        yield "Clients", f"{clients['count']:,} of {clients['limit']:,} connections{refused}"
     if address or peers["known"]:
         yield "Peers", f"{peers['connected']} connected, {peers['known']} known"
     progress = found.get("catch_up", {})

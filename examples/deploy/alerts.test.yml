@@ -202,6 +202,25 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'hive_connections_open{instance="bad"}', values: "80+0x60"}
+      - {series: 'hive_connections_limit{instance="bad"}', values: "100+0x60"}
+      - {series: 'hive_connections_open{instance="good"}', values: "70+0x60"}
+      - {series: 'hive_connections_limit{instance="good"}', values: "100+0x60"}
+      - {series: 'hive_connections_refused_total{instance="good"}', values: "9+0x60"}
+      - {series: 'hive_connections_refused_total{instance="refusing"}', values: "0+1x60"}
+    alert_rule_test:
+      - alertname: HiveConnectionsFilling
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: Clients hold three quarters of the allowed connections, or keep being refused. See `hive status` and `hive doctor`.
+          - exp_labels: {instance: refusing, severity: warning}
+            exp_annotations:
+              summary: Clients hold three quarters of the allowed connections, or keep being refused. See `hive status` and `hive doctor`.
+
+  - interval: 1m
+    input_series:
       - {series: 'hive_roster_voters_lost{instance="bad"}', values: "1+0x60"}
       - {series: 'hive_roster_voters_lost{instance="good"}', values: "0+0x58 1 1"}
     alert_rule_test:

@@ -111,6 +111,13 @@ groups:
         annotations:
           summary: The store is over 80% of its limit. Raise `map_mib_max` or forget memories.
 
+      - alert: HiveConnectionsFilling
+        expr: hive_connections_open / hive_connections_limit >= 0.75 or rate(hive_connections_refused_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Clients hold three quarters of the allowed connections, or keep being refused. See `hive status` and `hive doctor`.
+
       - alert: HiveNoLease
         expr: rate(hive_ingress_refused_total{reason="no_lease"}[5m]) > 0
         for: 10m

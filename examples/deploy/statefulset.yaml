@@ -56,6 +56,9 @@ spec:
             - {name: HIVE_HTTP, value: "0.0.0.0:7480"}
             # Plain HTTP. Before agents send tokens, add a TLS proxy or set HIVE_HTTP_CERT_FILE.
             - {name: HIVE_HTTP_BEHIND_PROXY, value: "true"}
+            # A pod cannot set its limit of open files; the node raises it towards the runtime's.
+            # This bounds the clients' memory. `hive status` shows the limit in force.
+            - {name: HIVE_CONNECTIONS_MAX, value: "16000"}
             - name: NS
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: HIVE_HTTP_HOSTS

@@ -489,6 +489,14 @@ def _calls(node: Node) -> Iterator[MetricFamily]:
     yield one("hive_calls_queued", "gauge", "Calls waiting for a turn.", node.calls.queued_count)
 
 
+def _connections(node: Node) -> Iterator[MetricFamily]:
+    slots = node.connections
+    yield one("hive_connections_open", "gauge", "Connections of clients.", slots.count)
+    yield one("hive_connections_limit", "gauge", "Limit of connections of clients.", slots.limit)
+    description = "Requests refused for lack of a connection slot."
+    yield one("hive_connections_refused_total", "counter", description, slots.refused_count)
+
+
 def _histogram(operation: str, calls: CallStatistics) -> Iterator[tuple[str, Labels, int | float]]:
     label = ("operation", operation)
     for bound, count in zip((*BUCKETS_S, "+Inf"), accumulate(calls.buckets), strict=True):
@@ -562,6 +570,6 @@ _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
         _discovery,
         _providers,
     ),
-    *(_calls, _indexes, _disk, _process),
+    *(_calls, _connections, _indexes, _disk, _process),
     *(_replication, _trust, _inbox, _transport, _store),
 )

@@ -12,6 +12,7 @@ from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node import clocks
 from hive.node.monitoring import (
     clones,
+    connections,
     custody,
     erasure,
     membership,
@@ -134,6 +135,7 @@ def status(node: Node, held: Digest) -> View:
         "policy": node.facades.diagnostics.policy_status(),
         "recall": {"row": node.indexer.followed_row, **embedder_status(node)},
         "peers": {"connected": node.network.connected_count, "known": len(node.network.contacts())},
+        "connections": connections.status(node),
         "catch_up": progress.catch_up(node),
         "stalled": progress.stalled(node),
         "providers": {"provided": providers.stored_by, "sought": providers.sought},
@@ -206,6 +208,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
         *renewals.findings(node, clocks.read().wall_us // 1_000),
         *_store_findings(node),
         *shares.findings(node),
+        *connections.findings(node),
         *erasure.findings(node),
         *postgres.findings(node),
         *custody.findings(node),

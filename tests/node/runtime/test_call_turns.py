@@ -118,7 +118,7 @@ async def test_a_slow_machine_with_few_callers_refuses_nothing():
 @virtual
 async def test_a_fixed_pool_of_callers_is_never_refused(caller_count, agent_count, start_s):
     service = Service()
-    with trio.move_on_after(70):
+    with trio.move_on_after(40):
         async with trio.open_nursery() as nursery:
             for number in range(caller_count):
                 nursery.start_soon(service.repeat, number % agent_count, 0.2, HTTP)

@@ -10,6 +10,7 @@ import pytest
 from node_world import eventually
 from server_world import bearer, serving, status_on
 
+from cli.operate.status import status_text
 from hive import StateError, connect
 from hive.node.concurrency import connections
 from hive.node.concurrency.connections import ConnectionSlots, Use
@@ -140,6 +141,17 @@ def test_probes_metrics_and_the_operator_reach_a_full_node(full, held, monkeypat
     with connect(full.home) as operator:
         assert operator.status()["node"]
         assert operator.call("revoke", name="agent-19", reason="retired")
+
+
+def test_status_doctor_and_metrics_show_the_connections_against_the_limit(watched):
+    before = watched.operator.status()["connections"]["refused"]
+    assert outcome(poll(watched, watched.tokens[0])) == (503, "1")
+    await_slots(watched, WAITING_COUNT)
+    assert f"14 of 16 connections; {before + 1} refused" in status_text(watched.operator.status())
+    metrics = watched.operator.call("exposition")["text"].splitlines()
+    assert {"hive_connections_open 14", "hive_connections_limit 16"} <= set(metrics)
+    findings = {found["code"]: found for found in watched.operator.call("doctor")["findings"]}
+    assert "connections_max" in findings["connections_near_limit"]["remedy"]
 
 
 def test_the_operators_programs_leave_room_for_its_commands(full, held, monkeypatch):
