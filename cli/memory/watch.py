@@ -9,7 +9,8 @@ from typing import Any, Final
 
 import click
 
-from hive.errors import TransportError
+from hive.client.watching import is_transient, jitter
+from hive.errors import HiveError
 from hive.node import clocks
 
 from ..common.command import command
@@ -22,7 +23,7 @@ from .reach import reach_option, say_reach
 
 WAIT_S: Final = 10
 PAUSE_S: Final = 1
-"""The poll interval while no node runs. The store is closed between polls so others can write."""
+"""The mean poll interval while no node runs. The store is closed between polls."""
 TEXT_WIDTH: Final = 200
 
 
@@ -87,13 +88,13 @@ def _poll(
         with session.client() as client:
             is_embedded = client.is_embedded
             page = client.call("changes", wait_s=0 if is_embedded else wait_s, **asked)
-    except TransportError as error:
-        if not is_started:
+    except HiveError as error:
+        if not (is_started and is_transient(error)):
             raise
         session.say(f"Trying again: {error}")
         is_embedded, page = True, {}
     if is_embedded and _is_idle(page):
-        time.sleep(min(wait_s, PAUSE_S))
+        time.sleep(min(wait_s, PAUSE_S * (0.5 + jitter())))
     return page
 
 

@@ -163,7 +163,8 @@ class Api:
         caller = call.caller
         turn = await self._take_turn(found, {}, caller, turns.UNLIMITED) if takes_turn else None
         try:
-            await self.prepare(caller)
+            if call.acts_as_agent:
+                await self.node.agents.use(call.agent)
             call.reset_audit()
             result = await read()
             if self.node.access.policies.audited:

@@ -12,9 +12,9 @@ import anyio
 
 from hive.api.aggregates.results import Aggregates, Budgets
 from hive.api.calls import results
-from hive.client import shapes
+from hive.client import shapes, watching
 from hive.client.client import PAGE_COUNT, Client, connect
-from hive.client.faults import closed, forked, silent
+from hive.client.faults import closed, closed_early, forked, silent
 from hive.client.graph import AsyncGraphMethods
 from hive.client.links import AsyncLink, require_signable
 from hive.client.pool import SocketPool
@@ -23,6 +23,8 @@ from hive.errors import HiveError
 from hive.node.layout import control_socket
 
 if TYPE_CHECKING:
+    from types import AsyncGeneratorType
+
     from hive.custody.passphrase import Passphrase
 
 
@@ -79,6 +81,8 @@ class AsyncClient(AsyncGraphMethods):
         )
         self._link: AsyncLink | None = None
         self._opening = anyio.Lock()
+        self._watches: set[watching.AsyncPages] = set()
+        self._pauses: set[anyio.CancelScope] = set()
         self._is_closed = self._is_embedded = False
         self._process = os.getpid()
 
@@ -121,9 +125,13 @@ class AsyncClient(AsyncGraphMethods):
     async def aclose(self) -> None:
         """Closes the connections; an embedded node first saves its state."""
         self._is_closed = True
+        for pause in self._pauses:
+            pause.cancel()
         with anyio.CancelScope(shield=True):
             async with self._opening:
                 if self._link is not None and os.getpid() == self._process:
+                    for pages in list(self._watches):
+                        await self._end_watch(pages)
                     await self._link.aclose()
 
     @property
@@ -240,6 +248,41 @@ class AsyncClient(AsyncGraphMethods):
     async def changes(self, **more: Unpack[shapes.ChangesOptions]) -> results.Changes:
         """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
         return cast("results.Changes", await self.call("changes", **more))
+
+    async def watch(self, query: str = "", **more: Any) -> AsyncIterator[results.Change]:
+        """`Client.watch`. It starts at the first iteration, unless it is given a `cursor`."""
+        arguments = {**more, "query": query}
+        first = await self.call("changes", **arguments | {"wait_s": 0})
+        opened = await self._opened()
+        link = getattr(opened, "direct", opened)  # a cursor is valid on one node only
+        call = partial(link.call, "changes")
+        stream = getattr(link, "stream", None)
+        pages = watching.follow_async(arguments, first, call, stream, self._pause)
+        self._watches.add(pages)
+        try:
+            async for page in pages:
+                for change in page["changes"]:
+                    yield change
+        finally:
+            await self._end_watch(pages)
+        raise closed()
+
+    async def _end_watch(self, pages: watching.AsyncPages) -> None:
+        """Closes its stream. A watch that is being awaited fails when the link closes."""
+        self._watches.discard(pages)
+        if not cast("AsyncGeneratorType[Any, None]", pages).ag_running:
+            with anyio.CancelScope(shield=True):
+                await pages.aclose()
+
+    async def _pause(self, seconds: float) -> None:
+        with anyio.CancelScope() as scope:
+            self._pauses.add(scope)
+            try:
+                await anyio.sleep(0 if self._is_closed else seconds)
+            finally:
+                self._pauses.remove(scope)
+        if self._is_closed:
+            raise closed_early()
 
     async def list(self, **more: Unpack[shapes.ListOptions]) -> results.MemoryList:
         """One page of memories, newest first."""

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing
 from functools import partial
 from importlib.util import find_spec
 from pathlib import Path
@@ -11,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
 from hive.api.aggregates.results import Aggregates, Budgets
 from hive.api.calls import results
-from hive.client import shapes
+from hive.client import shapes, watching
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
 from hive.client.links import Link as Link
@@ -34,6 +36,7 @@ class Client(GraphMethods):
 
     def __init__(self, link: Link) -> None:
         self._link = link
+        self._closed = threading.Event()
         self._process = os.getpid()
 
     def __enter__(self) -> Self:
@@ -45,6 +48,7 @@ class Client(GraphMethods):
     def close(self) -> None:
         """Closes the connection; an embedded node first saves its state."""
         if os.getpid() == self._process:  # a forked child must not close its parent's connection
+            self._closed.set()
             self._link.close()
 
     @property
@@ -54,9 +58,12 @@ class Client(GraphMethods):
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
         """Runs any operation by name; raises a `HiveError`."""
+        self._require_own_process()
+        return self._link.call(verb, arguments)
+
+    def _require_own_process(self) -> None:
         if os.getpid() != self._process:
             raise forked()
-        return self._link.call(verb, arguments)
 
     def remember(self, text: str, **more: Unpack[shapes.MemoryOptions]) -> results.Remembered:
         """Stores a memory, or replaces the one with the same `key`; it is durable on return."""
@@ -146,6 +153,27 @@ class Client(GraphMethods):
     def changes(self, **more: Unpack[shapes.ChangesOptions]) -> results.Changes:
         """Deltas that arrived after a cursor; waits up to `wait_s` for the first."""
         return cast("results.Changes", self.call("changes", **more))
+
+    def watch(self, query: str = "", **more: Any) -> Iterator[results.Change]:
+        """The changes that match a query, `where` and `key_prefix`, from now on without end.
+
+        It reconnects by itself, and raises `TransportError` after ten minutes without the node.
+        """
+        arguments = {**more, "query": query}
+        first = self.call("changes", **arguments | {"wait_s": 0})
+        link = getattr(self._link, "direct", self._link)  # a cursor is valid on one node only
+        call = partial(link.call, "changes")
+        changes = watching.follow(
+            arguments, first, call, getattr(link, "stream", None), self._closed
+        )
+
+        def in_own_process() -> Iterator[results.Change]:
+            with closing(changes):
+                while True:
+                    self._require_own_process()
+                    yield next(changes)
+
+        return in_own_process()
 
     def list(self, **more: Unpack[shapes.ListOptions]) -> results.MemoryList:
         """One page of memories, newest first."""

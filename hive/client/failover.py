@@ -55,6 +55,11 @@ class _Rotation(Generic[L]):
         """For each node, the ids of the latest writes through the others, oldest first."""
         self._lock = threading.Lock()
 
+    @property
+    def direct(self) -> L:
+        """The link to the node that is in use."""
+        return self._links[self._current]
+
     def _in_turn(self) -> Iterator[L]:
         first = self._current
         return iter((*self._links[first:], *self._links[:first]))

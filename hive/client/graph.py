@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import AsyncIterator, Iterator, Sequence
-from typing import TYPE_CHECKING, Any, Final, cast
+from collections.abc import Sequence
+from typing import TYPE_CHECKING, Any, cast
 
 if TYPE_CHECKING:
-    from hive.api.calls.results import Change, Written
+    from hive.api.calls.results import Written
     from hive.api.graph.entities import EntitiesFound
     from hive.api.graph.lineage import Dependents, LineageFound
     from hive.api.graph.links import BatchWritten, LinkItem
     from hive.api.graph.queries import Contradictions, CountedLinks, Paths
-
-WATCH_WAIT_S: Final = 10
 
 
 class GraphMethods(ABC):
@@ -82,18 +80,6 @@ class GraphMethods(ABC):
         """Says that a memory of any organisation is right."""
         return cast("Written", self.call("confirm", id=id, because=because, **more))
 
-    def watch(self, query: str = "", **more: Any) -> Iterator[Change]:
-        """The changes that match a query, `where` and `key_prefix`, from now on without end."""
-        more = {"wait_s": WATCH_WAIT_S, **more, "query": query}
-        first = self.call("changes", **more | {"wait_s": 0})
-
-        def follow(page: dict[str, Any]) -> Iterator[Change]:
-            while True:
-                yield from page["changes"]
-                page = self.call("changes", **more | {"cursor": page["cursor"]})
-
-        return follow(first)
-
 
 class AsyncGraphMethods(ABC):
     """`GraphMethods` for the asynchronous client."""
@@ -148,12 +134,3 @@ class AsyncGraphMethods(ABC):
 
     async def confirm(self, id: str, because: str = "", **more: Any) -> Written:
         return cast("Written", await self.call("confirm", id=id, because=because, **more))
-
-    async def watch(self, query: str = "", **more: Any) -> AsyncIterator[Change]:
-        """Starts at the first iteration, unless it is given a `cursor`."""
-        more = {"wait_s": WATCH_WAIT_S, **more, "query": query}
-        while True:
-            page = await self.call("changes", **more)
-            for change in page["changes"]:
-                yield change
-            more["cursor"] = page["cursor"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 import ssl
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import aclosing, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -15,9 +15,11 @@ import anyio
 import httpx2
 
 from hive.api.errors import from_plain
+from hive.client.event_stream import PageParser, stream_path
 from hive.client.faults import closed
 from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
 from hive.client.requests import Token, to_json
+from hive.client.watching import STREAM_SILENCE_S, AsyncPages, Pages, jitter
 from hive.errors import ConfigError, TransportError, Unauthenticated
 
 READ_S: Final = 300
@@ -25,6 +27,8 @@ RETRY_S_MAX: Final = 30
 """The most that the pauses between the attempts of a shed call add up to."""
 KEEP_ALIVE_S: Final = 2
 """Shorter than the server's idle timeout, so that no request races a closing connection."""
+STREAM_COUNT_MAX: Final = 16
+"""Half of the pool. Further watches poll, so that calls still get a connection."""
 _TOKEN: Final = re.compile(r"\w+|[\w-]+\.[\w-]+\.[\w-]*", re.ASCII)
 """One of hive's own, or a JWT."""
 _WORD: Final = re.compile(r"\w+", re.ASCII)
@@ -40,12 +44,12 @@ class _Retries:
     def __init__(self, timeout: httpx2.Timeout) -> None:
         self._left_s = min(RETRY_S_MAX, timeout.read or RETRY_S_MAX)
 
-    def pause_s(self, response: httpx2.Response) -> int | None:
+    def pause_s(self, response: httpx2.Response) -> float | None:
         """The pause before the next attempt; None if the response is final."""
         if response.status_code not in (429, 503):
             return None
         try:
-            pause_s = max(1, int(response.headers["retry-after"]))
+            pause_s = max(1, int(response.headers["retry-after"])) + jitter() / 2
             is_shed = response.json()["code"] == "ResourceError"
         except (KeyError, TypeError, ValueError):
             return None  # another error, or a proxy's: the call may have run
@@ -58,6 +62,7 @@ class HttpLink:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._http = httpx2.Client(**options)
+        self._streams: set[PageParser] = set()
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
@@ -69,6 +74,26 @@ class HttpLink:
                 return _result(response)
             time.sleep(pause_s)
 
+    def stream(self, arguments: Mapping[str, Any]) -> Pages | None:
+        """The pages of the change stream; None if the watch must poll."""
+        path = stream_path(arguments)
+        return self._pages(path) if path and len(self._streams) < STREAM_COUNT_MAX else None
+
+    def _pages(self, path: str) -> Pages:
+        parser = PageParser()
+        self._streams.add(parser)
+        try:
+            with _transport_errors(self._http):
+                response = self._http.send(_stream_request(self._http, path), stream=True)
+                with closing(response):
+                    if not response.is_success:
+                        response.read()
+                        _result(response)
+                    for chunk in response.iter_bytes():
+                        yield from parser.feed(chunk)
+        finally:
+            self._streams.remove(parser)
+
     def close(self) -> None:
         """Closes the connections."""
         self._http.close()
@@ -79,6 +104,7 @@ class AsyncHttpLink:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._http = httpx2.AsyncClient(**options)
+        self._streams: set[PageParser] = set()
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
@@ -89,6 +115,31 @@ class AsyncHttpLink:
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             await anyio.sleep(pause_s)
+
+    def stream(self, arguments: Mapping[str, Any]) -> AsyncPages | None:
+        """The pages of the change stream; None if the watch must poll."""
+        path = stream_path(arguments)
+        return self._pages(path) if path and len(self._streams) < STREAM_COUNT_MAX else None
+
+    async def _pages(self, path: str) -> AsyncPages:
+        parser = PageParser()
+        self._streams.add(parser)
+        try:
+            with _transport_errors(self._http):
+                response = await self._http.send(_stream_request(self._http, path), stream=True)
+                async with aclosing(response):
+                    if not response.is_success:
+                        await response.aread()
+                        _result(response)
+                    chunks = response.aiter_bytes()
+                    try:
+                        async for chunk in chunks:
+                            for page in parser.feed(chunk):
+                                yield page
+                    finally:
+                        await _unwind(chunks)
+        finally:
+            self._streams.remove(parser)
 
     async def aclose(self) -> None:
         """Closes the connections."""
@@ -137,6 +188,20 @@ def _bearer(token: object) -> str:
 def _with_current_token(token: Callable[[], str], request: httpx2.Request) -> httpx2.Request:
     request.headers["Authorization"] = _bearer(token())
     return request
+
+
+async def _unwind(chunks: AsyncIterator[bytes]) -> None:
+    """Ends httpx's nested generators by cancelling a read. `aclose` would end only the first."""
+    with anyio.CancelScope() as scope, suppress(httpx2.HTTPError):
+        scope.cancel()
+        async for _ in chunks:
+            pass
+
+
+def _stream_request(http: httpx2.Client | httpx2.AsyncClient, path: str) -> httpx2.Request:
+    timeout = httpx2.Timeout(STREAM_SILENCE_S, connect=CONNECT_S)
+    headers = {"Accept": "text/event-stream", "Accept-Encoding": "identity"}
+    return http.build_request("GET", path, headers=headers, timeout=timeout)
 
 
 def _path(verb: str) -> str:

@@ -6,6 +6,7 @@ connection, because its response would otherwise be read by the next call.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -13,10 +14,12 @@ from typing import Any, Final
 
 import anyio
 from anyio.abc import SocketAttribute, SocketStream
+from anyio.streams.buffered import BufferedByteReceiveStream
 
 from hive.client import remote
 from hive.client.faults import closed, closed_early, lost, silent
 from hive.client.requests import Credentials, parse_response, request_line
+from hive.client.watching import STREAM_SILENCE_S, STREAM_VERB, AsyncPages
 
 CONNECTION_COUNT_MAX: Final = 32
 IDLE_COUNT_MAX: Final = 8
@@ -31,6 +34,7 @@ class SocketPool:
         self._slots = anyio.Semaphore(CONNECTION_COUNT_MAX, fast_acquire=True)
         self._idle: list[SocketStream] = []
         self._calls: set[anyio.CancelScope] = set()
+        self._streams: set[SocketStream] = set()
         self._is_closed = False
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
@@ -49,11 +53,38 @@ class SocketPool:
                 self._calls.remove(scope)
         raise closed_early()
 
+    async def stream(self, arguments: Mapping[str, Any]) -> AsyncPages:
+        """The pages of the change stream, on a connection of their own."""
+        if self._is_closed:
+            raise closed()
+        try:
+            stream = await self._connection()
+            self._streams.add(stream)
+            try:
+                await stream.send(request_line(STREAM_VERB, arguments, self._credentials))
+                lines = BufferedByteReceiveStream(stream)
+                while not self._is_closed:
+                    with anyio.fail_after(STREAM_SILENCE_S):
+                        line = await lines.receive_until(b"\n", sys.maxsize)
+                    yield parse_response(line)
+            finally:
+                self._streams.discard(stream)
+                await stream.aclose()
+        except (
+            OSError,
+            anyio.BrokenResourceError,
+            anyio.ClosedResourceError,
+            anyio.IncompleteRead,
+        ) as error:
+            raise lost(str(error) or "the stream ended") from None
+
     async def aclose(self) -> None:
         """Closes every connection; calls in progress raise `TransportError`."""
         self._is_closed = True
         for scope in self._calls:
             scope.cancel()
+        while self._streams:
+            await anyio.aclose_forcefully(self._streams.pop())
         while self._idle:
             await anyio.aclose_forcefully(self._idle.pop())
 

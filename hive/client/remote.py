@@ -14,6 +14,7 @@ from typing import Any, Final
 
 from hive.client.faults import closed, closed_early, lost, silent
 from hive.client.requests import AS_OPERATOR, Credentials, parse_response, request_line
+from hive.client.watching import STREAM_SILENCE_S, STREAM_VERB, Pages
 from hive.errors import HiveError, TransportError
 from hive.node import clocks
 from hive.wire.clock import SECOND_US
@@ -40,6 +41,7 @@ class Remote:
         self._turn = threading.Lock()
         self._is_stale = False
         self._is_closed = False
+        self._streams: set[socket.socket] = set()
         self._socket = self._connected()
 
     def _connected(self) -> socket.socket:
@@ -69,6 +71,31 @@ class Remote:
         if not line:
             raise self._broken("the node closed the connection", "see the node's log")
         return parse_response(line)
+
+    def stream(self, arguments: Mapping[str, Any]) -> Pages:
+        """The pages of the change stream, on a connection of their own."""
+        self._disconnect_if_idle()
+        try:
+            with self._connected() as connection, connection.makefile("rb") as lines:
+                self._streams.add(connection)
+                try:
+                    if self._is_closed:
+                        raise closed()
+                    connection.settimeout(STREAM_SILENCE_S)
+                    connection.sendall(request_line(STREAM_VERB, arguments, self._credentials))
+                    while (line := lines.readline()).endswith(b"\n"):
+                        yield parse_response(line)
+                finally:
+                    self._streams.remove(connection)
+        except OSError as error:
+            raise lost(str(error)) from None
+
+    def _disconnect_if_idle(self) -> None:
+        """A client that only watches then takes one of the node's connections, not two."""
+        if self._turn.acquire(blocking=False):
+            self._is_stale = True
+            self._socket.close()
+            self._turn.release()
 
     def _exchange(self, request: bytes, until_us: int | None) -> bytes:
         """The response line; empty if the node closed the connection."""
@@ -125,8 +152,9 @@ class Remote:
     def close(self) -> None:
         """Closes the connection and fails any call in progress."""
         self._is_closed = True
-        with contextlib.suppress(OSError):  # the node was first
-            self._socket.shutdown(socket.SHUT_RDWR)
+        for connection in (self._socket, *self._streams):
+            with contextlib.suppress(OSError):  # the node was first
+                connection.shutdown(socket.SHUT_RDWR)
         self._socket.close()
 
 

@@ -8,6 +8,9 @@ that a version 0.1 node rejects the request instead of running it unrestricted.
 An error has `type`, the more specific `code`, `message`, `hint`, `reason` and `step`. `has_line`
 marks a message that starts with a line number of the submitted policy.
 
+The verb `changes_stream` takes the arguments of `changes`, and gets one response for each page and
+heartbeat. Its last response is an error.
+
 A session takes a connection slot with its first request. If there is none, only the operator is
 served, and the session may be evicted between requests. The node then sends an error before it
 closes the connection, so a request that crosses it is known to have had no effect.
@@ -19,6 +22,7 @@ import contextlib
 import json
 import os
 import socket
+from collections.abc import Mapping
 from functools import partial
 from typing import Any, Final, NamedTuple
 
@@ -29,13 +33,14 @@ from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_plain
 from hive.api.registry import find_operation
 from hive.api.service import Api
-from hive.errors import HiveError, MalformedFrame, StateError, StoreError
+from hive.errors import HiveError, MalformedFrame, StateError, StoreError, TransportError
 from hive.node.concurrency.connections import Use
 from hive.node.concurrency.turns import Patience
 from hive.node.node import Node
 from hive.server.hangup import has_hung_up, is_readable, unless_gone
 from hive.server.pending import PendingClients
 
+STREAM_VERB: Final = "changes_stream"
 LINE_BYTES_MAX: Final = 256 * 1024 * 1024
 CHUNK_BYTES: Final = 256 * 1024
 SEND_S: Final = 60
@@ -188,6 +193,9 @@ class _Session:
             if self in self._pending:
                 self._admit(request)
             self._is_refused = False
+            if request.name == STREAM_VERB:
+                await unless_gone(self._await_hangup, partial(self._stream_changes, request))
+                return b""
             call = partial(
                 self._api.call, request.name, request.arguments, request.caller, self._patience
             )
@@ -201,6 +209,25 @@ class _Session:
             name = type(defect).__name__
             self._api.node.log.write("error", "verb_failed", reason=f"{name}: {defect}"[:200])
             return _failure(HiveError(f"internal error: {name}", hint="see the node's log"))
+
+    async def _stream_changes(self, request: _Request) -> None:
+        from hive.api.watches.stream import ChangeStream
+
+        stream, first = await ChangeStream.open(
+            self._api, request.arguments, request.caller, self._patience
+        )
+        await self._send_page(first)
+        del first  # the stream may outlive the memories in it
+        await stream.follow(self._send_page)
+        raise TransportError("the node is stopping", hint="connect again with the last cursor")
+
+    async def _send_page(self, page: Mapping[str, Any]) -> None:
+        try:
+            await self._send(await encode_result(page, b'{"ok":', b"}\n"))
+        except (OSError, trio.BrokenResourceError):
+            with contextlib.suppress(OSError):
+                self._stream.socket.shutdown(socket.SHUT_RDWR)  # nothing may follow half a line
+            raise TransportError("the client does not read") from None
 
     def _admit(self, request: _Request) -> None:
         agent = request.caller.agent.hex() if request.caller.agent else "operator"
@@ -235,6 +262,8 @@ def _parse(api: Api, line: bytes) -> _Request:
         raise malformed
     arguments = request.get("arguments", {})
     caller = api.identify(token, agent)
+    if name == STREAM_VERB:
+        return _Request(name, arguments, caller, False, is_long_poll=True)
     operation = find_operation(name) if isinstance(name, str) else None
     if operation is None or not operation.agents:
         return _Request(name, arguments, caller, operation is not None, is_long_poll=False)

@@ -222,6 +222,7 @@ class Dispatcher:
                 waiter.checked_row = self._examined_row(waiter)
             else:
                 self._wake(waiter, waiter.checked_row)
+                self._ready.rotate()  # it goes first, so that a revocation takes effect at once
 
 
 def _now_ms() -> int:

@@ -10,8 +10,10 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import partial
-from itertools import accumulate
-from typing import TYPE_CHECKING, NamedTuple, TypeVar
+from itertools import accumulate, filterfalse
+from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
+
+import trio
 
 from hive.api.calls.call import Call
 from hive.api.watches.events import Event, EventReader, plain_event
@@ -28,6 +30,9 @@ from hive.node.presentation import views
 if TYPE_CHECKING:
     from hive.search.matcher_set import MatcherSet
     from hive.search.question import Matcher
+
+YIELD_COUNT: Final = 8
+"""The deltas that are matched with the watches in one pass of the event loop."""
 
 K = TypeVar("K", bound=Hashable)
 Waiters = dict[Waiter, None]
@@ -131,18 +136,20 @@ class WatchIndex:
             verdicts = await self._call.node.storage.vectoriser.compare(partial(_compare, arrivals))
         first_rows: dict[Waiter, int] = {}
 
+        checked: set[tuple[Waiter, str]] = set()
+
         def note(held: Held, waiter: Waiter) -> None:
-            if waiter.may_read(held.delta.header.namespace):
-                first_rows[waiter] = held.row
+            namespace = held.delta.header.namespace
+            if waiter.row < held.row and (waiter, namespace) not in checked:
+                checked.add((waiter, namespace))
+                if waiter.may_read(namespace):
+                    first_rows[waiter] = held.row
 
-        def candidates() -> Iterator[tuple[Held, Waiter | None]]:
-            for arrival in arrivals:
-                for waiter in self._concerned(arrival, verdicts):
-                    if waiter not in first_rows and waiter.row < arrival.held.row:
-                        yield arrival.held, waiter
-                yield arrival.held, None  # lets the loop pause after a delta that concerns none
-
-        await paced_map(lambda pair: pair[1] and note(pair[0], pair[1]), candidates())
+        for number, arrival in enumerate(arrivals):
+            if number and not number % YIELD_COUNT:
+                await trio.lowlevel.checkpoint()
+            new = filterfalse(first_rows.__contains__, self._concerned(arrival, verdicts))
+            await paced_map(partial(note, arrival.held), new)
         return first_rows, Examined(batch[-1].row, verdicts)
 
     def _arrival(self, held: Held) -> _Arrival | None:

@@ -12,6 +12,7 @@ import trio
 from hive.api.calls.call import Caller
 from hive.api.service import Api
 from hive.api.watches.feed import Feed
+from hive.node.concurrency.turns import UNLIMITED, Patience
 
 HEARTBEAT_S: Final = 15
 HEARTBEATS_PER_READ: Final = 20
@@ -33,11 +34,13 @@ class ChangeStream:
 
     @classmethod
     async def open(
-        cls, api: Api, arguments: Mapping[str, Any], caller: Caller
+        cls, api: Api, arguments: Mapping[str, Any], caller: Caller, patience: Patience = UNLIMITED
     ) -> tuple[ChangeStream, Mapping[str, Any]]:
         """Calls `changes`. Returns the stream and its first page."""
         feeds: list[Feed] = []
-        first = await api.call("changes", arguments, replace(caller, on_feed=feeds.append))
+        first = await api.call(
+            "changes", arguments, replace(caller, on_feed=feeds.append), patience
+        )
         return cls(api, arguments, feeds.pop()), first
 
     async def follow(self, send: SendPage) -> None:
@@ -68,7 +71,7 @@ class ChangeStream:
                 is_woken = await waiter.wait(min(self._heartbeat_at, feed.asks_remote_at))
                 if is_woken or trio.current_time() >= feed.asks_remote_at:
                     return
-                await self._send(send, {"changes": (), "cursor": await feed.cursor_of(waiter)})
+                await self._send(send, {"changes": [], "cursor": await feed.cursor_of(waiter)})
 
     async def _send(self, send: SendPage, page: Mapping[str, Any]) -> None:
         await send(page)

@@ -37,6 +37,8 @@ class SigningLink:
             link.close()
             raise
         self._link, self._lock = link, threading.Lock()
+        self.direct = link
+        """For watches, which sign nothing."""
         self.holds_store = getattr(link, "holds_store", False)
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> Json:
@@ -63,6 +65,7 @@ class AsyncSigningLink:
 
     def __init__(self, link: AsyncLink, key: AgentKey) -> None:
         self._link, self._signer, self._lock = link, Signer(key), anyio.Lock()
+        self.direct = link
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> Json:
         if not self._signer.is_needed(verb):

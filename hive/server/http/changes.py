@@ -20,6 +20,7 @@ from hive.api.service import Api
 from hive.api.watches.stream import ChangeStream
 from hive.errors import ConfigError, HiveError
 from hive.node import clocks
+from hive.node.concurrency.turns import Patience
 from hive.server.http.operations import while_connected
 from hive.server.http.shedding import mark_idle
 
@@ -62,7 +63,10 @@ class StreamEndpoint:
     async def _start(self, scope: Scope, send: Send) -> ChangeStream:
         """Reads before the headers go out, so that a bad cursor gets an error status."""
         mark_idle(scope)
-        stream, first = await ChangeStream.open(self._api, _arguments(scope), scope["auth"])
+        patience = Patience(is_gone=scope["state"]["connection"].has_hung_up)
+        stream, first = await ChangeStream.open(
+            self._api, _arguments(scope), scope["auth"], patience
+        )
         await send({"type": "http.response.start", "status": 200, "headers": list(_HEADERS)})
         retry_ms = RETRY_MS_MIN + RETRY_MS_STEP * clocks.entropy(1)[0]
         await _send_page(send, first, f"retry: {retry_ms}\n")

@@ -1,0 +1,172 @@
+"""The clients' `watch`: follows the change feed across lost connections and restarts.
+
+A watch alternates between a `changes` call that does not wait, and a stream from its cursor.
+The call decides whether a failure is final. A page is delivered only together with its cursor, so
+no event is missed or repeated. Where a stream is impossible, long polls take its place.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
+from contextlib import aclosing, closing
+from typing import Any, Final
+
+from hive.client.faults import closed_early
+from hive.errors import HiveError, ResourceError, StateError, TransportError, Unauthenticated
+from hive.node import clocks
+from hive.wire.clock import SECOND_US
+
+WAIT_S: Final = 10
+"""A long poll is short, because the calls of threads that share its connection wait for it."""
+FIRST_PAUSE_S_MAX: Final = 2
+PAUSE_S_MAX: Final = 30
+OUTAGE_S_MAX: Final = 600
+STREAM_SILENCE_S: Final = 45
+"""Three missed heartbeats end a stream."""
+STREAM_ATTEMPTS: Final = 2
+"""After so many streams in a row without a page, an earlier release or a proxy is assumed."""
+STREAM_VERB: Final = "changes_stream"
+_FIRST_CALL_ONLY: Final = ("from_start", "must_see", "must_see_timeout_s")
+
+Page = dict[str, Any]
+Arguments = Mapping[str, Any]
+Pages = Generator[Page, None, None]
+AsyncPages = AsyncGenerator[Page, None]
+
+
+def is_overload(error: HiveError) -> bool:
+    """Whether the node refused a call for its load or its connection limit."""
+    is_full = type(error) is StateError and "connected clients" in str(error)
+    return is_full or type(error) is ResourceError
+
+
+def is_transient(error: HiveError) -> bool:
+    return isinstance(error, TransportError) or is_overload(error)
+
+
+def jitter() -> float:
+    """A random number from 0 to 1, which forked or seeded processes do not share."""
+    return int.from_bytes(clocks.entropy(2)) / 2**16
+
+
+class Backoff:
+    """Exponential backoff with full jitter, so that a node's clients do not return together."""
+
+    def __init__(self) -> None:
+        self._window_s: float = FIRST_PAUSE_S_MAX
+
+    def next_pause_s(self) -> float:
+        pause_s = self._window_s * jitter()
+        self._window_s = min(PAUSE_S_MAX, 2 * self._window_s)
+        return pause_s
+
+
+class _Progress:
+    """What one watch asks for next. It does no I/O."""
+
+    def __init__(self, arguments: Arguments, first: Page) -> None:
+        self._wait_s = arguments.get("wait_s", WAIT_S)
+        self._stream_attempts = 0 if "wait_s" in arguments else STREAM_ATTEMPTS
+        self.arguments = {
+            name: value
+            for name, value in arguments.items()
+            if name not in (*_FIRST_CALL_ONLY, "wait_s")
+        } | {"cursor": first["cursor"]}
+        self._is_connected = True
+        self._backoff = Backoff()
+        self._failing_since_us: int | None = None
+
+    @property
+    def wants_stream(self) -> bool:
+        return self._is_connected and self._stream_attempts > 0
+
+    @property
+    def poll(self) -> Arguments:
+        return self.arguments | {"wait_s": self._wait_s if self._is_connected else 0}
+
+    def received(self, page: Page, *, is_streamed: bool) -> None:
+        self.arguments["cursor"] = page["cursor"]
+        if is_streamed:
+            self._stream_attempts = STREAM_ATTEMPTS + 1  # its own end is no failed attempt
+        if self._is_connected:
+            self._backoff = Backoff()
+        self._is_connected = True
+        self._failing_since_us = None
+
+    def stream_ended(self, error: HiveError | None) -> float:
+        """The pause before the next call."""
+        self._is_connected = False
+        if not (error and is_overload(error)):
+            self._stream_attempts -= 1
+        return self._backoff.next_pause_s() if error is None or is_transient(error) else 0
+
+    def poll_failed(self, error: HiveError) -> float:
+        """The pause before the next call. Raises the error if it is final."""
+        was_waiting = self._is_connected
+        self._is_connected = False
+        if was_waiting and isinstance(error, Unauthenticated):
+            return 0  # the client's token function may have a newer one
+        now_us = clocks.read().monotonic_us
+        self._failing_since_us = self._failing_since_us or now_us
+        if not is_transient(error) or now_us - self._failing_since_us >= OUTAGE_S_MAX * SECOND_US:
+            raise error
+        return self._backoff.next_pause_s()
+
+
+def follow(
+    arguments: Arguments,
+    first: Page,
+    call: Callable[[Arguments], Page],
+    stream: Callable[[Arguments], Pages | None] | None,
+    closed: threading.Event,
+) -> Generator[Any, None, None]:
+    """The changes of the first page and all later ones. `stream` returns None if it cannot."""
+    progress = _Progress(arguments, first)
+    yield from first["changes"]
+    while True:
+        pages = stream(progress.arguments) if stream and progress.wants_stream else None
+        try:
+            if pages is None:
+                page = call(progress.poll)
+                progress.received(page, is_streamed=False)
+                yield from page["changes"]
+                continue
+            with closing(pages):
+                for page in pages:
+                    progress.received(page, is_streamed=True)
+                    yield from page["changes"]
+            pause_s = progress.stream_ended(None)
+        except HiveError as error:
+            pause_s = progress.stream_ended(error) if pages else progress.poll_failed(error)
+        if pause_s and closed.wait(pause_s):
+            raise closed_early()
+
+
+async def follow_async(
+    arguments: Arguments,
+    first: Page,
+    call: Callable[[Arguments], Awaitable[Page]],
+    stream: Callable[[Arguments], AsyncPages | None] | None,
+    pause: Callable[[float], Awaitable[None]],
+) -> AsyncPages:
+    """Like `follow`, but it yields the pages. `pause` raises if the client is closed."""
+    progress = _Progress(arguments, first)
+    yield first
+    while True:
+        pages = stream(progress.arguments) if stream and progress.wants_stream else None
+        try:
+            if pages is None:
+                page = await call(progress.poll)
+                progress.received(page, is_streamed=False)
+                yield page
+                continue
+            async with aclosing(pages):
+                async for page in pages:
+                    progress.received(page, is_streamed=True)
+                    yield page
+            pause_s = progress.stream_ended(None)
+        except HiveError as error:
+            pause_s = progress.stream_ended(error) if pages else progress.poll_failed(error)
+        if pause_s:
+            await pause(pause_s)

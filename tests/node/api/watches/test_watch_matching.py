@@ -1,0 +1,61 @@
+"""The indexes of queries and filters give the same answers as testing each one."""
+
+from itertools import product
+
+from hive.api.watches.feed_filter import FeedFilter, Version, anchors_of
+from hive.api.watches.state import WatchState
+from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.where import compile_where, flatten
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.fields import FieldColumns
+from hive.search.matcher_set import MatcherSet
+from hive.search.question import analyse_texts, strong_matcher
+
+TEXTS = [
+    "Ann moved to Berlin",
+    "Where does Ann live?",
+    "OPS-3812",
+    "Ticket OPS-3812 about the boiler is done",
+    "Ticket OPS-3821 about the boiler is done",
+    "doctor",
+    "physician",
+    "Die Wasserpumpen im Keller sind undicht",
+    "Ist die Wasserpumpe undicht?",
+    "水泵安装在地下吗？",
+    "水泵安装在地下",
+    "the",
+    "?",
+]
+
+
+def test_a_set_of_matchers_finds_what_each_would_while_they_come_and_go():
+    embedder = StaticEmbedder()
+    matchers = [strong_matcher(embedder, text) for text in TEXTS]
+    verdicts = {matcher: matcher(TEXTS) for matcher in matchers}
+    assert verdicts[matchers[5]][6], "a match without a shared word"
+    together = MatcherSet(embedder.dimensions)
+    for matcher in matchers:
+        together.add(matcher)
+    analysed = analyse_texts(embedder, TEXTS)
+    while matchers:
+        for number, text in enumerate(analysed):
+            expected = {matcher for matcher in matchers if verdicts[matcher][number]}
+            assert set(together.matching(text)) == expected
+        together.remove(matchers.pop(len(matchers) // 3))
+
+
+def test_a_filter_agrees_with_the_search_index_and_is_found_by_its_anchors():
+    values = [None, 1, 2.5, "a", True, [], [1, "a"], [None], {"b": 1}]
+    tests = [*values, {"$gt": 1}, {"$lte": "a"}]
+    tests += [{"$ne": value} for value in values]
+    tests += [{name: items} for name in ("$in", "$nin") for items in ([], [1, None], ["a", 2.5])]
+    filters = [{"a": test} for test in tests] + [{"$or": [{"a": 1}, {"a.b": 1}]}]
+    for where, metadata in product(filters, [{}, *({"a": value} for value in values)]):
+        clauses = compile_where(where)
+        columns = FieldColumns()
+        columns.append(0, list(flatten(metadata)))
+        expected = all(columns.matching(clause, 1)[0] for clause in clauses)
+        only = FeedFilter(None, RecallFilter(where=clauses, key_prefix="k"), b"", WatchState())
+        version = Version(None, "key", flatten(metadata))
+        assert only.accepts(version) == expected, (where, metadata)
+        assert not expected or only.anchors.intersection(anchors_of(version))
