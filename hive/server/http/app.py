@@ -9,7 +9,6 @@ from __future__ import annotations
 import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, closing
-from functools import cache
 from importlib import import_module
 from typing import Final
 
@@ -42,6 +41,7 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
         probes = {route.path: guard.around(route.app) for route in monitoring.routes(api)}
         loading = trio.Lock()
         others: ASGIApp | None = None
+        stream: ASGIApp | None = None
 
         async def load() -> ASGIApp:
             nonlocal others
@@ -53,11 +53,15 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
                     others = build(api, guard, endpoint, mcp)
                 return others
 
-        @cache
-        def stream() -> ASGIApp:
-            from hive.server.http.changes import StreamEndpoint
+        async def load_stream() -> ASGIApp:
+            nonlocal stream
+            async with loading:
+                if stream is None:
+                    await trio.to_thread.run_sync(import_module, "pydantic.main")
+                    from hive.server.http.changes import StreamEndpoint
 
-            return guard.around(StreamEndpoint(api))
+                    stream = guard.around(StreamEndpoint(api))
+                return stream
 
         async def dispatch(scope: Scope, receive: Receive, send: Send) -> None:
             method = scope.get("method")
@@ -67,9 +71,7 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
             elif method in ("GET", "HEAD") and (probe := probes.get(scope["path"])):
                 await probe(scope, receive, send)
             elif method == "GET" and scope["path"] == STREAM_PATH:
-                if others is None:
-                    await load()  # the stream needs pydantic
-                await stream()(scope, receive, send)
+                await (stream or await load_stream())(scope, receive, send)
             else:
                 await (others or await load())(scope, receive, send)
 

@@ -259,7 +259,7 @@ def test_a_policy_narrows_widens_and_audits_a_waiting_stream(on_site):
     async def _(site):
         async def set_policy(rules):
             action = await site.call("policy_propose", source=f'namespace = "home/notes"\n{rules}')
-            assert (await site.call("policy_approve", id=action["id"]))["state"] == "done"
+            assert (await site.call("policy_approve", id=action["id"]))["state"] == "active"
 
         watcher = await site.watch(await site.token("reader", "home"))
         rule = '@id("no") forbid (principal, action == Hive::Action::"recall", resource);'

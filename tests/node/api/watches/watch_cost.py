@@ -2,9 +2,12 @@
 
 Each stream has its own agent, which may read its own namespace and `home/all`. The first TOPICS
 agents also read `home/notes`, and each watches another query. The texts are from Python's manual.
+Each write there shares a word with a fifth of the queries. A second node without streams is the
+baseline.
 """
 
 import asyncio
+import json
 import pydoc_data.topics
 import resource
 import statistics
@@ -12,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from contextlib import contextmanager
 from pathlib import Path
 from urllib.parse import urlencode
 
@@ -50,34 +54,11 @@ class Run:
     def text(self, count=12):
         return " ".join(WORDS[at] for at in self.random.integers(len(WORDS), size=count))
 
-    def cost_ms(self, call):
-        """The node's mean CPU time for each call, and the median latency."""
-        before_s = self.cpu_s()
-        latencies_s = []
-        for _ in range(CALL_COUNT):
-            began = seconds()
-            call()
-            latencies_s.append(seconds() - began)
-            time.sleep(0.01)
-        time.sleep(0.3)
-        cpu_ms = (self.cpu_s() - before_s) / CALL_COUNT * 1e3
-        return f"{cpu_ms:.1f} CPU ms, median {statistics.median(latencies_s) * 1e3:.1f} ms"
-
     def recall(self):
         self.hive.recall(self.text(6), prefix="home/docs")
 
-    def report_costs(self, title):
-        remember = self.hive.remember
-        calls = {
-            "recall": self.recall,
-            "write that none may read": lambda: remember(self.text(), namespace="home/other"),
-            "write among topics": lambda: remember(self.text(), namespace="home/notes"),
-            "the same, sharing a word with a fifth": lambda: remember(
-                f"{self.text()} pump", namespace="home/notes"
-            ),
-        }
-        for name, call in calls.items():
-            print(f"{title}, {name}: {self.cost_ms(call)}", flush=True)
+    def write(self, namespace, word=""):
+        self.hive.remember(f"{self.text()} {word}", namespace=namespace)
 
     async def open_stream(self, token, query, gate):
         async with gate:
@@ -98,16 +79,37 @@ class Run:
         before_s = self.cpu_s()
         began = seconds()
         await asyncio.to_thread(self.hive.remember, "For everyone", namespace=namespace)
-        waits_s = [0.0]
-        while len(self.heard_at) < count:
+        waits_s = []
+        while not waits_s or len(self.heard_at) < count:
             asked = seconds()
             await asyncio.to_thread(self.recall)
             waits_s.append(seconds() - asked)
-            await asyncio.sleep(0.1)
-        print(
-            f"a change for {count}: {self.heard_at[-1] - began:.2f} s, "
-            f"{self.cpu_s() - before_s:.2f} CPU s; slowest recall {max(waits_s) * 1e3:.0f} ms"
-        )
+            await asyncio.sleep(0.5)
+        return {
+            "count": count,
+            "elapsed_s": self.heard_at[-1] - began,
+            "cpu_s": self.cpu_s() - before_s,
+            "recall_median_ms": statistics.median(waits_s) * 1e3,
+        }
+
+
+def compare(run, control, call):
+    """Makes the same calls on both nodes in turn. The CPU time includes the heartbeats."""
+    latencies_s = {run: [], control: []}
+    before_s = {node: node.cpu_s() for node in latencies_s}
+    for _ in range(CALL_COUNT):
+        for node, latencies in latencies_s.items():
+            began = seconds()
+            call(node)
+            latencies.append(seconds() - began)
+            time.sleep(0.005)
+    return {
+        name: {
+            "cpu_ms": (node.cpu_s() - before_s[node]) / CALL_COUNT * 1e3,
+            "median_ms": statistics.median(latencies_s[node]) * 1e3,
+        }
+        for name, node in (("beside", run), ("alone", control))
+    }
 
 
 def issue_tokens(hive, count, topic_count):
@@ -125,53 +127,76 @@ def issue_tokens(hive, count, topic_count):
     ]
 
 
-async def measure(run, count=5_000, topic_count=1_000):
+async def measure(run, control, count=5_000, topic_count=1_000):
+    """Yields the name and the value of each figure."""
+    yield "stream_count", count
+    yield "topic_count", topic_count
     tokens = issue_tokens(run.hive, count, topic_count)
-    run.hive.remember_many([{"text": run.text()} for _ in range(1_000)], namespace="home/docs")
-    run.cost_ms(run.recall)
-    run.report_costs("alone")
+    for node in (run, control):
+        node.hive.remember_many(
+            [{"text": node.text()} for _ in range(1_000)], namespace="home/docs"
+        )
+        for _ in range(20):
+            node.recall()
     queries = [f"{FAULTS[at % 4]} of {PARTS[at % 5]} T{at}" for at in range(topic_count)]
     queries += [""] * (count - topic_count)
-    gate = asyncio.Semaphore(16)
     before_kb = run.memory_kb()
     before_s = run.cpu_s()
-    await asyncio.gather(*map(run.open_stream, tokens, queries, [gate] * count))
-    print(f"opening {count} streams: {run.cpu_s() - before_s:.1f} CPU s")
+    await asyncio.gather(*map(run.open_stream, tokens, queries, [asyncio.Semaphore(16)] * count))
+    yield "opening_cpu_s", run.cpu_s() - before_s
     await asyncio.sleep(1)
     before_s = run.cpu_s()
     await asyncio.sleep(15)
-    print(f"idle: {(run.cpu_s() - before_s) / 15:.1%} of a core")
-    print(f"memory: {(run.memory_kb() - before_kb) / count:.1f} kB each")
-    await asyncio.to_thread(run.report_costs, "beside streams")
-    print(f"events from those writes: {len(run.heard_at)}")
-    await run.fan_out("home/group", min(GROUP_COUNT, count - topic_count))
-    await run.fan_out("home/all", count - topic_count)
+    yield "idle_cores", (run.cpu_s() - before_s) / 15
+    yield "memory_kb", (run.memory_kb() - before_kb) / count
+    calls = {
+        "recall": Run.recall,
+        "unwatched_write": lambda node: node.write("home/other"),
+        "write_among_topics": lambda node: node.write("home/notes", PARTS[0]),
+    }
+    for name, call in calls.items():
+        yield name, await asyncio.to_thread(compare, run, control, call)
+    assert not run.heard_at
+    yield "to_group", await run.fan_out("home/group", min(GROUP_COUNT, count - topic_count))
+    yield "to_all", await run.fan_out("home/all", count - topic_count)
     began = seconds()
     await asyncio.to_thread(run.hive.token_revoke, id=tokens[-1])
     await asyncio.wait([task for _, task in run.tasks], return_when=asyncio.FIRST_COMPLETED)
-    print(f"a revoked token ends its stream in {seconds() - began:.2f} s")
+    yield "revocation_s", seconds() - began
 
 
-def main():
-    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+@contextmanager
+def started_node():
     with tempfile.TemporaryDirectory() as top:
         home = Path(top, "home")
         initialise(home, listen="127.0.0.1:0", upgraded=True)
         (http,) = free_addresses(1)
         command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", home, "--http", http]
         log = Path(top, "log")
-        with log.open("w") as lines, subprocess.Popen(command, stderr=lines) as process:
+        with (
+            log.open("w") as lines,
+            subprocess.Popen(command, stdout=sys.stderr, stderr=lines) as process,
+        ):
             try:
                 while '"ready"' not in log.read_text():
                     assert process.poll() is None, log.read_text()
                     time.sleep(0.2)
                 with connect(home, opens_store=False) as hive:
-                    run = Run(hive, process, int(http.rpartition(":")[2]))
-                    asyncio.run(measure(run, *map(int, sys.argv[1:])))
+                    yield Run(hive, process, int(http.rpartition(":")[2]))
             finally:
                 process.kill()
 
 
+async def main():
+    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    figures = {}
+    with started_node() as run, started_node() as control:
+        async for name, value in measure(run, control, *map(int, sys.argv[1:])):
+            figures[name] = value
+            print(name, value, file=sys.stderr)
+    print(json.dumps(figures, indent=1))
+
+
 if __name__ == "__main__":
-    main()
+    asyncio.run(main())
