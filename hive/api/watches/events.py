@@ -18,7 +18,7 @@ from hive.memory.deltas.bodies import (
     content_of,
     searchable_text,
 )
-from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import cited_parents
 from hive.node.presentation import views
@@ -42,6 +42,8 @@ class Event(NamedTuple):
 
 def plain_event(call: Call, held: Held) -> Event:
     """The event for a watch without a query."""
+    if held.delta.header.kind == Kind.MEMORY:  # it has no targets, so its body need not be parsed
+        return Event(held, "")
     if removed := call.node.key_order.removed_by(held):
         return Event(held, "", targets=removed)
     body = views.body_of(held.delta)

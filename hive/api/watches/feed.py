@@ -18,6 +18,7 @@ from hive.api.watches.dispatcher import Dispatcher
 from hive.api.watches.entries import change_of
 from hive.api.watches.events import Event, plain_event
 from hive.api.watches.feed_filter import FeedFilter
+from hive.api.watches.index import Examined
 from hive.api.watches.topic import Topic
 from hive.api.watches.waiter import Waiter
 from hive.lazy_dataclass import dataclass
@@ -92,8 +93,8 @@ class Feed:
     """When other holders are asked next; infinite if they never are."""
     is_behind: bool = False
     """The last read ended at its count or its work limit."""
-    _compared_row: int | None = None
-    """The next read ends here, because the dispatcher has compared these rows with the query."""
+    _examined: Examined | None = None
+    """The batch that has woken it, until the next read is over."""
 
     async def next_page(self, wait_s: float = 0) -> Changes:
         """The next changes. It waits up to `wait_s` for the first."""
@@ -132,7 +133,7 @@ class Feed:
         if waiter.examined and self.topic:
             verdicts = filter(None, map(waiter.examined.verdicts.get, waiter.prefixes))
             self.topic.verdicts = ChainMap(*verdicts) if waiter.matcher else {}
-            self._compared_row = waiter.examined.last_row
+        self._examined = waiter.examined
         waiter.examined = None
 
     async def cursor_of(self, waiter: Waiter) -> str:
@@ -148,8 +149,10 @@ class Feed:
 
     async def _read(self, page: Changes, work: _Work) -> None:
         store = self.call.node.store
-        page["changes"] = await self._scan(self._compared_row or store.last_row(), work)
-        self._compared_row = None
+        # The dispatcher will compare later rows with this query together with all others.
+        last = self._examined.last_row if self._examined and self.topic else store.last_row()
+        page["changes"] = await self._scan(last, work)
+        self._examined = None
         if work.is_spent and self.at.row < store.last_row():
             page["has_more"] = True
         if self.topic:
@@ -171,7 +174,7 @@ class Feed:
         while at.row < last and not work.is_spent:
             batch = node.store.rows_after(Row(at.row), min(SCAN_COUNT, last - at.row))
             for event in await self._events_in(batch, work):
-                found.append(change_of(self.call, event))
+                found.append(self._render(event))
                 node.driver.followers.confirm([event.held.row])
                 if len(found) == self.count:
                     at.row = event.held.row
@@ -180,6 +183,20 @@ class Feed:
             if at.row < last:
                 await trio.lowlevel.checkpoint()
         return found
+
+    def _render(self, event: Event) -> Change:
+        """Streams that see the same event share the result. Other callers might modify it."""
+        call = self.call
+        if not (self._examined and call.caller.on_feed) or event.about:
+            return change_of(call, event)
+        delta = event.held.delta
+        is_uncommitted = delta.id in call.node.graph.uncommitted
+        source = event, call.node.retention.has_ended(delta.header), is_uncommitted
+        known = self._examined.rendered.get(event.held.row)
+        if known is None or known[0] != source:
+            known = source, change_of(call, event)
+            self._examined.rendered[event.held.row] = known
+        return known[1]
 
     async def _events_in(self, batch: Sequence[Held], work: _Work) -> Sequence[Event]:
         call = self.call

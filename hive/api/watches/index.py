@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 
 from hive.api.calls.call import Call
+from hive.api.calls.results import Change
 from hive.api.watches.events import Event, EventReader, plain_event
 from hive.api.watches.feed_filter import anchors_of, versions_of
 from hive.api.watches.state import WatchState
@@ -46,6 +47,8 @@ class Examined(NamedTuple):
     last_row: int
     verdicts: dict[str, Verdicts]
     """By the prefix of the group whose queries were compared."""
+    rendered: dict[int, tuple[object, Change]]
+    """By row, the change that a stream has sent, after what it was rendered from."""
 
 
 class _Group:
@@ -150,7 +153,7 @@ class WatchIndex:
                 await trio.lowlevel.checkpoint()
             new = filterfalse(first_rows.__contains__, self._concerned(arrival, verdicts))
             await paced_map(partial(note, arrival.held), new)
-        return first_rows, Examined(batch[-1].row, verdicts)
+        return first_rows, Examined(batch[-1].row, verdicts, {})
 
     def _arrival(self, held: Held) -> _Arrival | None:
         header = held.delta.header
