@@ -67,7 +67,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "context": {"queries_count": 100},
     "custody": {"write_count": 1, "round_count": 1},
     "durability": {"write_count": 2},
-    "fleet": {"agent_count": 6, "connection_count": 1, "org_count": 3},
+    "fleet": {"agent_count": 6, "connection_count": 1, "org_count": 3, "memory_count": 1},
     "flood": {"writes_count": 4, "rounds_count": 1, "phase_s": 1},
     "graph": {"link_count": 10, "query_count": 2},
     "governance": {"commit_count": 1, "failover_count": 1},

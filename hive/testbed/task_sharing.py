@@ -16,10 +16,10 @@ CLAIM_S: Final = 5
 PAUSE_S: Final = 0.1
 
 
-def coordinate(federation: Federation, within_s: float) -> None:
-    """All owners declare `NAMESPACE` coordinated. The governance log must be enabled."""
+def coordinate(federation: Federation, within_s: float, namespace: str = NAMESPACE) -> None:
+    """All owners declare the namespace coordinated. The governance log must be enabled."""
     first, *others = federation.writers
-    source = f'namespace = "{NAMESPACE}"\ncoordinated = true\n'
+    source = f'namespace = "{namespace}"\ncoordinated = true\n'
     action = first.call("policy_propose", source=source, approve=True)["id"]
     for member in others:
         member.call("policy_approve", id=action, wait_s=0)
@@ -32,8 +32,8 @@ def coordinate(federation: Federation, within_s: float) -> None:
     )
 
 
-def orderer(federation: Federation) -> Member:
-    return federation[federation.writers[0].call("governance_status")["orderers"][NAMESPACE][0]]
+def orderer(federation: Federation, namespace: str = NAMESPACE) -> Member:
+    return federation[federation.writers[0].call("governance_status")["orderers"][namespace][0]]
 
 
 def work(member: Member, tasks: Sequence[str], completed: list[str], within_s: float) -> None:

@@ -65,6 +65,18 @@ def test_a_fleet_with_idle_agents_resumes_within_a_batch_and_has_a_baseline(tmp_
     assert not replace(good, peak_resident_mb=501).goal_met
 
 
+@pytest.mark.release
+def test_working_agents_lose_no_event_and_complete_each_task_once_through_a_kill(tmp_path):
+    report = fleet.measure(agent_count=60, working_s=36, memory_count=100, keep=tmp_path)
+    audit = report.audit
+    assert audit.event_count == 6 * audit.task_count > 6
+    assert audit.lost_event_count == audit.missing_result_count == audit.double_result_count == 0
+    assert report.reconnect_s > 0
+    assert "60 agents connected to 6 nodes" in report.text()
+    with pytest.raises(ConfigError, match="working agents"):
+        fleet.measure(agent_count=60, keep=tmp_path)
+
+
 def test_more_nodes_than_fit_in_memory_are_refused_before_anything_is_written(tmp_path):
     with pytest.raises(ConfigError, match="2,000,000 nodes need over"):
         fleet.measure(keep=tmp_path / "f", org_count=10**6)

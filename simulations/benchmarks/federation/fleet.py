@@ -30,6 +30,18 @@ not fit in memory at 100 MB each.
 With idle agents, the goals are 1.3 times the baseline's costs, 500 MB resident on every node, and
 an answer within 10 s of the restart. With all active, the goal is 10^5 agents in 20 minutes on two
 cores, and 10^6 in two hours.
+
+With `working_s`, the active agents instead work at the same time, for at least that long. They form
+teams with one member on each node. Each keeps a change stream open for its team's results. Nine
+actions in ten are a recall among `memory_count` shared memories of 30 random words. The tenth is a
+task: two members of different organisations claim it at once, and the winner writes its result.
+
+Actions start at random times, at a rate that doubles from step to step and is then bisected. A step
+takes a twelfth of the time. Its rate is sustained if 99% of the calls take at most 2 s, retries
+included, and 99% of the results reach the watchers of other organisations within 5 s of the call.
+The last quarter runs at half the highest such rate. In it, the node that orders the claims is
+killed, and started again after a twentieth of `working_s`. The goals are that every watcher gets
+every result of its team, and that all nodes list the same single result for each task.
 """
 
 from __future__ import annotations
@@ -48,14 +60,18 @@ from hive.errors import ConfigError, StateError
 from hive.node import clocks
 from hive.testbed.federation import COMMONS, ORGS, Federation, enable_governance, placement
 from hive.testbed.member import Member
+from hive.testbed.task_sharing import coordinate
 
 from ..fixtures import agent_load as load
 from ..fixtures.agent_load import PATIENCE_S, SHARED, Agent, Connection, say
 from ..fixtures.program import cpu_s, peak_resident_bytes
+from ..fixtures.team_work import TASKS
 from .fleet_plan import Progress, Sizes, draw_callers
-from .fleet_report import FULL_COUNT, CallCost, FleetReport, Phase, restart_text, table
+from .fleet_report import FULL_COUNT, CallCost, FleetReport, Phase, WorkReport, restart_text, table
+from .fleet_work import Work, fill_library, require_open_files
 
 BASELINE_COUNT: Final = 10_000
+MEMORY_COUNT: Final = 20_000
 STAGE_AGENT_COUNT: Final = 5_000
 """Agents that call in one stage. A resumed run repeats the stage that was interrupted."""
 SHARING_STEP: Final = 100
@@ -119,8 +135,10 @@ def measure(
     org_count: int = len(ORGS),
     active_count: int = 0,
     baseline_count: int = BASELINE_COUNT,
-) -> FleetReport:
-    """Runs the six steps above. If it fails or is interrupted, it prints what it has measured."""
+    working_s: int = 0,
+    memory_count: int = MEMORY_COUNT,
+) -> FleetReport | WorkReport:
+    """Runs the steps above. If it fails or is interrupted, it prints what it has measured."""
     if active_count > agent_count:
         raise ConfigError(
             f"{active_count:,} agents cannot be active if {agent_count:,} are enrolled",
@@ -128,6 +146,8 @@ def measure(
         )
     sizes = Sizes(agent_count, active_count or agent_count, baseline_count, org_count)
     _check_memory(sizes.node_count)
+    if working_s:
+        require_open_files(sizes.active_count)
     orgs = (*ORGS, *(f"org{number}" for number in range(len(ORGS) + 1, org_count + 1)))
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(TemporaryDirectory(prefix="hive-bench-")))
@@ -136,7 +156,8 @@ def measure(
         progress = Progress.load(folder, sizes)
         stack.callback(federation.stop)
         try:
-            return _Run(federation, progress, connection_count).finish()
+            run = _Run(federation, progress, connection_count)
+            return run.work(working_s, memory_count) if working_s else run.finish()
         except BaseException:
             say("\n".join(["stopped after these:", *table(progress.phases)]))
             raise
@@ -169,7 +190,20 @@ class _Run:
             used_cpu_s=self._meter.node_cpu_s,
         )
 
+    def work(self, working_s: int, memory_count: int) -> WorkReport:
+        federation = self._federation
+        self._start_nodes()
+        self._stage("tasks", "tasks", partial(coordinate, federation, PATIENCE_S, TASKS))
+        self._enrol(range(self._sizes.agent_count))
+        fill = partial(fill_library, federation, memory_count)
+        self._stage("library", f"library {memory_count:,}", fill)
+        agents = self._agents(self._callers.active)
+        return Work(federation, agents, self._meter.node_cpu_s).measure(working_s)
+
     def finish(self) -> FleetReport:
+        if "tasks" in self._progress.stages:
+            hint = "set working_s, or keep this run in another directory"
+            raise ConfigError("this fleet was set up for working agents", hint=hint)
         self._start_nodes()
         enrolled_count = 0
         if self._callers.baseline:

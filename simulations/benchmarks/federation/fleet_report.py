@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import math
+from collections.abc import Sequence
 from dataclasses import asdict, dataclass
 from typing import Final
 
@@ -153,3 +155,128 @@ def restart_text(restart: Restart, first_answer_s: float) -> str:
         f"its restart: {restart.wall_s} s, {restart.cpu_s} s CPU, {restart.heap_mb} MB heap; "
         f"first answer after {first_answer_s} s"
     )
+
+
+# Agents that work at the same time.
+
+CALL_GOAL_MS: Final = 2_000
+DELIVERY_GOAL_MS: Final = 5_000
+KINDS: Final = ("recall", "claim", "remember", "delivery")
+
+
+@dataclass(frozen=True, slots=True)
+class Latency:
+    """Percentiles by nearest rank; 0 without samples."""
+
+    count: int
+    p50_ms: int
+    p99_ms: int
+
+    @classmethod
+    def of(cls, durations_s: Sequence[float]) -> Latency:
+        ordered = sorted(durations_s) or [0.0]
+
+        def percentile_ms(share: float) -> int:
+            return round(1_000 * ordered[math.ceil(share * len(ordered)) - 1])
+
+        return cls(len(durations_s), percentile_ms(0.5), percentile_ms(0.99))
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """A period with one offered rate."""
+
+    actions_per_s: float
+    duration_s: float
+    is_complete: bool
+    """False if it was cut short, because unfinished actions piled up."""
+    calls_per_s: float
+    calls: Latency
+    latencies: dict[str, Latency]
+    """For each of `KINDS`."""
+    retries: dict[str, int]
+    node_cores: float
+    client_cores: float
+
+    @property
+    def is_sustained(self) -> bool:
+        return (
+            self.is_complete
+            and self.calls.p99_ms <= CALL_GOAL_MS
+            and self.latencies["delivery"].p99_ms <= DELIVERY_GOAL_MS
+        )
+
+    def text(self) -> str:
+        times = ", ".join(
+            f"{kind} {latency.p50_ms}/{latency.p99_ms}" for kind, latency in self.latencies.items()
+        )
+        return (
+            f"{self.calls_per_s:.1f} calls/s for {self.duration_s:.0f} s, "
+            f"{'sustained' if self.is_sustained else 'not sustained'}: p50/p99 ms of {times}; "
+            f"cores: nodes {self.node_cores:.2f}, clients {self.client_cores:.2f}"
+            + (f"; retried {self.retries}" if self.retries else "")
+        )
+
+
+def highest_sustained(steps: Sequence[Step]) -> Step | None:
+    sustained = (step for step in steps if step.is_sustained)
+    return max(sustained, key=lambda step: step.actions_per_s, default=None)
+
+
+@dataclass(frozen=True, slots=True)
+class Audit:
+    """What the nodes hold at the end, against what the agents were told."""
+
+    task_count: int
+    event_count: int
+    """Each task's result, once for each member of its team."""
+    lost_event_count: int
+    missing_result_count: int
+    """Tasks whose result some node lacks."""
+    double_result_count: int
+
+
+@dataclass(frozen=True, slots=True)
+class WorkReport:
+    """The search for the highest rate, the outage, and the final checks."""
+
+    agent_count: int
+    node_count: int
+    memory_count: int
+    working_s: float
+    steps: list[Step]
+    outage: Step
+    """Its latencies are those of the agents on the surviving nodes."""
+    reconnect_s: float
+    """From the killed node's launch until all its agents watch again."""
+    audit: Audit
+    peak_resident_mb: int
+
+    @property
+    def goal_met(self) -> bool:
+        audit = self.audit
+        faults = audit.lost_event_count + audit.missing_result_count + audit.double_result_count
+        return not faults and highest_sustained(self.steps) is not None
+
+    def as_dict(self) -> dict[str, object]:
+        best = highest_sustained(self.steps)
+        return {**asdict(self), "sustained": best and asdict(best), "goal_met": self.goal_met}
+
+    def text(self) -> str:
+        best = highest_sustained(self.steps)
+        audit = self.audit
+        lines = [
+            f"{self.agent_count:,} agents connected to {self.node_count} nodes for "
+            f"{self.working_s:.0f} s, among {self.memory_count:,} shared memories",
+            *(f"  {step.text()}" for step in self.steps),
+            f"highest sustained rate: {best.calls_per_s:.1f} calls/s, p99 {best.calls.p99_ms} ms"
+            if best
+            else "no rate was sustained",
+            f"with a node killed: {self.outage.text()}",
+            f"its agents watched again {self.reconnect_s:.1f} s after its launch",
+            f"{audit.lost_event_count} of {audit.event_count:,} events lost",
+            f"of {audit.task_count:,} tasks, {audit.missing_result_count} lack a result and "
+            f"{audit.double_result_count} have two",
+            f"at most {self.peak_resident_mb} MB resident on a node",
+        ]
+        return "\n".join(lines)
