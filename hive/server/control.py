@@ -211,7 +211,7 @@ class _Session:
             return _failure(HiveError(f"internal error: {name}", hint="see the node's log"))
 
     async def _stream_changes(self, request: _Request) -> None:
-        from hive.api.watches.stream import ChangeStream
+        from hive.api.change_stream import ChangeStream
 
         stream, first = await ChangeStream.open(
             self._api, request.arguments, request.caller, self._patience

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cache, cached_property, partial
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
 
 import trio
 
@@ -23,7 +23,7 @@ from hive.api.calls.results import Written
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.spelling import likely_namespace
 from hive.api.calls.tokens import TokenTable
-from hive.api.watches.state import WatchStates
+from hive.api.calls.watch_states import WatchStates
 from hive.errors import (
     ConfigError,
     HiveError,
@@ -70,10 +70,6 @@ from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception, RecordId
 
-if TYPE_CHECKING:
-    from hive.api.watches.dispatcher import Dispatcher
-    from hive.api.watches.feed import Feed
-
 PREFIX_MATCH_COUNT_MAX: Final = 256
 
 
@@ -93,8 +89,8 @@ class Caller:
     """Collects the call's writes unsigned, instead of storing them."""
     may_be_expired: bool = False
     """Accepts an expired record, for the call that renews it."""
-    on_feed: Callable[[Feed], None] | None = None
-    """Receives the feed that `changes` opens, so that a stream can go on reading it."""
+    on_feed: Callable[[Any], None] | None = None
+    """Receives the `Feed` that `changes` opens, so that a stream can go on reading it."""
 
     @property
     def is_operator(self) -> bool:
@@ -145,7 +141,6 @@ class SharedState:
         self.cursors = Cursors()
         self.locks = LogLocks()
         self.watches = WatchStates()
-        self.dispatcher: Dispatcher | None = None
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
         self.editing = node.editing

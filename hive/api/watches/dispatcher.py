@@ -24,7 +24,7 @@ from typing import Final
 
 import trio
 
-from hive.api.calls.call import OPERATOR, Call
+from hive.api.calls.call import OPERATOR, Call, SharedState
 from hive.api.watches.index import Waiters, WatchIndex
 from hive.api.watches.waiter import Waiter, rights_version
 from hive.node import clocks
@@ -38,6 +38,7 @@ BEHIND_ROWS_MAX: Final = 1_024
 WAKE_COUNT: Final = 4
 """The waiters woken in one pass of the event loop. Other calls run between the passes."""
 CHECK_S: Final = 0.5
+_RUNNING: Final[dict[SharedState, Dispatcher]] = {}
 
 
 class Dispatcher:
@@ -60,14 +61,10 @@ class Dispatcher:
     @classmethod
     def of(cls, call: Call) -> Dispatcher:
         shared = call.shared
-        if shared.dispatcher is None:
-            shared.dispatcher = cls(Call(call.node, shared, OPERATOR, None, read_only=True))
-            call.node.nursery.start_soon(shared.dispatcher._run)
-        return shared.dispatcher
-
-    @property
-    def waiting_count(self) -> int:
-        return len(self._waiting)
+        if shared not in _RUNNING:
+            _RUNNING[shared] = cls(Call(call.node, shared, OPERATOR, None, read_only=True))
+            call.node.nursery.start_soon(_RUNNING[shared]._run)
+        return _RUNNING[shared]
 
     @contextmanager
     def registered(self, waiter: Waiter) -> Iterator[None]:
@@ -120,7 +117,7 @@ class Dispatcher:
             for waiter in (*self._ready, *self._waiting):
                 waiter.woken.set()
         finally:
-            self._operator.shared.dispatcher = None  # it would keep the node alive
+            del _RUNNING[self._operator.shared]
 
     async def _follow_commits(self) -> None:
         store = self._node.store

@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from hive.api.calls.call import Call
-from hive.api.watches.state import WatchState
+from hive.api.calls.watch_states import WatchState
 from hive.graph.marks import MarkKind, is_correction, link_markings, stance_of
 from hive.graph.model import fact_of
 from hive.memory.deltas.authority import has_authority

@@ -18,9 +18,8 @@ from hive.api.watches.dispatcher import Dispatcher
 from hive.api.watches.entries import change_of
 from hive.api.watches.events import Event, plain_event
 from hive.api.watches.feed_filter import FeedFilter
-from hive.api.watches.index import Examined
 from hive.api.watches.topic import Topic
-from hive.api.watches.waiter import Waiter
+from hive.api.watches.waiter import Examined, Waiter
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -132,14 +131,15 @@ class Feed:
         self.at.row = waiter.row
         if waiter.examined and self.topic:
             verdicts = filter(None, map(waiter.examined.verdicts.get, waiter.prefixes))
-            self.topic.verdicts = ChainMap(*verdicts) if waiter.matcher else {}
+            merged = ChainMap(*verdicts)
+            self.topic.verdicts = merged if waiter.matcher else {}
         self._examined = waiter.examined
         waiter.examined = None
 
     async def cursor_of(self, waiter: Waiter) -> str:
         """The cursor during `waiting`."""
-        if dispatcher := self.call.shared.dispatcher:
-            self.at.row = dispatcher.row_of(waiter)
+        if not self.call.node.stop.is_set():
+            self.at.row = Dispatcher.of(self.call).row_of(waiter)
         return await self._cursor()
 
     async def _cursor(self) -> str:

@@ -17,7 +17,7 @@ from itertools import accumulate
 from typing import Final
 
 from hive.api.calls.call import Call
-from hive.api.watches.state import WATCHED_COUNT_MAX, WatchState
+from hive.api.calls.watch_states import WATCHED_COUNT_MAX, WatchState
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata

@@ -16,11 +16,10 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.results import Change
+from hive.api.calls.watch_states import WatchState
 from hive.api.watches.events import Event, EventReader, plain_event
 from hive.api.watches.feed_filter import anchors_of, versions_of
-from hive.api.watches.state import WatchState
-from hive.api.watches.waiter import Waiter
+from hive.api.watches.waiter import Examined, Verdicts, Waiter
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -37,18 +36,6 @@ YIELD_COUNT: Final = 8
 
 K = TypeVar("K", bound=Hashable)
 Waiters = dict[Waiter, None]
-Verdicts = dict[str, dict["Matcher", None]]
-"""For each text, the queries for which it is a strong hit."""
-
-
-class Examined(NamedTuple):
-    """What was found out about one batch. It is dropped once the woken watches have read it."""
-
-    last_row: int
-    verdicts: dict[str, Verdicts]
-    """By the prefix of the group whose queries were compared."""
-    rendered: dict[int, tuple[object, Change]]
-    """By row, the change that a stream has sent, after what it was rendered from."""
 
 
 class _Group:

@@ -19,11 +19,11 @@ from typing import TYPE_CHECKING, Final
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import ReachReport
+from hive.api.calls.watch_states import WatchState
 from hive.api.graph.arguments import scope_of
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
 from hive.api.watches.events import Event, EventReader
-from hive.api.watches.state import WatchState
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import WORDS
 from hive.memory.deltas.bodies import (

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Hashable
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
 import trio
 
 from hive.api.calls.call import Call
+from hive.api.calls.results import Change
 from hive.api.watches.feed_filter import FeedFilter
 from hive.api.watches.topic import Topic
 from hive.errors import HiveError
@@ -16,7 +17,20 @@ from hive.protocol.state.access import may_use_grants
 from hive.trust.capability import RECALL, covers_namespace
 
 if TYPE_CHECKING:
-    from hive.api.watches.index import Examined
+    from hive.search.question import Matcher
+
+Verdicts = dict[str, dict["Matcher", None]]
+"""For each text, the queries for which it is a strong hit."""
+
+
+class Examined(NamedTuple):
+    """What was found out about one batch. It is dropped once the woken watches have read it."""
+
+    last_row: int
+    verdicts: dict[str, Verdicts]
+    """By the prefix of the group whose queries were compared."""
+    rendered: dict[int, tuple[object, Change]]
+    """By row, the change that a stream has sent, after what it was rendered from."""
 
 
 def rights_version(call: Call) -> Hashable:
@@ -49,6 +63,7 @@ class Waiter:
         """The batch of deltas that woke it."""
         self.woken = trio.Event()
         self._prefix = prefix
+        self._version: Hashable = None
         self._authorise()
         self._agents = call.node.records.local_agents
         self._agent = None if call.sees_everything else call.agent
@@ -99,7 +114,7 @@ class Waiter:
         if not call.sees_everything:
             ends_ms.append(call.node.trust.accepted_until_ms(call.chain) + 1)
         self._expires_at_ms = min(filter(None, ends_ms), default=0)
-        self._version: Hashable = rights_version(call)
+        self._version = rights_version(call)
 
     def _readable_prefixes(self) -> tuple[str, ...]:
         call = self.call

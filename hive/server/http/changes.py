@@ -15,9 +15,9 @@ from starlette.requests import Request
 from starlette.types import Receive, Scope, Send
 
 from hive.api.calls.schema import ECHO_MAX
+from hive.api.change_stream import ChangeStream
 from hive.api.errors import to_problem
 from hive.api.service import Api
-from hive.api.watches.stream import ChangeStream
 from hive.errors import ConfigError, HiveError
 from hive.node import clocks
 from hive.node.concurrency.turns import Patience

@@ -31,7 +31,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from dataclasses import replace
 from functools import lru_cache, partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar, cast
 from weakref import WeakValueDictionary
 
 import trio
@@ -202,7 +202,7 @@ class Vectoriser(StoreFollower):
             made = await trio.to_thread.run_sync(lambda: self._indexer.projection.matcher(query))
         else:
             made = await self._run(lambda model: model.matcher(query), BATCH_S)
-        return self._matchers.setdefault(query, made)
+        return self._matchers.setdefault(query, cast("Matcher", made))
 
     async def compare(self, work: Callable[[], Result]) -> Result:
         """Runs work that uses matchers in a worker thread. Raises `ModelUnavailable`."""

@@ -9,14 +9,16 @@ import trio
 from node_world import living, run, until
 
 from hive import HiveError, NotFound, Refused, StateError, Unauthenticated, initialise
+from hive.api.calls import watch_states
 from hive.api.calls.call import Call
+from hive.api.change_stream import HEARTBEAT_S, ChangeStream
 from hive.api.service import Api
-from hive.api.watches import dispatcher, state
+from hive.api.watches import dispatcher
 from hive.api.watches.feed import Feed
 from hive.api.watches.index import WatchIndex
-from hive.api.watches.stream import HEARTBEAT_S, ChangeStream
 from hive.api.watches.waiter import Waiter
 from hive.errors import StoreError
+from hive.node.coordination.key_order import KeyOrder
 from hive.node.home import Home
 from hive.search import question
 
@@ -288,6 +290,28 @@ def test_a_watch_whose_rights_grow_misses_nothing_before_the_next_check(on_site,
         assert watcher.texts == ["Now readable"]
 
 
+def test_the_watches_of_a_coordinated_key_share_their_checks(on_site, monkeypatch):
+    @on_site
+    async def _(site):
+        source = 'namespace = "home/notes"\ncoordinated = true'
+        await site.call("policy_propose", source=source, approve=True)
+        token = await site.token("reader", "home")
+        watchers = [await site.watch(token, key_prefix="task/") for _ in range(30)]
+        check = KeyOrder._check
+        checks = []
+
+        async def remote_check(*arguments):
+            checks.append(arguments)
+            await trio.sleep(0.01)
+            await check(*arguments)
+
+        monkeypatch.setattr(KeyOrder, "_check", remote_check)
+        await site.write("open", key="task/1")
+        await trio.sleep(0.5)
+        assert {watcher.changes[0]["state"] for watcher in watchers} == {"live"}
+        assert len(checks) < 10
+
+
 def test_a_slow_stream_gets_what_was_written_while_it_sent(on_site):
     @on_site
     async def _(site):
@@ -339,10 +363,10 @@ def test_watches_read_for_themselves_if_the_dispatcher_fails(on_site, monkeypatc
 
 
 def test_the_least_recently_used_states_go_when_all_have_too_many_ids(monkeypatch):
-    monkeypatch.setattr(state, "ID_COUNT_MAX", 3 * state.EMPTY_STATE_IDS)
-    states = state.WatchStates()
+    monkeypatch.setattr(watch_states, "ID_COUNT_MAX", 3 * watch_states.EMPTY_STATE_IDS)
+    states = watch_states.WatchStates()
     for key in "abc":
-        states.put(state.WatchState(key))
+        states.put(watch_states.WatchState(key))
     states.get("a").matched.put(b"id", "home")
     states.put(states.get("a"))
     assert [key for key in "abc" if states.get(key)] == ["a", "c"]

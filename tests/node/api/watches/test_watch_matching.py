@@ -2,8 +2,8 @@
 
 from itertools import product
 
+from hive.api.calls.watch_states import WatchState
 from hive.api.watches.feed_filter import FeedFilter, Version, anchors_of
-from hive.api.watches.state import WatchState
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.embedders.static import StaticEmbedder
