@@ -145,9 +145,16 @@ class Tally:
         self.examples: dict[str, list[tuple[Link, int]]] = defaultdict(list)
         """The first links of each organisation, with their depths."""
 
-    def add(self, link: Link, direction: str = "", depth: int = 0, fact: object = None) -> None:
-        """Links with an equal `fact` count once under `distinct`."""
-        group = (link.relation, direction, depth)
+    def add(
+        self,
+        link: Link,
+        direction: str = "",
+        depth: int = 0,
+        fact: object = None,
+        relation: str = "",
+    ) -> None:
+        """Links with an equal `fact` count once under `distinct`. `relation` replaces its own."""
+        group = (relation or link.relation, direction, depth)
         self._groups.add(group, link.origin)
         self._link_count += 1
         if fact is not None:

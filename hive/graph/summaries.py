@@ -55,7 +55,8 @@ def of_disagreements(
     for number, group in enumerate(search.groups):
         graph.view.note_work(len(group))
         for link in group:
-            tally.add(link, fact=number)
+            # The links of one disagreement may spell its relation differently.
+            tally.add(link, fact=number, relation=group[0].relation)
     found = tally.summary() if search.is_complete else counts.as_lower_bounds(tally.summary())
     if not page.items:
         return found | _unknown_relation(entity, graph)

@@ -331,12 +331,55 @@ async def links_follow_a_memory_through_updates(acme, bell, corp):
     assert link in column((await corp.search(text="lock closes"))["links"], "id")
 
 
+async def links_carry_evidence_in_every_read(acme, bell, corp):
+    source = await acme.say("The data sheet of K2 says forty")
+    link = await acme.link("K2", "rated_for", "40 bar", parents=[source])
+    await bell.link("K2", "rated_for", "25 bar")
+    before = await bell.now()
+    await bell.write("dispute", id=link, because="It burst")
+    await bell.write("dispute", id=link, because="Our secret", namespace="bell/private")
+    await corp.write("confirm", id=link)
+    await acme.write("kg_invalidate", id=source, reason="a misprint")
+
+    async def copies(**more):
+        answers = [
+            await corp.recall(text="What is K2 rated for?", **more),
+            await corp.kg_query(entity="K2", **more),
+            await corp.kg_query(disagreements=True, **more),
+            await corp.kg_timeline(entity="K2", **more),
+            await corp.kg_links(**more),
+            *(await corp.find_paths(source="K2", target="40 bar", **more))["paths"],
+            *(await corp.kg_contradictions(entity="K2", **more))["contradictions"],
+        ]
+        shown = [item for answer in answers for item in answer["links"] if item["id"] == link]
+        assert len(shown) == 7
+        return shown
+
+    for shown in await copies():
+        assert pairs(shown["disputed_by"], "org_name", "reason") == [("bell", "It burst")]
+        assert column(shown["confirmed_by"], "org_name") == ["corp"]
+        assert pairs(shown["rests_on"], "id", "reason") == [(source, "a misprint")]
+    for shown in await copies(as_of=before):
+        assert not shown.keys() & {"disputed_by", "confirmed_by", "rests_on"}
+
+
+async def a_forget_lists_the_links_derived_from_it(acme, bell, corp):
+    for namespace in ("commons/x", "acme/private"):  # a private source is cited by its blinded id
+        source = await acme.say("Ilse has asthma", namespace)
+        link = await acme.link("Ilse", "has", namespace, parents=[source])
+        assert pairs((await acme.forget(ids=[source]))["left"], "id", "kind") == [(link, "link")]
+        shown = (await acme.kg_query(entity="Ilse"))["links"][-1]
+        assert column(shown["rests_on"], "state") == ["forgotten"]
+
+
 def test_recall_and_lookups_use_the_graph(tmp_path):
     check(
         tmp_path,
         recall_finds_a_fact_stored_as_a_link,
         other_spellings_are_suggested_and_followed,
         links_follow_a_memory_through_updates,
+        links_carry_evidence_in_every_read,
+        a_forget_lists_the_links_derived_from_it,
     )
 
 
@@ -432,6 +475,15 @@ async def evidence_is_gathered_from_other_holders(acme, bell, corp):
     ]
     await acme.write("forget", ids=[finding])
     assert await heard() == ["retraction"]
+    await acme.dispute(id=link, because="it is a copy", namespace="commons/a", **FAR)
+    for answer in (
+        await corp.kg_query(entity="Cable", **FAR),
+        await corp.recall(text="Who made the cable?", **FAR),
+    ):
+        assert column(answer["links"][0]["disputed_by"], "reason") == ["it is a copy"]
+        assert "evidence_incomplete" not in answer
+    with pytest.raises(ConfigError, match="only this node"):
+        await corp.kg_query(**FAR)
     assert not corp.living.node.store.namespaces()
 
 

@@ -2,6 +2,7 @@
 
 import base64
 import threading
+from functools import partial
 
 import pytest
 import trio
@@ -10,6 +11,9 @@ from node_world import bytes_under, federation, found, living, run, until
 from hive.api.calls.call import Caller, find_agent
 from hive.api.service import Api
 from hive.errors import NotFound, NotPermitted
+from hive.graph import results
+from hive.graph.model import Scope
+from hive.graph.paging import Query
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import InvalidateBody, LinkBody
 from hive.memory.deltas.delta import Kind
@@ -139,5 +143,49 @@ def test_an_invalidated_memory_is_recalled_only_for_earlier_times(tmp_path):
             for valid_at, ids in (("2023-12-31", [memory["id"]]), ("2024-01-01", [])):
                 hits = (await node.call("recall", text="ferry", valid_at=valid_at))["hits"]
                 assert [hit["id"] for hit in hits] == ids
+
+    run(main)
+
+
+def test_reads_and_writes_run_during_a_long_query_and_an_erasure_restarts_it(tmp_path):
+    home = found(tmp_path, ("acme",)).member("acme")
+    finish = threading.Event()
+    starts = []
+    pages = []
+
+    def long_query(graph):
+        for number, item in enumerate(results.neighbourhood(graph, "ferry", 1, "out")):
+            if number == 0:
+                starts.append(item.value["object"])
+            while not finish.wait(0.001):  # with its SQLite statement unfinished
+                graph.view.note_work(1_000)
+            yield item
+
+    async def main():
+        async with living(home, is_online=False) as node, trio.open_nursery() as nursery:
+            ids = [await link(node, "ferry", port) for port in ("Hull", "Kiel", "Oslo", "Riga")]
+            page = partial(
+                node.node.graph.page, Scope((("commons", 0),)), Query(long_query), 9, None
+            )
+
+            async def query():
+                pages.append(await page())
+
+            nursery.start_soon(query)
+            try:
+                with trio.fail_after(120):
+                    await until(lambda: starts, "the query runs")
+                    await link(node, "barge", "Ghent")
+                    assert objects(await node.call("recall", text="barge")) == ["Ghent"]
+                    assert objects(await node.call("kg_query", entity="barge")) == ["Ghent"]
+                    assert starts == ["Hull"]
+                    await node.call("forget", ids=ids[:1])
+                    assert "Hull" not in objects(await node.call("recall", text="ferry"))
+                    await until(lambda: "Kiel" in starts, "the query starts again")
+                    with trio.move_on_after(0.05):  # a cancelled query leaves the lock usable
+                        await page()
+            finally:
+                finish.set()
+        assert [item["object"] for item in pages[0].items] == ["Kiel", "Oslo", "Riga"]
 
     run(main)

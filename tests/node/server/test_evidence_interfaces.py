@@ -53,6 +53,24 @@ def test_the_command_line_shows_disputes_confirmations_and_invalidations(served,
     assert 'May 2023" as 2023-05-01' in typed("recall", "winch in May 2023")
 
 
+def test_the_command_line_shows_a_links_evidence_counts_and_leads(served, typed):
+    hive = served.operator
+    hive.agent_issue(name="intern")
+    link = hive.link("Ada Brook", "born_in", "Leeds", agent="intern")["id"]
+    hive.link("Ada BROOK", "born_in", "York")
+    hive.dispute(link, "The register says York")
+    typed("agent", "revoke", "intern", "--yes")
+    for words in (("kg", "query", "Ada Brook"), ("recall", "Where was Ada Brook born?")):
+        shown = typed(*words)
+        assert "\n  ! disputed by me of home: The register says York" in shown
+        assert "\n  ! its author's key was revoked" in shown
+    assert ["born_in", "2"] in map(str.split, typed("kg", "query").splitlines())
+    assert "pages: born_in (2)" in typed("kg", "query", "Ada Brook", "--follow", "--count", "1")
+    assert "Relations to try: born_in (1 incoming)" in typed("kg", "query", "Leeds")
+    assert '"Ada Brook"' in typed("kg", "query", "Brook")
+    assert "spellings hide more" in typed("kg", "contradictions")
+
+
 def test_disputes_can_be_written_and_watched_through_every_interface(served):
     hive = served.operator
     claim = hive.remember("The ballast tank is dry")["id"]

@@ -2,6 +2,7 @@
 
 import json
 import re
+from functools import partial
 
 import anyio
 import pytest
@@ -135,6 +136,39 @@ def test_graph_queries_follow_links_in_both_directions(lean):
     assert lean.use("kg_query", entity="alice") == {"links": [], "suggestions": [{"name": "Alice"}]}
 
 
+def test_an_agent_finds_its_way_in_the_graph(lean):
+    def link(subject, relation, object, **more):
+        return lean.use("link", subject=subject, relation=relation, object=object, **more)["id"]
+
+    disputed = link("Inés Roldán", "works_at", "Kestrel")
+    link("Bo", "works_at", "Kestrel")
+    former = link("Odile", "works_at", "Kestrel", valid_from="2019-01-01")
+    lean.use("update", id=former, valid_until="2024-01-01")
+    query = partial(lean.use, "kg_query")
+    assert query()["main_entities"][0] == {"name": "Kestrel", "links": 2}
+    counted = [{"relation": "works_at", "direction": "in", "links": 2}]
+    assert query(entity="Kestrel", limit=1)["relations"] == counted
+    for name in ("Roldán", "Ines Roldan"):
+        assert query(entity=name)["suggestions"] == [{"name": "Inés Roldán"}]
+    (lead,) = query(entity="Kestrel", relation="WORKS_AT")["other_relations"]
+    assert lead["relation"] == "works_at"
+    assert "valid_at" in query(entity="Odile")["note"]
+    for more in ({"valid_at": 2021}, {"include_invalidated": True}):
+        assert query(entity="Odile", **more)["links"][0]["id"] == former
+    assert "use valid_at" in query(entity="Odile", as_of="2021-01-01")["note"]
+    link("Heron", "moored_at", "Pier 9", namespace="commons/boats")
+    assert "namespace commons" in query(entity="Heron")["note"]
+
+    lean.use("dispute", id=disputed, because="She left")
+    for answer in (query(disagreements=True), lean.use("recall", query="Inés Roldán")):
+        assert answer["links"][0]["disputed_by"][0]["reason"] == "She left"
+
+
+def test_the_graph_tool_lists_both_times_and_follow():
+    listed = lean_tools()["memory_kg_query"].input_schema["properties"]
+    assert listed.keys() >= {"as_of", "valid_at", "follow"}
+
+
 def test_no_result_exceeds_the_cap(lean, served):
     noise, place = "\x01" * 120, {"namespace": lean.query["namespace"]}
     worst = {
@@ -153,6 +187,7 @@ def test_no_result_exceeds_the_cap(lean, served):
         lean.text("recall", query="pump", limit=1_000, fold=False),
         lean.text("list", limit=1_000),
         lean.text("kg_query", entity="hub", limit=1_000),
+        lean.text("kg_query"),
         lean.text("store", content=worst["text"]),
         lean.error("recall", query="pump", **{"x" * 50_000: 1}),
     ]

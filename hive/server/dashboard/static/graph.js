@@ -49,7 +49,8 @@ function suggestions({ params }, { suggestions: similar = [] }) {
   if (!similar.length) return null;
   const name = (each) => el("span", link(each.name, "graph", { ...params, entity: each.name }));
   const [action, follow] = params.follow ? ["Leave them out", ""] : ["Include them", "1"];
-  const toggle = link(action, "graph", { ...params, follow });
+  const canFollow = similar.some((each) => each.via !== "similar");
+  const toggle = canFollow && link(action, "graph", { ...params, follow });
   return el("div.row", muted("Similar names:"), similar.map(name), el("span.spacer"), toggle);
 }
 
