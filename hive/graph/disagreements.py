@@ -41,7 +41,7 @@ class Disagreements:
     def __init__(self, wall_ms: int) -> None:
         self._wall_ms = wall_ms
         self.groups: list[list[Link]] = []
-        """Each disputed link, then the links of each disagreement. No link is in two groups."""
+        """The links of each disagreement, those with a dispute first. No link is in two groups."""
         self.is_complete = False
 
     def run(self, graph: Graph, entity: str | None) -> Iterator[Item[LinkView]]:
@@ -50,7 +50,7 @@ class Disagreements:
         taken: set[bytes] = set()
         with suppress(WorkLimitReached):  # it is raised again after the results
             for group in _contested(graph, entity, reference_ms(graph.view.scope, self._wall_ms)):
-                if new := [link for link in group if link.id not in taken]:
+                if new := [link for link in dict.fromkeys(group) if link.id not in taken]:
                     taken.update(link.id for link in new)
                     self.groups.append(new)
             self.is_complete = True
@@ -63,11 +63,12 @@ def _contested(graph: Graph, entity: str | None, now_ms: int) -> Iterator[list[L
     """Reads the links twice, so that it keeps only the topics of several organisations."""
     follow = graph.view.scope.follow
     targets = graph.view.dispute_targets()
+    disputed: dict[bytes, Link] = {}
     first_orgs: dict[int, str] = {}
     shared: dict[_Topic, list[Link]] = {}
     for link in _links(graph, entity, with_incoming=True):
         if link.id.hex() in targets and _is_disputed(graph, link, now_ms):
-            yield [link]
+            disputed[link.id] = link
         for topic in _topics(graph, link, follow=follow):
             if first_orgs.setdefault(hash(topic), link.origin.org) != link.origin.org:
                 shared[topic] = []
@@ -75,6 +76,9 @@ def _contested(graph: Graph, entity: str | None, now_ms: int) -> Iterator[list[L
         for topic in _topics(graph, link, follow=follow):
             if topic in shared:
                 shared[topic].append(link)
+    for link in disputed.values():
+        topics = [topic for topic in _topics(graph, link, follow=follow) if topic in shared]
+        yield [link, *(rival for topic in topics for rival in _disagreeing(graph, shared.pop(topic)))]
     for links in shared.values():
         yield _disagreeing(graph, links)
 

@@ -103,6 +103,13 @@ def test_every_read_operation_is_recorded_with_its_ids(served):
         assert id is None or id in added[0]["ids"], name
 
 
+def test_graph_counts_and_leads_are_recorded_although_they_have_no_ids(served):
+    for arguments in ({}, {"entity": "otitis", "direction": "out"}):
+        result, added = recorded(served, lambda: served.operator.kg_query(**arguments))  # noqa: B023
+        assert not result["links"]
+        assert [entry["namespace"] for entry in added] == [SPACE]
+
+
 def test_writes_and_reads_elsewhere_leave_no_record(served):
     hive = served.operator
     for action in (

@@ -174,7 +174,8 @@ def test_disputes_and_retractions_show_in_watch_search_and_lineage(page, federat
 
     for member in (acme, corp):
         write(member, "remember", text="The night shift starts at ten.", **shared)
-    write(corp, "link", subject="Valve Nine", relation="feeds", object="Boiler", **shared)
+    feeds = write(corp, "link", subject="Valve Nine", relation="feeds", object="Boiler", **shared)
+    write(corp, "dispute", id=feeds, because="The pipe was removed")
     write(bell, "link", subject="valve nine", relation="made_by", object="Foundry", **shared)
     visit(page, "search?prefix=commons/valves&q=valve nine, night shift")
     marks = page.locator("article", has=page.locator(".text", has_text="holds")).locator(".marks")
@@ -183,6 +184,7 @@ def test_disputes_and_retractions_show_in_watch_search_and_lineage(page, federat
     expect(page.locator("main")).to_contain_text("which was invalidated: faulty gauge")
     expect(page.locator("main")).to_contain_text("1 copy, 2 organisations")
     expect(row(page, "feeds")).to_contain_text("Boiler")
+    expect(row(page, "feeds")).to_contain_text("The pipe was removed")
     expect(page.locator("main img, main script")).to_have_count(0)
     screenshot(page, "evidence")
     visit(page, "search?prefix=commons/valves&q=Who painted the shift of Venus in May 2023?")
@@ -194,6 +196,7 @@ def test_disputes_and_retractions_show_in_watch_search_and_lineage(page, federat
     visit(page, f"lineage?author={acme.call('get', id=finding)['author']}")
     expect(row(page, "Run the night shift")).to_contain_text("1 step after")
     visit(page, "graph?entity=Valve Nine")
+    expect(row(page, "feeds")).to_contain_text("The pipe was removed")
     page.get_by_role("link", name="Include them").click()
     expect(row(page, "made_by")).to_contain_text("via spelling")
 

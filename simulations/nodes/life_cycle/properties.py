@@ -147,6 +147,7 @@ def _other_reads(write: Write) -> Iterator[tuple[str, dict[str, Any]]]:
         yield operation, namespace
     for operation in ("kg_query", "kg_timeline", "kg_contradictions"):
         yield operation, entity
+    yield "kg_query", {}
     yield "subject_find", {"term": "Mara"}
     yield "subject_export", {"term": "Mara", "allow_broad": True}
     yield "find_paths", {"source": write.text or "note", "target": "note"}
