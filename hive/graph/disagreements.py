@@ -78,7 +78,10 @@ def _contested(graph: Graph, entity: str | None, now_ms: int) -> Iterator[list[L
                 shared[topic].append(link)
     for link in disputed.values():
         topics = [topic for topic in _topics(graph, link, follow=follow) if topic in shared]
-        yield [link, *(rival for topic in topics for rival in _disagreeing(graph, shared.pop(topic)))]
+        yield [
+            link,
+            *(rival for topic in topics for rival in _disagreeing(graph, shared.pop(topic))),
+        ]
     for links in shared.values():
         yield _disagreeing(graph, links)
 

@@ -15,12 +15,15 @@ from typing import Any, Final, NamedTuple, TypeVar
 from hive.graph.entities import Entities
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
 from hive.graph.model import Direction, Link
-from hive.graph.view import SPELLINGS_PER_ORG, End, View
-from hive.graph.words import spelling
+from hive.graph.view import SPELLINGS_PER_ORG, End, NameUse, View
+from hive.graph.words import key_of, likeness, spelling, split_name
 
 T = TypeVar("T")
 
 SORT_COUNT: Final = 4_096
+NAMESAKES_PER_ORG: Final = 32
+"""The names that are compared with an unknown one, for each of its words."""
+DISTANT_NAME_COUNT_MAX: Final = 6
 
 _NEAR_ENDS: Final[dict[Direction, tuple[End, ...]]] = {
     "out": ("subject",),
@@ -85,10 +88,30 @@ class Graph:
     def similar(self, name: str, *, by_words: bool) -> list[Variant]:
         """Names that `follow` does not join: with other accents, or with words in common."""
         uses = self.view.accented(name)
+        if by_words and not uses:
+            uses = self._sharing_words(name)
         found = [
             Variant(other, "similar", origin.org, origin.org_name) for other, _, origin in uses
         ]
         return in_turns(found, lambda variant: variant.org)
+
+    def _sharing_words(self, name: str) -> list[NameUse]:
+        """The names with all of its words or, if it is unknown, with one. The closest are first."""
+
+        def closest(terms: Iterable[Sequence[int]]) -> list[NameUse]:
+            uses = {
+                use for keys in terms for use in self.view.names_with_terms(keys, NAMESAKES_PER_ORG)
+            }
+            others = (use for use in uses if use[0] != name)
+            return sorted(others, key=lambda use: (-likeness(use[0], name), use))
+
+        keys = [key_of(word.stem) for word in split_name(name)]
+        with_all = closest([keys]) if keys else []
+        if len(keys) < 2 or self.view.is_used(name):
+            return with_all
+        answered = {origin.org for _, _, origin in with_all}
+        with_one = [use for use in closest([key] for key in keys) if use[2].org not in answered]
+        return with_all + in_turns(with_one, lambda use: use[2].org)[:DISTANT_NAME_COUNT_MAX]
 
     def followed(self, name: str) -> dict[str, str]:
         """The names whose links count as this name's in every organisation, each with why."""

@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
-from difflib import SequenceMatcher
 from typing import Any, Final
 
 from hive.graph import counts
@@ -20,12 +19,11 @@ from hive.graph.queries import Graph
 from hive.graph.results import link_item
 from hive.graph.shapes import LinkView, RelationCount, Summary
 from hive.graph.view import WorkLimitReached
-from hive.graph.words import plain_spelling, relation_words
+from hive.graph.words import likeness, plain_spelling, relation_words
 
 LEAD_QUOTA: Final = Quota(1_000, 20_000)
 CANDIDATE_COUNT_MAX: Final = 500
 """The relations that are compared with the one asked for."""
-COMPARED_LENGTH: Final = 64
 CROWDED_OUT_COUNT_MAX: Final = 12
 
 
@@ -120,8 +118,7 @@ def _is_same_relation(first: str, second: str) -> bool:
 
 
 def _likeness(relation: str, asked: str) -> tuple[bool, float]:
-    first, second = (plain_spelling(name)[-COMPARED_LENGTH:] for name in (relation, asked))
-    return _is_same_relation(relation, asked), SequenceMatcher(None, first, second).ratio()
+    return _is_same_relation(relation, asked), likeness(relation, asked)
 
 
 def _crowded_out(graph: Graph, tally: Tally, page: Page[LinkView]) -> Summary:

@@ -380,6 +380,33 @@ class View:
             found += islice(self._used(filter(is_wanted, others), org), SPELLINGS_PER_ORG)
         return sorted(found)
 
+    def names_with_terms(self, keys: Sequence[int], count: int) -> list[NameUse]:
+        """The `count` shortest names of each organisation that have all of these terms."""
+        numbers = f"{skip_scan('terms', 'key', 'lane')} SELECT number FROM lanes"
+        present = {number for (number,) in self._execute(numbers, {"wanted": f"[{keys[0]}]"})}
+        has_others = "".join(
+            f""" AND EXISTS (SELECT 1 FROM terms o WHERE o.key = {key:d}
+                AND (o.lane, o.word_count, o.name) = (t.lane, t.word_count, t.name))"""
+            for key in keys[1:]
+        )
+        sql = f"""SELECT name FROM terms t WHERE key = :key AND lane = :lane
+            AND first_hlc <= :as_of {has_others} ORDER BY word_count, name"""
+        found: dict[str, list[NameUse]] = {}
+        for namespace in sorted(self.readable) if present else ():
+            for lane, number in sorted(self._index.lanes.get(namespace, {}).items()):
+                uses = found.setdefault(lane.org, [])
+                if number in present and len(uses) < count:
+                    rows = self._execute(sql, {"key": keys[0], "lane": number})
+                    used = self._used((name for (name,) in rows), self._index.orgs[lane.org])
+                    uses += islice(used, count - len(uses))
+        return sorted(use for uses in found.values() for use in uses)
+
+    def is_used(self, name: str) -> bool:
+        """Whether a link or an entity statement in scope has exactly this name."""
+        sql = "SELECT org FROM spellings WHERE key = :key AND name = :name"
+        orgs = self._execute(sql, {"key": key_of(plain_spelling(name)), "name": name}).fetchall()
+        return any(use for (org,) in orgs for use in self._used([name], org))
+
     def _used(self, names: Iterable[str], org: int) -> Iterator[NameUse]:
         """Those of the names that an organisation uses in this scope, each with its first use."""
         for name in names:

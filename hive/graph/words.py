@@ -9,11 +9,13 @@ import hashlib
 import re
 import unicodedata
 from collections.abc import Iterable
+from difflib import SequenceMatcher
 from functools import lru_cache
 from typing import Final, NamedTuple
 
 NAME_WORD_COUNT_MAX: Final = 8
 RELATION_WORD_COUNT_MAX: Final = 8
+COMPARED_LENGTH: Final = 64
 STEM_LENGTH: Final = 7
 
 ID: Final = re.compile("[0-9a-f]{64}")
@@ -46,6 +48,12 @@ def plain_spelling(name: str) -> str:
     if name.isascii():
         return spelling(name)
     return _ACCENT.sub("", unicodedata.normalize("NFKD", spelling(name))).translate(_PLAIN_LETTERS)
+
+
+def likeness(first: str, second: str) -> float:
+    """How similar the letters of two names are, from 0 to 1. Of a long name, its end counts."""
+    ours, theirs = (plain_spelling(name)[-COMPARED_LENGTH:] for name in (first, second))
+    return SequenceMatcher(None, ours, theirs).ratio()
 
 
 def _space_between_digits(gap: re.Match[str]) -> str:
