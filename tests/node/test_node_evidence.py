@@ -347,12 +347,12 @@ async def links_carry_evidence_in_every_read(acme, bell, corp):
             await corp.kg_query(entity="K2", **more),
             await corp.kg_query(disagreements=True, **more),
             await corp.kg_timeline(entity="K2", **more),
-            await corp.kg_links(**more),
+            await corp.kg_links(relation="rated_for", **more),
             *(await corp.find_paths(source="K2", target="40 bar", **more))["paths"],
             *(await corp.kg_contradictions(entity="K2", **more))["contradictions"],
         ]
         shown = [item for answer in answers for item in answer["links"] if item["id"] == link]
-        assert len(shown) == 7
+        assert len(shown) == len(answers) == 7
         return shown
 
     for shown in await copies():

@@ -59,7 +59,7 @@ def test_the_command_line_shows_a_links_evidence_counts_and_leads(served, typed)
     link = hive.link("Ada Brook", "born_in", "Leeds", agent="intern")["id"]
     hive.link("Ada BROOK", "born_in", "York")
     hive.dispute(link, "The register says York")
-    typed("agent", "revoke", "intern", "--yes")
+    typed("revoke", "intern", "--reason", "retired", "--yes")
     for words in (("kg", "query", "Ada Brook"), ("recall", "Where was Ada Brook born?")):
         shown = typed(*words)
         assert "\n  ! disputed by me of home: The register says York" in shown
