@@ -10,6 +10,8 @@ from hive.server.mcp.lean_results import LeanView, present
 
 FEW_LINKS: Final = 3
 """A whole answer of so many links needs no counts."""
+MANY_SUGGESTIONS: Final = 20
+"""The most that a node lists."""
 
 
 def graph_answer(
@@ -23,6 +25,10 @@ def graph_answer(
             view.quoting(entry, _relation(entry, distinct_key)) for entry in result.get(key, ())
         ]
 
+    links = [
+        link | {"recorded": (whole["known_at"] or "")[:10]}
+        for link, whole in zip(links, result["links"], strict=True)
+    ]
     counts: Result = {}
     if result.get("link_count", 0) > min(len(links), FEW_LINKS):
         counts["link_count" if result["counts_complete"] else "links_at_least"] = result[
@@ -65,8 +71,15 @@ def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
             yield "Names with other accents are not included: ask for them too."
         if result.get("other_relations"):
             yield "Links under other_relations are not included: ask for them too."
-    if is_search and not arguments.get("follow") and not arguments.get("cursor"):
-        yield "Spellings were joined; follow=true also applies each organisation's aliases to all."
+    if is_search and not arguments.get("cursor"):
+        yield (
+            "Listed are disputed links, and those where two organisations give a subject and "
+            "relation different objects. Both may be true if the relation allows several."
+        )
+        if not arguments.get("follow"):
+            yield "Spellings were joined; follow=true also joins other organisations' aliases."
+    if len(result.get("suggestions", ())) >= MANY_SUGGESTIONS:
+        yield "More names may match."
     if count := result.get("at_other_times"):
         how = "omit valid_at and add" if result["valid_at"] else "give valid_at, or add"
         yield f"At least {count} more links hold at other times: {how} include_invalidated=true."
