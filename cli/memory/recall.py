@@ -104,7 +104,8 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         period = f"{moment(each['since_ms'])} to {moment(each['until_ms'])}"
         session.say(f"Read {quoted(each['text'])} as {period}.")
     if found.get("match") == "weak" and not session.is_json:
-        session.say("No memory is a strong match: hive may not know the answer.")
+        advice = "see the links" if links else "hive may not know the answer"
+        session.say(f"No memory is a strong match: {advice}.")
     if found.get("links_truncated") and not session.is_json:
         session.say("Related links were left out. `hive kg query` lists all links of an entity.")
         for more in found.get("more_links", ()):
@@ -113,7 +114,7 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         session.say("Final: nothing will be added at or before that time.")
     if found.get("omitted") and not session.is_json:
         session.say(f"Results left out by the token budget: {found['omitted']}.")
-    elif not hits and not session.is_json:
+    elif not (hits or links) and not session.is_json:
         session.say("No memories found.")
     say_reach(session, found)
     if (age_ms := found["freshness_age_ms"] or 0) > CUT_OFF_MS:

@@ -10,7 +10,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import chain
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from hive.graph.entities import Entities
@@ -25,9 +25,8 @@ BATCH_COUNT: Final = 12
 NAMES_PER_TERM: Final = 8
 NAMESPACE_COUNT_MAX: Final = 32
 """For one name or term, in each organisation."""
-FEW_LANES: Final = 8
-"""Up to this many are tried one by one, which is faster than finding those that have a name."""
 RELATION_COUNT_MAX: Final = 256
+JOINED_LANE_COUNT_MAX: Final = 8
 ALIAS_COUNT_MAX: Final = 16
 ALIAS_STEP_COUNT_MAX: Final = 2_000
 _ENDS: Final[tuple[End, End]] = ("subject", "object")
@@ -73,7 +72,11 @@ class Lookups:
         }
         self._numbers = {lane: number for number, lane in self._lanes.items()}
         self._entities: dict[str, Entities] = {}
-        self._groups: dict[str, list[Group]] = {}
+        self._groups: dict[tuple[str, int], list[Group]] = {}
+        self._orgs = sorted({lane.org for lane in self._numbers})
+        self._present: dict[str, list[int]] = {}
+        self.crowded_terms: dict[str, set[int]] = defaultdict(set)
+        """For each organisation, the terms of which `names` may have left some names out."""
         self._known_hlc = _last_hlc(view.scope.as_of_ms)
         self._first_hlc = _last_hlc(filter.since_ms or 0) - 0xFFFF
         self._last_hlc = min(self._known_hlc, _last_hlc(filter.until_ms))
@@ -85,14 +88,18 @@ class Lookups:
         for key, number in self._index.db.execute(lanes, {"wanted": json.dumps([*keys])}):
             present[key].append(number)
         pairs = [(key, number) for key in present for number in self._readable(present[key])]
-        sql = f"""SELECT json_extract(value, '$[1]'), (SELECT json_group_array(name) FROM (
+        sql = f"""SELECT (SELECT json_group_array(name) FROM (
                 SELECT name FROM terms
                 WHERE key = json_extract(value, '$[0]') AND lane = json_extract(value, '$[1]')
                 AND first_hlc <= ? ORDER BY word_count, name LIMIT {NAMES_PER_TERM}))
             FROM json_each(?)"""
         found: dict[str, set[str]] = defaultdict(set)
-        for number, names in self._index.db.execute(sql, (self._known_hlc, json.dumps(pairs))):
-            found[self._lanes[number].org].update(json.loads(names))
+        rows = self._index.db.execute(sql, (self._known_hlc, json.dumps(pairs)))
+        for (key, number), (text,) in zip(pairs, rows, strict=True):
+            org = self._lanes[number].org
+            found[org].update(names := json.loads(text))
+            if len(names) == NAMES_PER_TERM:
+                self.crowded_terms[org].add(key)
         return found
 
     def aliases(self, org: str, name: str) -> Sequence[str]:
@@ -130,40 +137,59 @@ class Lookups:
             self.limit_count += 1
             return name
 
-    def groups(self, name: str, stems: Sequence[str]) -> list[Group]:
-        """The groups of a name in every organisation, and of each alias in its own.
+    def other_orgs(self, names: Sequence[str], known: Sequence[str]) -> list[str]:
+        """The further organisations that have links with one of the names, or aliases for it."""
+        if not (others := [org for org in self._orgs if org not in known]):
+            return []
+        linking = {self._lanes[number].org for name in names for number in self._lanes_at(name)}
+        return [
+            org
+            for org in others
+            if org in linking or any(len(self.aliases(org, name)) > 1 for name in names)
+        ]
+
+    def groups(self, org: str, names: Sequence[str], stems: Sequence[str]) -> list[Group]:
+        """An organisation's groups at these names and at its own aliases for them.
 
         If a name has too many relations, those that start with one of the `stems` are still found.
         """
-        found = list(self._groups_at(name, stems))
-        if self._view.has_names:
-            for org in sorted({lane.org for lane in self._numbers}):
-                for alias in self.aliases(org, name)[1:]:
-                    groups = self._groups_at(alias, stems)
-                    found += [group for group in groups if group.lane.org == org]
+        found: list[Group] = []
+        aliases = (alias for name in names for alias in self.aliases(org, name))
+        for name in islice(dict.fromkeys(aliases), 2 * ALIAS_COUNT_MAX):
+            for number in self._lanes_at(name):
+                if self._lanes[number].org != org:
+                    continue
+                if len(found) >= 2 * RELATION_COUNT_MAX:
+                    self.limit_count += 1
+                    return found
+                found += self._groups_at(name, number, stems)
         return found
 
-    def _groups_at(self, name: str, stems: Sequence[str]) -> list[Group]:
-        if name not in self._groups:
-            found = self._groups[name] = []
-            for number in self._lanes_at(name):
-                rows = self._relations(name, number, "", RELATION_COUNT_MAX)
-                if len(rows) >= RELATION_COUNT_MAX:
-                    self.limit_count += 1
-                    for start in chain(stems, map(str.upper, stems)):
-                        rows |= self._relations(name, number, start, NAMES_PER_TERM)
-                found += [Group(name, *row, self._lanes[number]) for row in sorted(rows)]
-        return self._groups[name]
+    def _groups_at(self, name: str, lane: int, stems: Sequence[str]) -> list[Group]:
+        if (name, lane) not in self._groups:
+            rows = self._relations(name, lane, "", RELATION_COUNT_MAX)
+            if len(rows) >= RELATION_COUNT_MAX:
+                self.limit_count += 1
+                for start in chain(stems, map(str.upper, stems)):
+                    rows |= self._relations(name, lane, start, NAMES_PER_TERM)
+            self._groups[name, lane] = [
+                Group(name, *row, self._lanes[lane]) for row in sorted(rows)
+            ]
+        return self._groups[name, lane]
 
     def _relations(self, name: str, lane: int, start: str, count: int) -> set[tuple[str, End]]:
         values = {"name": name, "lane": lane, "start": start, "count": count}
-        return set(self._index.db.execute(_RELATIONS_SQL, values))
+        texts = self._index.db.execute(_RELATIONS_SQL, values).fetchone()
+        by_end = zip(_ENDS, map(json.loads, texts), strict=True)
+        return {(relation, end) for end, relations in by_end for relation in relations}
 
     def _lanes_at(self, name: str) -> list[int]:
-        if len(self._lanes) <= FEW_LANES:
-            return sorted(self._lanes, key=self._lanes.__getitem__)
-        rows = self._index.db.execute(_LANES_SQL, {"wanted": json.dumps([name])})
-        return self._readable(number for (number,) in rows)
+        if len(self._lanes) == 1:
+            return list(self._lanes)
+        if name not in self._present:
+            rows = self._index.db.execute(_LANES_SQL, {"wanted": json.dumps([name])})
+            self._present[name] = self._readable(number for (number,) in rows)
+        return self._present[name]
 
     def _readable(self, numbers: Iterable[int]) -> list[int]:
         by_org: dict[str, list[int]] = defaultdict(list)
@@ -172,22 +198,18 @@ class Lookups:
         self.limit_count += any(len(lanes) > NAMESPACE_COUNT_MAX for lanes in by_org.values())
         return [number for lanes in by_org.values() for number in lanes[:NAMESPACE_COUNT_MAX]]
 
-    def links(self, group: Group, next_to: Sequence[str] = ()) -> Iterator[Link]:
-        """A group's wanted links: those that hold come first, and then the newest.
-
-        With `next_to`, only those whose far end may have a link with one of these names.
-        """
-        is_past = self._view.scope.as_of_ms is not None
-        first: list[int] = []
-        if not (next_to or is_past):  # a few rows are usually enough
-            first, has_more = self._rows(group, BATCH_COUNT)
-            yield from self._load(first)
+    def links(self, group: Group) -> Iterator[Link]:
+        """A group's wanted links: those that hold come first, and then the newest."""
+        first: list[Link] = []
+        # A few rows are usually enough, but invalidations after `as_of` change which ones they are.
+        if self._view.scope.as_of_ms is None:
+            rows, has_more = self._rows(group, BATCH_COUNT)
+            first = [link for link in self._load(rows) if self.holds(link) or not has_more]
+            yield from first
             if not has_more:
                 return
         rows, has_more = self._rows(group, SCAN_COUNT_MAX)
-        if next_to:
-            rows = self._adjacent(rows, group.end, next_to)
-        yield from self._load([row for row in rows if row not in first])
+        yield from (link for link in self._load(rows) if link not in first)
         self.limit_count += has_more
 
     def _rows(self, group: Group, count: int) -> tuple[list[int], bool]:
@@ -208,17 +230,24 @@ class Lookups:
         parts = [json.loads(text) for text in texts[: 2 + needs_ended] if text != "[]"]
         return list(chain(*parts)), any(len(part) == count for part in parts)
 
-    def _adjacent(self, rows: Sequence[int], near: End, names: Sequence[str]) -> list[int]:
-        far = "object" if near == "subject" else "subject"
-        pairs = f"""SELECT 1 FROM links x INDEXED BY links_by_ends WHERE +x.hlc <= :last
-            AND +x.lane IN ({",".join(map(str, self._lanes))})"""
+    def links_towards(self, group: Group, org: str, names: Sequence[str]) -> list[Link]:
+        """A group's links whose far end this organisation may link with one of the names."""
+        rows, has_more = self._rows(group, SCAN_COUNT_MAX)
+        self.limit_count += has_more
+        far = "object" if group.end == "subject" else "subject"
+        pairs = "SELECT 1 FROM links x INDEXED BY links_by_ends WHERE x.lane = :lane"
         sql = f"""SELECT l.row FROM json_each(:rows) j CROSS JOIN links l ON l.row = j.value
             WHERE EXISTS ({pairs} AND x.subject = l.{far} AND x.object = :name)
             OR EXISTS ({pairs} AND x.object = l.{far} AND x.subject = :name)"""
-        values = {"rows": json.dumps(rows), "last": self._last_hlc}
-        results = (self._index.db.execute(sql, values | {"name": name}) for name in names)
-        found = {row for (row,) in chain.from_iterable(results)}
-        return [row for row in rows if row in found]
+        ends = [
+            {"rows": json.dumps(rows), "name": name, "lane": number}
+            for name in names
+            for number in self._lanes_at(name)
+            if self._lanes[number].org == org
+        ]
+        self.limit_count += len(ends) > JOINED_LANE_COUNT_MAX
+        results = (self._index.db.execute(sql, end) for end in ends[:JOINED_LANE_COUNT_MAX])
+        return self._load([row for (row,) in chain.from_iterable(results)])
 
     def between(self, pairs: Iterable[tuple[str, str]]) -> list[Link]:
         """The wanted links among the newest of each lane with one of these subjects and objects."""
@@ -279,10 +308,10 @@ def _relations_sql(end: End) -> str:
     """A skip scan over the relations of a name in one lane."""
     least = f"""SELECT min(relation) FROM links INDEXED BY groups_by_{end}
         WHERE {end} = :name AND lane = :lane AND relation"""
-    return f"""SELECT * FROM (WITH RECURSIVE found(text) AS (
+    return f"""(WITH RECURSIVE found(text) AS (
         SELECT ({least} >= :start)
         UNION ALL SELECT ({least} > text) FROM found WHERE text IS NOT NULL LIMIT :count)
-        SELECT text, '{end}' FROM found WHERE text IS NOT NULL)"""
+        SELECT json_group_array(text) FROM found WHERE text IS NOT NULL)"""
 
 
 def _rows_sql(end: End) -> str:
@@ -300,7 +329,7 @@ def _rows_sql(end: End) -> str:
     )
 
 
-_RELATIONS_SQL: Final = " UNION ALL ".join(map(_relations_sql, _ENDS))
+_RELATIONS_SQL: Final = "SELECT " + ", ".join(map(_relations_sql, _ENDS))
 _ROWS_SQL: Final = {end: _rows_sql(end) for end in _ENDS}
 _LANES_SQL: Final = " UNION ".join(
     f"SELECT * FROM ({skip_scan('links', end, 'lane')} SELECT number FROM lanes)" for end in _ENDS

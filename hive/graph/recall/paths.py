@@ -2,11 +2,12 @@
 
 A path starts at an entity that the question names, and follows up to three links in either
 direction. Its score is the number of the question's words that its names and relations match, less
-a cost for each step. A step costs less if the question expresses its relation or still has
-unexplained words, and more if it is one of many alike.
+a cost for each step after the first. A step costs less while the question has unexplained words,
+and more if it passes through a hub or takes the words out of order.
 
-Paths with the same start and relations are answers to the same reading of the question. Each
-further one is worth less, so that a second reading gets a place too.
+Paths with the same start and relations are answers to the same *reading* of the question. Each
+further answer is worth less, and so is each further reading with the same first step. The best
+reading may be wrong, so others get a place too.
 
 Each set of organisations has its own queue and its own budget of lookups. The paths within one
 organisation therefore do not depend on what others have written.
@@ -16,7 +17,7 @@ from __future__ import annotations
 
 import heapq
 from bisect import insort
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from itertools import chain, islice
 from math import fsum, inf, sqrt
@@ -27,27 +28,36 @@ from hive.graph.marks import stance_of
 from hive.graph.model import Link
 from hive.graph.recall.lookups import Group, Lookups
 from hive.graph.recall.question import Mention, Question, RelationMatch, Unexplained
+from hive.graph.words import key_of
 
 LENGTH_MAX: Final = 3
 MENTION_COUNT_MAX: Final = 12
 LOOKUPS_PER_LINK: Final = 3
 """The budget of a queue, for each link that the recall may return."""
+GROUPS_PER_LOOKUP: Final = 128
 EMPTY_GROUP_COUNT_MAX: Final = 64
 MIXED_QUEUE_COUNT_MAX: Final = 16
 JOINED_COUNT: Final = 4
-"""The most other entities, and groups of each, in a search for common neighbours."""
+"""The most other entities, and aliases of each, in a search for common neighbours."""
+JOINED_GROUP_COUNT: Final = 8
+MIDDLE_COUNT_MAX: Final = 64
 
-STEP_COST: Final = 0.9
+STEP_COST: Final = 1.05
 FIT_WEIGHT: Final = 0.5
 UNEXPLAINED_WEIGHT: Final = 0.5
+ORDER_COST: Final = 0.7
 BACKWARD_COST: Final = 0.05
 FAN_OUT_COST: Final = 0.1
 ENDED_COST: Final = 0.3
-REPEAT_COST: Final = 0.25
-OPTIMISM: Final = 0.7
+REPEAT_COST: Final = 0.4
+BEST_REPEAT_COST: Final = 0.15
+"""Instead of `REPEAT_COST` for the best reading, whose answers should be complete."""
+BRANCH_COST: Final = 0.4
+OPTIMISM: Final = 0.3
 """The gain that the search expects from extending a path with an unexplained word."""
 MARGIN: Final = 1.0
 """A path that scores this much less than the best is dropped, unless it is a fact of its entity."""
+CLEAR_SIGN_COUNT: Final = 2
 ASKED_FIT: Final = 0.5
 
 FactKey = tuple[str, str, str, int, int]
@@ -70,6 +80,8 @@ class Path(NamedTuple):
     links: tuple[Link, ...] = ()
     reading: tuple[str, ...] = ()
     """Its start, and the relation and direction of each step."""
+    onward_cost: float = 0
+    """What its last step costs in addition if another one follows."""
 
 
 class Ranked(NamedTuple):
@@ -78,16 +90,42 @@ class Ranked(NamedTuple):
     path: Path
 
 
+class _Tally:
+    """Counts paths, to discount those that resemble earlier ones."""
+
+    def __init__(self) -> None:
+        self._readings: dict[tuple[str, ...], int] = {}
+        self._branches: dict[tuple[str, ...], list[tuple[str, ...]]] = defaultdict(list)
+        """For each first step, the readings that continue it."""
+        self._best_score = -inf
+
+    def add(self, path: Path) -> None:
+        self._best_score = max(self._best_score, path.score)
+        if path.reading not in self._readings and len(path.groups) > 1:
+            self._branches[path.reading[:3]].append(path.reading)
+        self._readings[path.reading] = self._readings.get(path.reading, 0) + 1
+
+    def discount(self, path: Path) -> float:
+        repeats = self._readings.get(path.reading, 0)
+        rivals = 0
+        if len(path.groups) > 1:
+            branch = self._branches[path.reading[:3]]
+            rivals = branch.index(path.reading) if repeats else len(branch)
+        is_best = path.score >= self._best_score - 2 * BACKWARD_COST
+        repeat_cost = BEST_REPEAT_COST if is_best else REPEAT_COST
+        return repeat_cost * sqrt(repeats) + BRANCH_COST * sqrt(rivals)
+
+
 class _Queue:
     """The search among the paths of one set of organisations."""
 
     def __init__(self) -> None:
-        self.pending: list[tuple[float, int, int, Path]] = []
-        """A heap of the negated priority, a serial number, the repeats assumed, and the path."""
+        self.pending: list[tuple[float, int, float, Path]] = []
+        """A heap of the negated priority, a serial number, the discount assumed, and the path."""
         self.found: dict[tuple[FactKey, ...], Ranked] = {}
         self.values: list[float] = []
         """Of `found`, ascending."""
-        self.repeats = Counter[tuple[str, ...]]()
+        self.tally = _Tally()
 
 
 class PathSearch:
@@ -112,7 +150,7 @@ class PathSearch:
         for org, names in sorted(self._lookups.names(self._question.terms()).items()):
             mentions = sorted(filter(None, map(self._question.mention, names)), reverse=True)
             if self._is_strict:
-                mentions = [named for named in mentions if self._question.is_clear(named, True)]
+                mentions = [named for named in mentions if named.sign_count]
             self._mentions[org] = {named.name: named for named in mentions[:MENTION_COUNT_MAX]}
         for org in self._mentions:
             for mention in self._mentions[org].values():
@@ -132,11 +170,14 @@ class PathSearch:
             done.add(orgs)
             self._search(self._queues[orgs])
         found = chain(*(self._queues[orgs].found.values() for orgs in sorted(self._queues)))
-        relevant = [ranked for ranked in found if self._is_relevant(ranked.path, ranked.path.score)]
-        return sorted(relevant, key=lambda ranked: -ranked.value)
+        return _ranked(path for _, path in found if self._is_relevant(path, path.score))
 
     def has_unread_facts(self) -> bool:
-        """Whether the search stopped before it had read every relevant group that it found."""
+        """Whether the search stopped before it had read every relevant name and group."""
+        for org, best in self.best.items():
+            keys = (key_of(self._question.stems[at]) for at in best.start.positions)
+            if not best.start.is_whole and self._lookups.crowded_terms[org].issuperset(keys):
+                return True
         pending = (
             entry[-1] for orgs in sorted(self._queues) for entry in self._queues[orgs].pending
         )
@@ -163,29 +204,29 @@ class PathSearch:
     def _search(self, queue: _Queue) -> None:
         budget = LOOKUPS_PER_LINK * self._count
         empty_count = 0
-        while queue.pending and budget and empty_count < EMPTY_GROUP_COUNT_MAX:
+        while queue.pending and budget > 0 and empty_count < EMPTY_GROUP_COUNT_MAX:
             priority = -queue.pending[0][0]
             if len(queue.values) > self._count and priority <= queue.values[-self._count]:
                 break
-            _, _, repeats, path = heapq.heappop(queue.pending)
-            if not self._is_relevant(path, path.score + _hope(path)):
+            _, _, discount, path = heapq.heappop(queue.pending)
+            if not self._is_relevant(path, _expected_score(path)):
                 continue
             if len(path.groups) == len(path.links):
-                budget -= bool(path.links)
-                for step in self._steps(path):
-                    self._push(step, 0)
-            elif repeats < queue.repeats[path.reading]:
-                self._push(path, queue.repeats[path.reading])
+                budget -= bool(path.links) + self._expand(path) // GROUPS_PER_LOOKUP
+            elif discount < (current := queue.tally.discount(path)):
+                self._push(path, current)
             elif links := self._read(path.groups[-1]):
                 budget -= 1
                 self._follow(path, links)
             else:
                 empty_count += 1
 
-    def _push(self, path: Path, repeats: int) -> None:
-        priority = path.score + _hope(path) - REPEAT_COST * sqrt(repeats)
+    def _push(self, path: Path, discount: float) -> None:
+        if not self._is_relevant(path, expected := _expected_score(path)):
+            return
+        priority = expected - discount
         self._serial += 1
-        heapq.heappush(self._queues[path.orgs].pending, (-priority, self._serial, repeats, path))
+        heapq.heappush(self._queues[path.orgs].pending, (-priority, self._serial, discount, path))
 
     def _read(self, group: Group) -> list[Link]:
         if group not in self.facts:
@@ -197,45 +238,55 @@ class PathSearch:
         links = [link for link in links if fact_key(link) not in taken]
         for link in links:
             path = self._arrive(step, link, len(links))
-            repeats = self._record(path)
-            if _hope(path):
-                self._push(path, repeats)
+            discount = self._record(path)
+            if _may_extend(path):
+                self._push(path, discount)
 
-    def _record(self, path: Path) -> int:
-        """Returns how many paths of its reading came before."""
+    def _record(self, path: Path) -> float:
+        """Returns its discount."""
         queue = self._queues[path.orgs]
-        repeats = queue.repeats[path.reading]
-        value = path.score - REPEAT_COST * sqrt(repeats)
+        discount = queue.tally.discount(path)
+        value = path.score - discount
         key = tuple(sorted(map(fact_key, path.links)))
         if (earlier := queue.found.get(key)) is None or earlier.path.score < path.score:
             if earlier:
                 queue.values.remove(earlier.value)
             queue.found[key] = Ranked(value, path)
-            queue.repeats[path.reading] += 1
+            queue.tally.add(path)
             insort(queue.values, value)
         best = self.best.get(path.orgs[0])
         if len(path.orgs) == 1 and path.score > (best.score if best else -inf):
             self.best[path.orgs[0]] = path
-        return repeats
+        return discount
 
-    def _steps(self, path: Path) -> list[Path]:
-        stems = self._question.stems
-        if not path.links:
-            own = [
-                g for g in self._lookups.groups(path.start.name, stems) if g.lane.org in path.orgs
-            ]
-            return [self._step(path, group) for group in own if self._may_start(path, group)]
-        last = path.links[-1]
-        names = self._lookups.aliases(last.origin.org, path.groups[-1].far_end(last))
-        groups = dict.fromkeys(chain(*(self._lookups.groups(name, stems) for name in names)))
-        return [self._step(path, group) for group in groups]
+    def _expand(self, path: Path) -> int:
+        """Queues the next steps and counts them. A further organisation gets a new queue."""
+        if path.links:
+            last = path.links[-1]
+            names = self._lookups.aliases(last.origin.org, path.groups[-1].far_end(last))
+            orgs = path.orgs[-1:]
+            if any(link.origin.org in orgs for link in path.links):  # else the rest are done
+                orgs = path.orgs
+                for other in self._lookups.other_orgs(names, orgs):
+                    self._push(path._replace(orgs=(*orgs, other)), 0)
+            groups = (self._lookups.groups(org, names, self._question.stems) for org in orgs)
+            steps = [self._step(path, group) for group in chain(*groups)]
+        else:
+            steps = self._first_steps(path)
+        for step in steps:
+            self._push(step, 0)
+        return len(steps)
+
+    def _first_steps(self, start: Path) -> list[Path]:
+        groups = self._lookups.groups(start.orgs[0], [start.start.name], self._question.stems)
+        return [self._step(start, group) for group in groups if self._may_start(start, group)]
 
     def _may_start(self, path: Path, group: Group) -> bool:
         """One word of a longer name needs a matching relation, unless the question is short."""
         start = path.start
         is_asked = self._match(path, group.relation).fit >= ASKED_FIT
         if self._is_strict:
-            return self._question.is_clear(start, is_asked)
+            return start.sign_count + is_asked >= CLEAR_SIGN_COUNT
         is_short = len(self._question.stems) <= 2
         return start.is_whole or len(start.positions) > 1 or is_asked or is_short
 
@@ -252,27 +303,31 @@ class PathSearch:
         return self._matches[key]
 
     def _step(self, path: Path, group: Group) -> Path:
-        gain, fit, unexplained = self._match(path, group.relation)
+        gain, premature, fit, unexplained = self._match(path, group.relation)
+        if path.links and not self._question.may_repeat_relation:
+            fit = min(fit, gain)
         score = path.score + gain + FIT_WEIGHT * fit - BACKWARD_COST * (group.end == "object")
         if path.links:
-            score -= STEP_COST - UNEXPLAINED_WEIGHT * max(path.unexplained)
+            score -= path.onward_cost + STEP_COST - UNEXPLAINED_WEIGHT * max(path.unexplained)
         orgs = path.orgs if group.lane.org in path.orgs else (*path.orgs, group.lane.org)
         groups = (*path.groups, group)
         reading = (*path.reading, group.relation, group.end)
-        return Path(score, path.start, orgs, unexplained, groups, path.links, reading)
+        onward_cost = ORDER_COST * premature
+        return Path(score, path.start, orgs, unexplained, groups, path.links, reading, onward_cost)
 
     def _arrive(self, step: Path, link: Link, fan_out: int, named: Mention | None = None) -> Path:
-        score, start, orgs, unexplained, groups, links, reading = step
+        score, start, orgs, unexplained, groups, links, reading, onward_cost = step
         score -= ENDED_COST * (not self._lookups.holds(link))
         named = named or self._mentions.get(link.origin.org, {}).get(groups[-1].far_end(link))
-        if named and named.is_whole and named.positions.isdisjoint(start.positions):
+        if named and named.is_second_to(start):
             share = fsum(unexplained[at] for at in named.positions) / len(named.positions)
             score += named.score * share
             unexplained = _without(unexplained, named)
             reading = (*reading, named.name)
         elif links:
             score -= FAN_OUT_COST * sqrt(fan_out - 1)
-        return Path(score, start, orgs, unexplained, groups, (*links, link), reading)
+            onward_cost += FAN_OUT_COST * sqrt(fan_out - 1)
+        return Path(score, start, orgs, unexplained, groups, (*links, link), reading, onward_cost)
 
     # Questions about two entities. The few links that `_read` takes of two hubs would not meet.
 
@@ -286,7 +341,7 @@ class PathSearch:
             apart = (
                 self._start(other, named)
                 for named in self._mentions[other].values()
-                if named.is_whole and named.positions.isdisjoint(first.positions)
+                if named.is_second_to(first)
             )
             targets += list(islice(apart, 2 if other == org else 1))
         for target in targets[:JOINED_COUNT]:
@@ -297,15 +352,16 @@ class PathSearch:
 
     def _join(self, start: Path, target: Path) -> None:
         """Records the paths of one or two links between two entities."""
-        names = self._lookups.aliases(target.orgs[0], target.start.name)
+        names = self._lookups.aliases(target.orgs[0], target.start.name)[:JOINED_COUNT]
         if start.orgs == target.orgs:
-            for name in self._lookups.aliases(start.orgs[0], start.start.name):
+            for name in self._lookups.aliases(start.orgs[0], start.start.name)[:JOINED_COUNT]:
                 self._close(start, name, target, names)
-        steps = sorted(self._steps(start), key=lambda step: -step.score)
+        steps = sorted(self._first_steps(start), key=lambda step: -step.score)
         closed_count = 0
-        for step in steps[: 2 * JOINED_COUNT]:
+        for step in steps[:JOINED_GROUP_COUNT]:
             group = step.groups[-1]
-            for link in _distinct(self._lookups.links(group, names), EMPTY_GROUP_COUNT_MAX):
+            near = self._lookups.links_towards(group, target.orgs[0], names)
+            for link in _distinct(near, MIDDLE_COUNT_MAX):
                 path = self._arrive(step, link, 1)
                 closed_count += self._close(path, group.far_end(link), target, names)
                 if 2 * closed_count > self._count:
@@ -323,11 +379,27 @@ class PathSearch:
         return bool(links)
 
 
-def _hope(path: Path) -> float:
-    """What further steps are expected to add to the score."""
+def _ranked(paths: Iterable[Path]) -> list[Ranked]:
+    tallies: dict[tuple[str, ...], _Tally] = defaultdict(_Tally)
+    ranked = []
+    for path in sorted(paths, key=lambda path: -path.score):
+        ranked.append(Ranked(path.score - tallies[path.orgs].discount(path), path))
+        tallies[path.orgs].add(path)
+    return sorted(ranked, key=lambda entry: -entry.value)
+
+
+def _may_extend(path: Path) -> bool:
+    return len(path.groups) < LENGTH_MAX and any(path.unexplained)
+
+
+def _expected_score(path: Path) -> float:
+    """The best score that the search expects from working on a path."""
     if not path.groups:
-        return 1 + FIT_WEIGHT
-    return OPTIMISM * max(path.unexplained) if len(path.groups) < LENGTH_MAX else 0
+        return path.score + 1 + FIT_WEIGHT
+    if not _may_extend(path):
+        return path.score
+    change = OPTIMISM * max(path.unexplained) - path.onward_cost
+    return path.score + (change if len(path.groups) == len(path.links) else max(change, 0))
 
 
 def _without(unexplained: Unexplained, mention: Mention) -> Unexplained:

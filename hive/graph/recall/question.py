@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from functools import lru_cache
+from itertools import chain
 from math import fsum
 from typing import Final, NamedTuple, Protocol
 
@@ -20,7 +22,7 @@ from hive.graph.words import (
 
 QUESTION_LENGTH_MAX: Final = 1_024
 QUESTION_WORD_COUNT_MAX: Final = 24
-CHANCE_COSINE: Final = 0.05
+CHANCE_COSINE: Final = 0.1
 SYNONYM_COSINE: Final = 0.6
 """A word matches a relation in proportion to their cosine, between these two."""
 SYNONYM_MATCH: Final = 0.9
@@ -31,9 +33,13 @@ VERBATIM_BONUS: Final = 0.3
 PROPER_NOUN_BONUS: Final = 0.5
 
 _ANSWER_TYPES: Final = {"where": "location", "when": "date"}
+_REPETITION: Final = re.compile(r" (?:also|another|co|common|else|others?|same|shar\w+|too|with) ")
+_SENTENCE_END: Final = re.compile(r"\n|[.?!:]\s")
 
 Unexplained = tuple[float, ...]
 """For each word of the question, from 0 to 1: how much of it a path has not matched."""
+_WordMatches = tuple[float, list[tuple[int, float, slice]]]
+"""A relation's fit, and each matching word's position, strength and words nearer to the name."""
 
 
 class Lexicon(Protocol):
@@ -51,11 +57,19 @@ class Mention(NamedTuple):
     name: str
     positions: frozenset[int]
     is_whole: bool
+    sign_count: int
+    """Signs that the name is meant. The film `Test` has none in "write a test"."""
+
+    def is_second_to(self, first: Mention) -> bool:
+        """Whether the question names this entity in full, in other words than the first."""
+        return self.is_whole and self.score >= 1 and self.positions.isdisjoint(first.positions)
 
 
 class RelationMatch(NamedTuple):
     gain: float
     """How many more words of the question are explained."""
+    premature: float
+    """The part of `gain` from words that lie beyond an unexplained one."""
     fit: float
     """From 0 to 1: how well the question expresses the relation, even in words already used."""
     unexplained: Unexplained
@@ -76,13 +90,18 @@ class Question:
     def __init__(self, text: str, lexicon: Lexicon) -> None:
         self._lexicon = lexicon
         self._written = _words_of(text)
-        self._tokens = tokens(text[:QUESTION_LENGTH_MAX])
-        self._text = f" {' '.join(self._tokens)} "
+        sentences = [tokens(part) for part in _SENTENCE_END.split(text[:QUESTION_LENGTH_MAX])]
+        inner = (token for sentence in sentences for token in sentence[1:])
+        self._proper_nouns = {token for token in inner if token[0].isupper() and len(token) > 1}
+        self._text = f" {' '.join(chain(*sentences))} "
         self._folded = self._text.casefold()
+        self.may_repeat_relation = bool(_REPETITION.search(self._folded))
+        """Whether one word may stand for two steps, as in "who else works where Ann does?"."""
         implied = [noun for word, noun in _ANSWER_TYPES.items() if f" {word} " in self._folded]
         self.words = self._written + split(" ".join(implied))
         self.stems = [word.stem for word in self._written]
         self._stem_set = set(self.stems)
+        self._relations: dict[tuple[str, frozenset[int]], _WordMatches] = {}
 
     def terms(self) -> set[int]:
         """Each word, and each run of words that could be a whole name."""
@@ -103,20 +122,26 @@ class Question:
             return None
         matches = self._align(words)
         share = len(matches) / len(words)
-        score = fsum(matches.values()) * share
-        if share == 1:
-            written = f" {' '.join(tokens(name))} "
-            score += VERBATIM_BONUS * (written.casefold() in self._folded)
-            score += VERBATIM_BONUS * (written in self._text)
-        score += PROPER_NOUN_BONUS * share * self._is_proper_noun(name)
-        return Mention(score, name, frozenset(matches), share == 1)
+        score = fsum(matches.values()) * share * share
+        name_tokens = tokens(name)
+        written = f" {' '.join(name_tokens)} "
+        is_proper_noun = not self._proper_nouns.isdisjoint(name_tokens)
+        score += PROPER_NOUN_BONUS * share * is_proper_noun
+        sign_count = 0
+        if written.casefold() in self._folded:
+            has_same_case = written in self._text
+            is_distinctive = len(words) > 1 or not self._lexicon.is_common(words[0].text)
+            score += VERBATIM_BONUS * (has_same_case + is_distinctive)
+            if not all(word.text.isdigit() for word in words):
+                sign_count = has_same_case + is_distinctive + is_proper_noun
+        return Mention(score, name, frozenset(matches), share == 1, sign_count)
 
     def _align(self, words: tuple[Word, ...]) -> dict[int, float]:
         """The position in the question of each word of a name, and how well it matches."""
         matches: dict[int, float] = {}
         for word in words:
             free = [
-                (asked == word, position)
+                (asked.text.removesuffix("s") == word.text.removesuffix("s"), position)
                 for position, asked in enumerate(self._written)
                 if asked.stem == word.stem and position not in matches
             ]
@@ -125,41 +150,50 @@ class Question:
                 matches[position] = 1 if is_equal else INFLECTED_MATCH
         return matches
 
-    def _is_proper_noun(self, name: str) -> bool:
-        """Whether the question has a word of the name with its capital, other than at its start."""
-        return any(token[0].isupper() and token in self._tokens[1:] for token in tokens(name))
-
-    def is_clear(self, mention: Mention, is_relation_asked: bool) -> bool:
-        """Whether a name is meant: the film `Test` is not in "write a test"."""
-        words = split_name(mention.name)
-        if not {*words} <= {*self._written} or all(word.text.isdigit() for word in words):
-            return False
-        written = f" {' '.join(tokens(mention.name))} "
-        if written.casefold() not in self._folded:
-            return False
-        signs = (
-            is_relation_asked,
-            len(words) > 1,
-            written in self._text,
-            self._is_proper_noun(mention.name),
-            not all(self._lexicon.is_common(word.text) for word in words),
-        )
-        return sum(signs) >= 2
-
     def match(self, relation: str, start: Mention, before: Unexplained) -> RelationMatch:
-        """A word that the question repeats, as in "parent's parent", needs a step each time."""
+        """What a step with this relation explains.
+
+        Steps should follow the words outwards from the name, as in "the city of the employer of
+        Ann". A word that the question repeats, as in "parent's parent", needs a step each time.
+        """
+        fit, matches = self._word_matches(relation, start.positions)
+        if not matches:
+            return RelationMatch(0, 0, 0, before)
         after = list(before)
         used: set[str] = set()
-        rows = []
-        for position, word in enumerate(self.words):
-            if position not in start.positions and (row := _matches(self._lexicon, word, relation)):
-                rows.append(row)
-                if before[position] and word.stem not in used:
-                    used.add(word.stem)
-                    after[position] *= 1 - max(row)
-        best = [max(column) for column in zip(*rows, strict=True)] or [0]
-        fit = (max(best) + fsum(best) / len(best)) / 2
-        return RelationMatch(fsum(before) - fsum(after), fit, tuple(after))
+        gain = 0.0
+        premature = 0.0
+        for position, strength, nearer in matches:
+            stem = self.words[position].stem
+            if before[position] and stem not in used:
+                used.add(stem)
+                explained = before[position] * strength
+                after[position] -= explained
+                gain += explained
+                premature += explained * max(after[nearer], default=0)
+        return RelationMatch(gain, premature, fit, tuple(after))
+
+    def _word_matches(self, relation: str, named: frozenset[int]) -> _WordMatches:
+        if (relation, named) not in self._relations:
+            rows = []
+            matches = []
+            for position, nearer in _outwards(named, len(self._written), len(self.words)):
+                if row := _matches(self._lexicon, self.words[position], relation):
+                    rows.append(row)
+                    matches.append((position, max(row), nearer))
+            best = [max(column) for column in zip(*rows, strict=True)] or [0]
+            self._relations[relation, named] = (max(best) + fsum(best) / len(best)) / 2, matches
+        return self._relations[relation, named]
+
+
+@lru_cache(maxsize=256)
+def _outwards(named: frozenset[int], written_count: int, count: int) -> list[tuple[int, slice]]:
+    """The positions after a name, those before it, and implied words; each with the nearer ones."""
+    first = min(named)
+    after = [(at, slice(first, at)) for at in range(first, written_count) if at not in named]
+    before = [(at, slice(at + 1, first)) for at in reversed(range(first))]
+    implied = [(at, slice(written_count)) for at in range(written_count, count)]
+    return after + before + implied
 
 
 @lru_cache(maxsize=16_384)
