@@ -205,9 +205,11 @@ def test_the_work_at_a_hub_does_not_grow_with_its_links(graph, kind):
         ("Write a test for the parser", []),
         ("It fails. Test the parser again", []),
         ("Which service does this depend on?", []),
+        ("Stream the logs in real time", []),
         ("Open port 8080 in the firewall", []),
     ],
 )
 def test_a_prompt_gets_only_the_facts_of_entities_that_it_clearly_names(graph, prompt, subjects):
     graph.link(WORKS, "billing service,depends_on,Redis", "Test,written_by,Chris", "web,port,8080")
+    graph.link("Test,has_tag,real time")
     assert [fact.split(",")[0] for fact in graph.recall(prompt, is_strict=True)] == subjects

@@ -25,7 +25,7 @@ DUPLICATE_COUNT_MAX: Final = 24
 class LinkRequest(NamedTuple):
     """The links that a call wants."""
 
-    count: int
+    limit: int
     exclude_disputed: bool = False
     is_strict: bool = False
     """Only the best facts about entities that the text clearly names."""
@@ -50,18 +50,18 @@ def read_links(
     """Links have no tags, kind, source, metadata or key, so such a filter matches none."""
     filter, view = asked.filter, reader.view
     needs_fields = filter.tags or filter.kinds or filter.where or filter.key_prefix
-    if needs_fields or filter.source is not None or not (request.count and view.has_links):
+    if needs_fields or filter.source is not None or not (request.limit and view.has_links):
         return RecalledLinks(), {}
     wanted = _link_filter(asked, own_org if request.exclude_disputed else "")
     lookups = Lookups(view, wanted, reader.now_ms)
     question = Question(asked.text, WORD_MODEL)
     chosen = choose_links(
-        lookups, question, view.links_of(on_hits), request.count, is_strict=request.is_strict
+        lookups, question, view.links_of(on_hits), request.limit, is_strict=request.is_strict
     )
     facts = [sorted(links, key=lambda link: link.origin.org != own_org) for links in chosen.facts]
     if not asked.folds:
         facts = [links[:1] for links in facts] + [[link] for links in facts for link in links[1:]]
-    views = [_fact_view(lookups, links, own_org) for links in facts[: request.count]]
+    views = [_fact_view(lookups, links, own_org) for links in facts[: request.limit]]
     duplicates = {
         link["id"]: [other["id"] for other in link.get("also_stated_by", ())] for link in views
     }

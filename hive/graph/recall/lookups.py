@@ -22,6 +22,8 @@ from hive.graph.view import End, View, WorkLimitReached, skip_scan
 SCAN_COUNT_MAX: Final = 512
 """Rows examined among a group's open links, those that end later, and those that have ended."""
 BATCH_COUNT: Final = 12
+PARALLEL_COUNT_MAX: Final = 24
+"""Links examined between two names, in each lane."""
 NAMES_PER_TERM: Final = 8
 NAMESPACE_COUNT_MAX: Final = 32
 """For one name or term, in each organisation."""
@@ -30,6 +32,13 @@ JOINED_LANE_COUNT_MAX: Final = 8
 ALIAS_COUNT_MAX: Final = 16
 ALIAS_STEP_COUNT_MAX: Final = 2_000
 _ENDS: Final[tuple[End, End]] = ("subject", "object")
+
+FactKey = tuple[str, str, str, int, int]
+
+
+def fact_key(link: Link) -> FactKey:
+    """Links with the same key state the same fact."""
+    return link.subject, link.relation, link.object, link.valid_from_ms, link.valid_until_ms
 
 
 class LinkFilter(NamedTuple):
@@ -74,6 +83,7 @@ class Lookups:
         self._entities: dict[str, Entities] = {}
         self._groups: dict[tuple[str, int], list[Group]] = {}
         self._orgs = sorted({lane.org for lane in self._numbers})
+        self._statements: dict[FactKey, list[Link]] = {}
         self._present: dict[str, list[int]] = {}
         self.crowded_terms: dict[str, set[int]] = defaultdict(set)
         """For each organisation, the terms of which `names` may have left some names out."""
@@ -251,44 +261,56 @@ class Lookups:
 
     def between(self, pairs: Iterable[tuple[str, str]]) -> list[Link]:
         """The wanted links among the newest of each lane with one of these subjects and objects."""
+        return self._load(self._rows_between(pairs))
+
+    def _rows_between(self, pairs: Iterable[tuple[str, str]]) -> list[int]:
         sql = f"""SELECT row FROM links INDEXED BY links_by_ends
             WHERE subject = ? AND object = ? AND lane = ? AND hlc BETWEEN ? AND ?
-            ORDER BY hlc DESC LIMIT {2 * BATCH_COUNT}"""
+            ORDER BY hlc DESC LIMIT {PARALLEL_COUNT_MAX}"""
         rows: list[int] = []
         for subject, object in pairs:
             for number in self._lanes_at(subject):
                 values = subject, object, number, self._first_hlc, self._last_hlc
                 rows += [row for (row,) in self._index.db.execute(sql, values)]
-        return self._load(rows)
+        return rows
 
-    def has_parallel(self, link: Link) -> bool:
-        """Whether `between` could return another link with the same ends."""
-        sql = """SELECT 1 FROM links INDEXED BY links_by_ends
-            WHERE subject = ? AND object = ? LIMIT 1 OFFSET 1"""
-        return self._index.db.execute(sql, (link.subject, link.object)).fetchone() is not None
+    def statements(self, link: Link) -> list[Link]:
+        """The link and the others that state the same fact, oldest first."""
+        key = fact_key(link)
+        if key not in self._statements:
+            sql = """SELECT 1 FROM links INDEXED BY links_by_ends
+                WHERE subject = ? AND object = ? LIMIT 1 OFFSET 1"""
+            ends = link.subject, link.object
+            has_parallel = self._index.db.execute(sql, ends).fetchone()
+            parallel = self._view.links_in(self._rows_between([ends])) if has_parallel else []
+            same = (other for other in parallel if fact_key(other) == key)
+            self._statements[key] = list(filter(self._is_wanted, same))
+        return sorted({link, *self._statements[key]})
 
     def _load(self, rows: Sequence[int]) -> list[Link]:
         links = self.wanted(self._view.links_in(rows)) if rows else []
         return sorted(links, key=self._recency, reverse=True)
 
     def wanted(self, links: Iterable[Link]) -> list[Link]:
-        """The links that pass the filter."""
-        authors = self._filter.authors
-        found = [
-            link
-            for link in links
-            if self._first_hlc <= link.hlc <= self._last_hlc
-            and (link.origin.org, link.origin.namespace) in self._numbers
-            and (not authors or link.origin.author in authors)
-        ]
+        """The links that pass the filter. A dispute of one statement of a fact excludes all."""
+        found = list(filter(self._is_wanted, links))
         if not (found and self._filter.undisputed_by):
             return found
+        facts = {same.id.hex(): fact_key(link) for link in found for same in self.statements(link)}
         disputed = {
-            mark.target
-            for mark in self._view.marks([link.id.hex() for link in found], self.now_ms, 1)
+            facts[mark.target]
+            for mark in self._view.marks(list(facts), self.now_ms, 1)
             if mark.kind == MarkKind.DISPUTE and mark.origin.org == self._filter.undisputed_by
         }
-        return [link for link in found if link.id.hex() not in disputed]
+        return [link for link in found if fact_key(link) not in disputed]
+
+    def _is_wanted(self, link: Link) -> bool:
+        authors = self._filter.authors
+        return (
+            self._first_hlc <= link.hlc <= self._last_hlc
+            and (link.origin.org, link.origin.namespace) in self._numbers
+            and (not authors or link.origin.author in authors)
+        )
 
     def holds(self, link: Link) -> bool:
         is_dated = self._view.scope.valid_at_ms is not None

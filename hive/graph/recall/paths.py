@@ -26,8 +26,8 @@ from typing import Final, NamedTuple
 from hive.graph.index import Lane
 from hive.graph.marks import stance_of
 from hive.graph.model import Link
-from hive.graph.recall.lookups import Group, Lookups
-from hive.graph.recall.question import Mention, Question, RelationMatch, Unexplained
+from hive.graph.recall.lookups import FactKey, Group, Lookups, fact_key
+from hive.graph.recall.question import Clarity, Mention, Question, RelationMatch, Unexplained
 from hive.graph.words import key_of
 
 LENGTH_MAX: Final = 3
@@ -57,15 +57,7 @@ OPTIMISM: Final = 0.3
 """The gain that the search expects from extending a path with an unexplained word."""
 MARGIN: Final = 1.0
 """A path that scores this much less than the best is dropped, unless it is a fact of its entity."""
-CLEAR_SIGN_COUNT: Final = 2
 ASKED_FIT: Final = 0.5
-
-FactKey = tuple[str, str, str, int, int]
-
-
-def fact_key(link: Link) -> FactKey:
-    """Links with the same key state the same fact."""
-    return link.subject, link.relation, link.object, link.valid_from_ms, link.valid_until_ms
 
 
 class Path(NamedTuple):
@@ -150,7 +142,7 @@ class PathSearch:
         for org, names in sorted(self._lookups.names(self._question.terms()).items()):
             mentions = sorted(filter(None, map(self._question.mention, names)), reverse=True)
             if self._is_strict:
-                mentions = [named for named in mentions if named.sign_count]
+                mentions = [named for named in mentions if named.clarity]
             self._mentions[org] = {named.name: named for named in mentions[:MENTION_COUNT_MAX]}
         for org in self._mentions:
             for mention in self._mentions[org].values():
@@ -286,7 +278,9 @@ class PathSearch:
         start = path.start
         is_asked = self._match(path, group.relation).fit >= ASKED_FIT
         if self._is_strict:
-            return start.sign_count + is_asked >= CLEAR_SIGN_COUNT
+            # Many objects are ordinary phrases, such as the tag "real time".
+            needed = Clarity.PHRASE if group.end == "subject" else Clarity.PROPER_NOUN
+            return is_asked or start.clarity >= needed
         is_short = len(self._question.stems) <= 2
         return start.is_whole or len(start.positions) > 1 or is_asked or is_short
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
+from enum import IntEnum
 from functools import lru_cache
 from itertools import chain
 from math import fsum
@@ -50,6 +51,19 @@ class Lexicon(Protocol):
     def is_common(self, word: str) -> bool: ...
 
 
+class Clarity(IntEnum):
+    """How clearly a text names an entity. Above `NONE`, it has the whole name word for word."""
+
+    NONE = 0
+    """Such as the film `Test` in "write a test"."""
+    PLAUSIBLE = 1
+    """In the same case as stored, or of several words, or a rare word."""
+    PHRASE = 2
+    """Of several words, in the same case as stored."""
+    PROPER_NOUN = 3
+    """With its capital, inside a sentence."""
+
+
 class Mention(NamedTuple):
     """A name of which the question has at least half."""
 
@@ -57,8 +71,7 @@ class Mention(NamedTuple):
     name: str
     positions: frozenset[int]
     is_whole: bool
-    sign_count: int
-    """Signs that the name is meant. The film `Test` has none in "write a test"."""
+    clarity: Clarity
 
     def is_second_to(self, first: Mention) -> bool:
         """Whether the question names this entity in full, in other words than the first."""
@@ -127,14 +140,18 @@ class Question:
         written = f" {' '.join(name_tokens)} "
         is_proper_noun = not self._proper_nouns.isdisjoint(name_tokens)
         score += PROPER_NOUN_BONUS * share * is_proper_noun
-        sign_count = 0
+        clarity = Clarity.NONE
         if written.casefold() in self._folded:
             has_same_case = written in self._text
             is_distinctive = len(words) > 1 or not self._lexicon.is_common(words[0].text)
             score += VERBATIM_BONUS * (has_same_case + is_distinctive)
-            if not all(word.text.isdigit() for word in words):
-                sign_count = has_same_case + is_distinctive + is_proper_noun
-        return Mention(score, name, frozenset(matches), share == 1, sign_count)
+            if is_proper_noun:
+                clarity = Clarity.PROPER_NOUN
+            elif has_same_case and len(words) > 1:
+                clarity = Clarity.PHRASE
+            elif (has_same_case or is_distinctive) and not name.isdigit():
+                clarity = Clarity.PLAUSIBLE
+        return Mention(score, name, frozenset(matches), share == 1, clarity)
 
     def _align(self, words: tuple[Word, ...]) -> dict[int, float]:
         """The position in the question of each word of a name, and how well it matches."""
@@ -175,7 +192,7 @@ class Question:
 
     def _word_matches(self, relation: str, named: frozenset[int]) -> _WordMatches:
         if (relation, named) not in self._relations:
-            rows = []
+            rows: list[tuple[float, ...]] = []
             matches = []
             for position, nearer in _outwards(named, len(self._written), len(self.words)):
                 if row := _matches(self._lexicon, self.words[position], relation):

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from hive.graph.model import Link
-from hive.graph.recall.lookups import Group, Lookups
-from hive.graph.recall.paths import FactKey, PathSearch, Ranked, fact_key
+from hive.graph.recall.lookups import FactKey, Group, Lookups, fact_key
+from hive.graph.recall.paths import PathSearch, Ranked
 from hive.graph.recall.question import Question
 
 LINK_COUNT: Final = 10
@@ -68,7 +68,7 @@ def choose_links(
         or search.has_unread_facts()
         or lookups.limit_count > 0
     )
-    facts = [_statements(lookups, link) for link in links.values()]
+    facts = [lookups.statements(link) for link in links.values()]
     return ChosenLinks(facts, unfinished, is_truncated)
 
 
@@ -107,10 +107,3 @@ def _take_turns(candidates: Sequence[_Candidate], count: int) -> list[_Candidate
             places[orgs] += len(new)
             taken.append(position)
     return [candidates[position] for position in sorted(taken)]
-
-
-def _statements(lookups: Lookups, link: Link) -> list[Link]:
-    if not lookups.has_parallel(link):
-        return [link]
-    parallel = lookups.between([(link.subject, link.object)])
-    return sorted({link, *(other for other in parallel if fact_key(other) == fact_key(link))})

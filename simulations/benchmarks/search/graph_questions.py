@@ -21,7 +21,6 @@ from hive.graph.view import View
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.search.embedders.single_words import WORD_MODEL
-from hive.wire.ids import DeltaId
 from hive.wire.randomness import Stream
 
 from .graph_sets import INVERSE, GraphQuestion, read_graphs
@@ -131,9 +130,7 @@ def _unsigned(row: int, fact: Fact) -> Held:
     header = Header(*author, *position, int(Kind.LINK), (), commitment_of(body))
     encoded = header.to_body()
     proof = Proof(bytes(64), 0, 0, ())
-    return Held(
-        row, Delta(DeltaId(Header.id_of(encoded)), header, encoded, proof, body, b""), State.LIVE
-    )
+    return Held(row, Delta(Header.id_of(encoded), header, encoded, proof, body, b""), State.LIVE)
 
 
 def recalled(index: GraphIndex, question: GraphQuestion) -> list[Link]:

@@ -59,10 +59,16 @@ def read_graphs(place: Path) -> Iterator[GraphSets]:
 def _read_json(file: Path) -> GraphSets:
     document = json.loads(file.read_bytes())
     sets = {
-        title: [GraphQuestion(question["text"], question["paths"]) for question in questions]
+        title: [_json_question(question["text"], question["paths"]) for question in questions]
         for title, questions in document["sets"].items()
     }
     return GraphSets([checked_fact(*link) for link in document["links"]], sets)
+
+
+def _json_question(text: str, paths: list[list[str]]) -> GraphQuestion:
+    if not (paths and all(paths)):
+        raise ValueError(f"the question {text!r} has no path")
+    return GraphQuestion(str(text), [[str(part) for part in path] for path in paths])
 
 
 def _read_irn(file: Path) -> GraphSets:

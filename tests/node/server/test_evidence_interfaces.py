@@ -114,3 +114,33 @@ def test_disputes_can_be_written_and_watched_through_every_interface(served):
     assert [json.loads(line)["reason"] for line in printed] == reasons
     assert [next(watch)["reason"] for _ in reasons] == reasons
     assert [each["reason"] for each in hit["disputed_by"]] == ["by MCP", "by HTTP"]
+
+
+def test_recall_says_that_it_left_links_out(served, typed):
+    farms = [f"Farm{letter}" for letter in "ABCDEFGHIJKL"]
+    served.operator.link_many(
+        [{"subject": farm, "relation": "supplies", "object": "Mill"} for farm in farms]
+    )
+    question = "Who supplies the Mill?"
+    assert "Related links were left out" in typed("recall", question)
+
+    async def by_mcp(limit):
+        async with over_http(served, query="?profile=lean") as client:
+            result = await client.call_tool("memory_recall", {"query": question, "limit": limit})
+            return json.loads(result.content[0].text)
+
+    part = anyio.run(by_mcp, 5)
+    assert (len(part["links"]), part["links_truncated"]) == (10, True)
+    assert part["more_links"] == [{"entity": "Mill", "relation": "supplies"}]
+    whole = anyio.run(by_mcp, 50)
+    assert sorted(link["subject"] for link in whole["links"]) == farms
+    assert "links_truncated" not in whole
+
+
+def test_the_prompt_hook_gives_a_fact_that_is_stored_as_a_link(served, typed):
+    served.operator.link("billing service", "depends_on", "<Redis>")
+    served.operator.remember("The billing service depends on Postgres")
+    shown = typed("mcp", "context", "--per-prompt", "What does the billing service depend on?")
+    assert "Postgres" in shown
+    assert '"object":"\\u003cRedis>"' in shown
+    assert "Redis" not in typed("mcp", "context", "--per-prompt", "Is room service still open?")
