@@ -8,9 +8,12 @@ import struct
 import sys
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import TYPE_CHECKING, Final, TypeVar
 
 import trio
+
+if TYPE_CHECKING:
+    from starlette.types import Receive
 
 T = TypeVar("T")
 
@@ -82,3 +85,13 @@ async def unless_gone(
     except ExceptionGroup as group:  # only `run` raises
         raise group.exceptions[0] from None
     return result
+
+
+async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
+    """`unless_gone` for an ASGI request whose body has been read."""
+
+    async def await_disconnect() -> None:
+        while (await receive())["type"] != "http.disconnect":
+            pass
+
+    return await unless_gone(await_disconnect, run)

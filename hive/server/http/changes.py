@@ -21,7 +21,7 @@ from hive.api.service import Api
 from hive.errors import ConfigError, HiveError
 from hive.node import clocks
 from hive.node.concurrency.turns import Patience
-from hive.server.http.operations import while_connected
+from hive.server.hangup import while_connected
 from hive.server.http.shedding import mark_idle
 
 _HEADERS: Final = (

@@ -7,11 +7,10 @@ import re
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from starlette.requests import Request
 from starlette.responses import Response
-from starlette.types import Receive
 
 from hive.api.calls.pacing import encode_result
 from hive.api.calls.schema import ECHO_MAX
@@ -19,12 +18,10 @@ from hive.api.registry import find_operation
 from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.node.concurrency.turns import Patience
-from hive.server.hangup import unless_gone
+from hive.server.hangup import while_connected
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
 from hive.server.http.problems import JSON, Rejected
 from hive.server.http.shedding import mark_idle
-
-T = TypeVar("T")
 
 WAIT_S_MAX: Final = 0.5
 """The longest wait for a turn under overload, without `Prefer: wait=SECONDS` (RFC 7240)."""
@@ -69,16 +66,6 @@ def _patience(request: Request) -> Patience:
     preferred = _PREFERRED_WAIT.search(request.headers.get("prefer", ""))
     wait_s_max = int(preferred[1]) if preferred else WAIT_S_MAX
     return Patience(wait_s_max, request.scope["state"]["connection"].has_hung_up)
-
-
-async def while_connected(receive: Receive, run: Callable[[], Awaitable[T]]) -> T | None:
-    """The result of `run`, or None if it was cancelled because the client disconnected."""
-
-    async def await_disconnect() -> None:
-        while (await receive())["type"] != "http.disconnect":
-            pass
-
-    return await unless_gone(await_disconnect, run)
 
 
 async def read_arguments(request: Request) -> dict[str, Any]:

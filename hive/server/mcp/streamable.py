@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
+from functools import partial
 from typing import Any, Final
 
 from mcp.server.streamable_http_manager import StreamableHTTPSessionManager
@@ -16,8 +17,9 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.service import Api
-from hive.errors import ConfigError
+from hive.errors import ConfigError, TransportError
 from hive.node.concurrency.turns import Patience
+from hive.server.hangup import while_connected
 from hive.server.mcp.server import Context, make_server
 from hive.server.mcp.tools import PROFILES
 
@@ -70,11 +72,15 @@ class McpEndpoint:
         self, context: Context, name: str, arguments: dict[str, Any]
     ) -> tuple[dict[str, Any], str]:
         assert context.request is not None
-        if name == "changes" and arguments.get("wait_s"):
-            self._on_long_poll(context.request.scope)
         # A host does not repeat a refused tool call, so the call waits as long as the host does.
         patience = Patience(is_gone=context.request.scope["state"]["connection"].has_hung_up)
-        result = await self._api.call(name, arguments, context.request.auth, patience)
+        call = partial(self._api.call, name, arguments, context.request.auth, patience)
+        is_long_poll = name == "changes" and arguments.get("wait_s")
+        if is_long_poll:
+            self._on_long_poll(context.request.scope)
+        result = await (while_connected(context.request.receive, call) if is_long_poll else call())
+        if result is None:
+            raise TransportError("the client disconnected")
         return result, self._api.node.own.org.hex()
 
 

@@ -244,7 +244,7 @@ class WorkReport:
     node_count: int
     memory_count: int
     working_s: float
-    steps: list[Step]
+    search: list[Step]
     outage: Step
     """Its latencies are those of the agents on the surviving nodes."""
     reconnect_s: float
@@ -256,19 +256,19 @@ class WorkReport:
     def goal_met(self) -> bool:
         audit = self.audit
         faults = audit.lost_event_count + audit.missing_result_count + audit.double_result_count
-        return not faults and highest_sustained(self.steps) is not None
+        return not faults and highest_sustained(self.search) is not None
 
     def as_dict(self) -> dict[str, object]:
-        best = highest_sustained(self.steps)
+        best = highest_sustained(self.search)
         return {**asdict(self), "sustained": best and asdict(best), "goal_met": self.goal_met}
 
     def text(self) -> str:
-        best = highest_sustained(self.steps)
+        best = highest_sustained(self.search)
         audit = self.audit
         lines = [
             f"{self.agent_count:,} agents connected to {self.node_count} nodes for "
             f"{self.working_s:.0f} s, among {self.memory_count:,} shared memories",
-            *(f"  {step.text()}" for step in self.steps),
+            *(f"  {step.text()}" for step in self.search),
             f"highest sustained rate: {best.calls_per_s:.1f} calls/s, p99 {best.calls.p99_ms} ms"
             if best
             else "no rate was sustained",

@@ -158,7 +158,7 @@ class Work:
             node_count=len(listings),
             memory_count=min(map(_library_count, self._federation)),
             working_s=round(worked_s, 1),
-            steps=steps,
+            search=steps,
             outage=outage,
             reconnect_s=self._reconnect_s,
             audit=audit(self._teams.tasks.values(), listings),

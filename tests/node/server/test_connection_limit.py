@@ -196,6 +196,20 @@ def test_a_watcher_that_has_gone_frees_its_slot(small):
     assert polls.count == before
 
 
+@pytest.mark.integration
+def test_an_mcp_host_that_has_gone_frees_its_slot(small):
+    node = small.living.node
+    before = node.metrics.calls["changes"].count
+    parameters = {"name": "memory_changes", "arguments": {"wait_s": 25}}
+    body = json.dumps({"jsonrpc": "2.0", "id": 1, "method": "tools/call", "params": parameters})
+    head = small.head("", len(body)).replace(b"/v1/", b"/mcp?profile=full").removesuffix(b"\r\n")
+    head += b"Content-Type: application/json\r\nAccept: application/json\r\n\r\n"
+    with small.raw(head + body.encode()):
+        eventually(lambda: node.agents.waiting_count, "the call waits")
+    await_slots(small, 1)
+    assert node.metrics.calls["changes"].count == before
+
+
 def test_a_local_client_that_does_not_read_frees_a_scarce_slot(small, held, monkeypatch):
     monkeypatch.setattr(control, "SEND_S", 0.05)
     small.operator.remember_many([{"text": "x", "metadata": {"a": "x" * 30_000}}] * 60)
