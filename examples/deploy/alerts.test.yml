@@ -155,6 +155,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'hive_backlog_behind{instance="bad"}', values: "1+0x58 0 1"}
+      - {series: 'hive_backlog_behind{instance="good"}', values: "0+0x58 1 1"}
+    alert_rule_test:
+      - alertname: HiveBehind
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations:
+              summary: The node stays behind the writes of its peers. Check its CPU, disk and network.
+
+  - interval: 1m
+    input_series:
       - {series: 'hive_progress_stalled_seconds{instance="bad", work="claims"}', values: "60+60x60"}
       - {series: 'hive_progress_stalled_seconds{instance="good", work="claims"}', values: "0+0x59 60"}
     alert_rule_test:

@@ -31,6 +31,13 @@ groups:
         annotations:
           summary: Replication, receipts, leases or claims make no progress. `hive doctor` names the peer.
 
+      - alert: HiveBehind
+        expr: avg_over_time(hive_backlog_behind[5m]) > 0.5
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: The node stays behind the writes of its peers. Check its CPU, disk and network.
+
       - alert: HiveCallsSlow
         expr: >-
           histogram_quantile(0.9,

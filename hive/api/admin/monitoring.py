@@ -10,6 +10,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.node.hosts import capture_failures
 from hive.node.monitoring import (
+    backlog,
     coordination,
     fleet,
     network_checks,
@@ -98,9 +99,10 @@ async def doctor(call: Call) -> View:
     advice = [UPGRADE_ADVICE] if not is_new and call.node.governance.is_ready_to_upgrade() else []
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
+    on_backlog = backlog.findings(call.node)
     on_search = await trial_findings(call.node)  # first: it shows whose rows do not fit the index
     found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
-    found["findings"] += on_search
+    found["findings"] += on_search + on_backlog
     found["findings"] += await embedder_findings(call.node)
     found["findings"] += outbox.findings(call.node) + progress.findings(call.node)
     found["findings"] += fleet.findings(call.node)

@@ -49,6 +49,10 @@ class Network:
         """The deltas fetched in the latest catch-up, and those still to come from each peer."""
         return self._peer.replication.reconciler.catch_up(clocks.read().monotonic_us)
 
+    def held_push_count(self) -> int:
+        """The pushes that neighbours say they hold until this node has taken earlier ones."""
+        return self._peer.replication.backlog_count(clocks.read())
+
     def has_fetched_from(self, peer: PeerId) -> bool:
         """Whether this node has everything that its last comparison with the peer found."""
         return self._peer.replication.reconciler.has_fetched_from(peer, clocks.read().monotonic_us)

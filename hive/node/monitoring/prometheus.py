@@ -15,7 +15,7 @@ from hive import system
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.monitoring import custody, fleet, partners, progress, renewals
+from hive.node.monitoring import backlog, custody, fleet, partners, progress, renewals
 from hive.node.monitoring.shares import held_back_flags
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
@@ -386,6 +386,28 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
     )
 
 
+def _backlog(node: Node) -> Iterator[MetricFamily]:
+    found = backlog.measure(node)
+    yield one(
+        "hive_backlog_behind",
+        "gauge",
+        "1 while the node has a backlog of other nodes' writes.",
+        int(found.is_behind),
+    )
+    yield one(
+        "hive_backlog_writes",
+        "gauge",
+        "Writes that wait at peers for this node.",
+        found.waiting_count,
+    )
+    yield one(
+        "hive_backlog_wait_seconds",
+        "gauge",
+        "How long the oldest queued message of a peer has waited here.",
+        found.wait_ms / 1_000,
+    )
+
+
 def _inbox(node: Node) -> Iterator[MetricFamily]:
     inbox = node.driver.inbox
     yield one("hive_transport_inbox_events", "gauge", "Events queued for the peer.", len(inbox))
@@ -571,5 +593,5 @@ _PARTS: Final[tuple[Callable[[Node], Iterator[MetricFamily]], ...]] = (
         _providers,
     ),
     *(_calls, _connections, _indexes, _disk, _process),
-    *(_replication, _trust, _inbox, _transport, _store),
+    *(_replication, _trust, _backlog, _inbox, _transport, _store),
 )

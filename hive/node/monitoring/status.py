@@ -11,6 +11,7 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_is
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node import clocks
 from hive.node.monitoring import (
+    backlog,
     clones,
     connections,
     custody,
@@ -137,6 +138,7 @@ def status(node: Node, held: Digest) -> View:
         "peers": {"connected": node.network.connected_count, "known": len(node.network.contacts())},
         "connections": connections.status(node),
         "catch_up": progress.catch_up(node),
+        "backlog": backlog.status(node),
         "stalled": progress.stalled(node),
         "providers": {"provided": providers.stored_by, "sought": providers.sought},
         "forks": len(node.history.forks()),

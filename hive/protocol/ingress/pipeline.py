@@ -57,6 +57,9 @@ from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
 
+RELEASED_COUNT_MAX: Final = 32
+"""Deferred arrivals in one batch. A slow node that admitted hundreds in one event would leave its
+neighbours' probes unanswered."""
 _POLICY: Final = RecordId(b"policy")
 """Deltas that wait for the governance log are deferred under this key."""
 _OUTSIDE: Final = (refusals.OUTSIDE_RESIDENCY, refusals.OUTSIDE_POLICY_REGIONS)
@@ -201,11 +204,17 @@ class IngressPipeline:
             elif self._batches and self._batches[0].is_ready:
                 outputs += self._commit(self._batches, now)
             elif self._released:
-                released = [replace(each, was_let_in=True) for each in self._released]
-                self._released = []
-                outputs += self._enqueue(released, now)
+                outputs += self._enqueue_released(now)
             else:
                 return outputs
+
+    def _enqueue_released(self, now: Now) -> list[Output]:
+        released = [replace(arrival, was_let_in=True) for arrival in self._released]
+        self._released = []
+        outputs: list[Output] = []
+        for first in range(0, len(released), RELEASED_COUNT_MAX):
+            outputs += self._enqueue(released[first : first + RELEASED_COUNT_MAX], now)
+        return outputs
 
     def _commit(self, batches: list[IngressBatch], now: Now) -> list[Output]:
         batch = batches[0]

@@ -3,6 +3,8 @@
 import pytest
 import trio
 
+from cli.operate.status import status_text
+from hive.node.runtime.driver import VERIFYING_CHECKS_MAX
 from hive.node.runtime.group_verify import GATHER_US_MAX, VerifyGroup
 from hive.protocol import events as ev
 from hive.protocol.durability.lag import WantLogHeads
@@ -24,6 +26,38 @@ async def write_as_new_agents(world, count):
     return ids
 
 
+def count_stored_deltas(node):
+    """A list that gains the number of deltas in each later write to the store."""
+    counts = []
+    submit = node.driver._commits.submit
+
+    def count_and_submit(writes, *rest):
+        counts.append(sum(isinstance(write, PutDelta) for write in writes))
+        submit(writes, *rest)
+
+    node.driver._commits.submit = count_and_submit
+    return counts
+
+
+@pytest.mark.integration
+def test_many_deferred_deltas_are_admitted_in_several_events(in_world):
+    async def scenario(world):
+        writer = world.node(WRITER)
+        reader = world.node(READER)
+        writer.driver.links.send = lambda *frame: None
+        deltas = [writer.store.delta(id).delta for id in await write_as_new_agents(world, 48)]
+        stored_counts = count_stored_deltas(reader)
+        for message in (
+            Deltas(tuple(delta.to_bytes() for delta in deltas)),
+            Records(tuple(writer.store.record(delta.header.leaf) for delta in deltas)),
+        ):
+            reader.driver.post(ev.FrameReceived(writer.own.peer, message.to_body()))
+            await trio.sleep(0.2)
+        assert list(filter(None, stored_counts)) == [32, 16]
+
+    in_world(scenario, names=NAMES)
+
+
 @pytest.mark.integration
 @pytest.mark.parametrize("count", [3, 20], ids=["on the event loop", "in a thread"])
 def test_queued_frames_of_many_authors_share_one_write_without_the_forged_one(in_world, count):
@@ -32,14 +66,7 @@ def test_queued_frames_of_many_authors_share_one_write_without_the_forged_one(in
         reader = world.node(READER)
         writer.driver.links.send = lambda *frame: None
         ids = await write_as_new_agents(world, count)
-        stored_counts = []
-        submit = reader.driver._commits.submit
-
-        def count_and_submit(writes, *rest):
-            stored_counts.append(sum(isinstance(write, PutDelta) for write in writes))
-            submit(writes, *rest)
-
-        reader.driver._commits.submit = count_and_submit
+        stored_counts = count_stored_deltas(reader)
         for id in ids:
             delta = writer.store.delta(id).delta
             envelope = delta.to_bytes()
@@ -53,6 +80,49 @@ def test_queued_frames_of_many_authors_share_one_write_without_the_forged_one(in
         assert list(filter(None, stored_counts)) == [count - 1]
         assert list(filter(reader.store.has, ids)) == ids[1:]
         assert reader.metrics.refused["forged_signature"] == 1
+
+    in_world(scenario, names=NAMES)
+
+
+async def reports_of_backlog(world, node):
+    status = await world.call(node, "status")
+    findings = (await world.call(node, "doctor"))["findings"]
+    return {
+        status["backlog"]["is_behind"],
+        "Behind" in status_text(status),
+        "behind" in [finding["code"] for finding in findings],
+        "\nhive_backlog_behind 1" in (await world.call(node, "exposition"))["text"],
+    }
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("text_bytes", "wait_s", "is_held"),
+    [(10, 6, False), (30_000, 1, True)],
+    ids=["in its inbox", "at its neighbour"],
+)
+def test_a_node_with_a_backlog_says_so_writes_privately_and_recovers(
+    in_world, text_bytes, wait_s, is_held
+):
+    async def scenario(world):
+        reader = world.node(READER)
+        assert await reports_of_backlog(world, READER) == {False}
+
+        reader.driver._verifying_count += VERIFYING_CHECKS_MAX  # its verifiers are saturated
+        for number in range(12):
+            text = f"report {number} " + "." * text_bytes
+            last = await world.call(WRITER, "remember", text=text, namespace="commons")
+        await trio.sleep(wait_s)
+        assert await reports_of_backlog(world, READER) == {True}
+        assert await reports_of_backlog(world, WRITER) == {False}
+        assert bool((await world.call(READER, "status"))["backlog"]["at_peers"]) is is_held
+        with trio.fail_after(0.1):
+            await world.call(READER, "remember", text="A private note", namespace="bell")
+
+        reader.driver._verifying_count -= VERIFYING_CHECKS_MAX
+        await trio.sleep(5)
+        assert reader.store.has(DeltaId(bytes.fromhex(last["id"])))
+        assert await reports_of_backlog(world, READER) == {False}
 
     in_world(scenario, names=NAMES)
 

@@ -1,0 +1,73 @@
+"""Reports that writes reach this node faster than it takes them. Call these on the event loop.
+
+A backlog waits in three places. Flow control keeps most of it at the neighbours. What they have
+sent waits in the inbox, and so does everything from an older release. What has left their caches
+is fetched by reconciliation.
+"""
+
+from __future__ import annotations
+
+from typing import Final, NamedTuple
+
+from hive.node import clocks
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.wire.clock import MILLISECOND_US
+
+WAIT_MS_MAX: Final = 5_000
+UNFETCHED_COUNT_MAX: Final = 1_000
+"""A shorter catch-up is over within a few seconds."""
+
+
+class Backlog(NamedTuple):
+    wait_ms: int
+    """How long the oldest frame in the inbox has waited."""
+    held_count: int
+    """The pushes that neighbours say they hold, because their window to this node is full."""
+    unfetched_count: int
+    """The deltas that reconciliation has found missing."""
+
+    @property
+    def is_behind(self) -> bool:
+        is_catching_up = self.unfetched_count > UNFETCHED_COUNT_MAX
+        return self.wait_ms > WAIT_MS_MAX or self.held_count > 0 or is_catching_up
+
+    @property
+    def waiting_count(self) -> int:
+        """The writes that wait at peers. Reconciliation may have found the held ones too."""
+        return max(self.held_count, self.unfetched_count)
+
+
+def measure(node: Node) -> Backlog:
+    wait_us = node.driver.inbox.oldest_wait_us(clocks.read().monotonic_us)
+    _, remaining = node.network.catch_up()
+    held_count = node.network.held_push_count()
+    return Backlog(wait_us // MILLISECOND_US, held_count, sum(remaining.values()))
+
+
+def status(node: Node) -> View:
+    backlog = measure(node)
+    return {
+        "is_behind": backlog.is_behind,
+        "at_peers": backlog.waiting_count,
+        "wait_ms": backlog.wait_ms,
+    }
+
+
+def findings(node: Node) -> list[View]:
+    backlog = measure(node)
+    if not backlog.is_behind:
+        return []
+    return [
+        {
+            "code": "behind",
+            "step": 0,
+            "severity": "warning",
+            "cause": "This node has a backlog of other nodes' writes. Reads here may lack recent "
+            "memories, and may return recently forgotten ones.",
+            "remedy": "It catches up by itself once the load falls. If this lasts, check its CPU, "
+            "disk and network, narrow its `interest`, or have writers use `remember_many`.",
+            "detail": f"{backlog.waiting_count:,} writes wait at peers; the oldest message here "
+            f"has waited {backlog.wait_ms / 1_000:.1f} s",
+        }
+    ]
