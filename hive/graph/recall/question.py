@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from enum import IntEnum
 from functools import lru_cache
 from itertools import chain
@@ -43,7 +43,7 @@ _WordMatches = tuple[float, list[tuple[int, float, slice]]]
 """A relation's fit, and each matching word's position, strength and words nearer to the name."""
 
 
-class Lexicon(Protocol):
+class Lexicon(Hashable, Protocol):
     """Knowledge about words in lower case. It must be the same on every node."""
 
     def cosine(self, word: str, other: str) -> float: ...

@@ -21,6 +21,7 @@ from hive.graph.view import View
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.search.embedders.single_words import WORD_MODEL
+from hive.wire.ids import DeltaId
 from hive.wire.randomness import Stream
 
 from .graph_sets import INVERSE, GraphQuestion, read_graphs
@@ -125,12 +126,13 @@ def load(index: GraphIndex, facts: Sequence[Fact]) -> None:
 
 def _unsigned(row: int, fact: Fact) -> Held:
     body = fact.to_body(_ZERO).to_body()
-    author = _ZERO, _ORIGIN.namespace, _ZERO, _ZERO, _ZERO
     position = row, _ZERO, row << 16, (1,), 0, ()
-    header = Header(*author, *position, int(Kind.LINK), (), commitment_of(body))
+    fields = *position, int(Kind.LINK), (), commitment_of(body)
+    header = Header(_ZERO, _ORIGIN.namespace, _ZERO, _ZERO, _ZERO, *fields)
     encoded = header.to_body()
     proof = Proof(bytes(64), 0, 0, ())
-    return Held(row, Delta(Header.id_of(encoded), header, encoded, proof, body, b""), State.LIVE)
+    id = DeltaId(Header.id_of(encoded))
+    return Held(row, Delta(id, header, encoded, proof, body, b""), State.LIVE)
 
 
 def recalled(index: GraphIndex, question: GraphQuestion) -> list[Link]:
