@@ -17,7 +17,9 @@ from hive.node.concurrency.turns import UNLIMITED, Patience
 HEARTBEAT_S: Final = 15
 HEARTBEATS_PER_READ: Final = 20
 """An idle stream reads after so many heartbeats, so that its agent stays active and is renewed."""
-TIMER_STEP_S: Final = 0.125
+HEARTBEATS_PER_CURSOR: Final = 8
+"""The others repeat the last cursor, which stays valid. Sealing one costs as much as sending."""
+TIMER_STEP_S: Final = 0.25
 """Heartbeats are rounded to this, so that one pass of the event loop sends several."""
 
 SendPage = Callable[[Mapping[str, Any]], Awaitable[None]]
@@ -26,10 +28,11 @@ SendPage = Callable[[Mapping[str, Any]], Awaitable[None]]
 class ChangeStream:
     """Reads the next page only after sending the last, so a slow client needs no queue."""
 
-    def __init__(self, api: Api, arguments: Mapping[str, Any], feed: Feed) -> None:
+    def __init__(self, api: Api, arguments: Mapping[str, Any], feed: Feed, cursor: str) -> None:
         self._api = api
         self._arguments = {"prefix": feed.prefix, "reach": arguments.get("reach", "local")}
         self._feed = feed
+        self._cursor = cursor
         self._heartbeat_at = _next_heartbeat()
 
     @classmethod
@@ -41,7 +44,7 @@ class ChangeStream:
         first = await api.call(
             "changes", arguments, replace(caller, on_feed=feeds.append), patience
         )
-        return cls(api, arguments, feeds.pop()), first
+        return cls(api, arguments, feeds.pop(), first["cursor"]), first
 
     async def follow(self, send: SendPage) -> None:
         """Sends pages until the node stops; an empty one is a heartbeat. Raises a `HiveError`."""
@@ -67,14 +70,17 @@ class ChangeStream:
         feed = self._feed
         await feed.prepare_to_wait()
         with feed.waiting() as waiter:
-            for _ in range(HEARTBEATS_PER_READ):
+            for number in range(1, HEARTBEATS_PER_READ + 1):
                 is_woken = await waiter.wait(min(self._heartbeat_at, feed.asks_remote_at))
                 if is_woken or trio.current_time() >= feed.asks_remote_at:
                     return
-                await self._send(send, {"changes": [], "cursor": await feed.cursor_of(waiter)})
+                if number % HEARTBEATS_PER_CURSOR == 0:
+                    self._cursor = await feed.cursor_of(waiter)
+                await self._send(send, {"changes": [], "cursor": self._cursor})
 
     async def _send(self, send: SendPage, page: Mapping[str, Any]) -> None:
         await send(page)
+        self._cursor = page["cursor"]
         self._heartbeat_at = _next_heartbeat()
 
 

@@ -27,7 +27,8 @@ TOKENS_FILE: Final = "tokens.json"
 """Where earlier releases kept the table."""
 TOKEN_PREFIX: Final = "hive_"
 TOKEN_COUNT_MAX: Final = 1_048_576
-CACHED_COUNT_MAX: Final = 4_096
+CACHED_COUNT_MAX: Final = 16_384
+"""Enough for the connected agents, whose tokens are all checked after each revocation."""
 ID_DIGITS: Final = 12
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,

@@ -17,8 +17,9 @@ whose rights have changed goes back to its position at the previous check, in ca
 
 from __future__ import annotations
 
+import math
 from collections import deque
-from collections.abc import Iterator
+from collections.abc import Hashable, Iterator
 from contextlib import contextmanager
 from typing import Final
 
@@ -31,6 +32,7 @@ from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.signal import Signal
 from hive.protocol.ports import Row
+from hive.wire.ids import Inception, RecordId
 
 BATCH_COUNT: Final = 128
 BEHIND_ROWS_MAX: Final = 1_024
@@ -57,6 +59,11 @@ class Dispatcher:
         self._became_ready = Signal()
         self._joined = Signal()
         self._idle = trio.CancelScope()
+        # What held at the last check of rights. While it holds, no waiter needs a check.
+        self._checked_row = 0
+        self._checked_version: Hashable = None
+        self._checked_records: dict[Inception, RecordId] = {}
+        self._next_expiry_ms = math.inf
 
     @classmethod
     def of(cls, call: Call) -> Dispatcher:
@@ -72,6 +79,9 @@ class Dispatcher:
         self._waiting[waiter] = None
         self._joining[waiter] = None
         self._node.agents.waiting_count += 1
+        self._next_expiry_ms = min(self._next_expiry_ms, waiter.expires_at_ms)
+        if waiter.agent and waiter.record:
+            self._checked_records.setdefault(waiter.agent, waiter.record)
         self._joined.notify()
         if waiter.row < self._node.store.last_row():
             self._idle.cancel()
@@ -91,7 +101,9 @@ class Dispatcher:
 
     def _safe_row(self, waiter: Waiter, row: int) -> int:
         is_checked = waiter.is_checked(rights_version(self._operator), _now_ms())
-        return row if is_checked or waiter.recheck() else min(row, waiter.checked_row)
+        if is_checked or waiter.recheck():
+            return row
+        return min(row, max(waiter.row, self._checked_row))
 
     def _remove(self, waiter: Waiter, row: int) -> None:
         if waiter in self._waiting:
@@ -197,29 +209,33 @@ class Dispatcher:
             if not (self._waiting or self._leaving):
                 await self._joined.wait()
             await trio.sleep(CHECK_S)
-            await paced_map(self._recheck, self._unchecked())
+            row = self._index.row
+            await self._check_waiters()
+            self._checked_row = row
             if self._joining or self._leaving:
                 self._idle.cancel()
 
-    def _unchecked(self) -> list[Waiter]:
-        """The waiters whose rights may have changed. It notes the position of the others."""
+    async def _check_waiters(self) -> None:
         version = rights_version(self._operator)
+        records = self._node.records.local_agents
         now_ms = _now_ms()
-        unchecked = []
-        for waiter in self._waiting:
-            if not waiter.is_checked(version, now_ms):
-                unchecked.append(waiter)
-            elif waiter.checked_row < self._index.row:
-                waiter.checked_row = self._examined_row(waiter)
-        return unchecked
+        is_same = version == self._checked_version and records == self._checked_records
+        if is_same and now_ms < self._next_expiry_ms:
+            return
+        self._checked_version = version
+        self._checked_records = dict(records)
+        self._next_expiry_ms = math.inf
 
-    def _recheck(self, waiter: Waiter) -> None:
-        if waiter in self._waiting:
-            if waiter.recheck():
-                waiter.checked_row = self._examined_row(waiter)
+        def check(waiter: Waiter) -> None:
+            if waiter not in self._waiting:
+                return
+            if waiter.is_checked(version, now_ms) or waiter.recheck():
+                self._next_expiry_ms = min(self._next_expiry_ms, waiter.expires_at_ms)
             else:
-                self._wake(waiter, waiter.checked_row)
+                self._wake(waiter, self._examined_row(waiter))
                 self._ready.rotate()  # it goes first, so that a revocation takes effect at once
+
+        await paced_map(check, list(self._waiting))
 
 
 def _now_ms() -> int:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Hashable
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -57,8 +58,6 @@ class Waiter:
         self.only = only
         self.row = row
         """No delta up to this row is news to the watch. The dispatcher may know a later one."""
-        self.checked_row = row
-        """The watch's row when its rights were last found unchanged."""
         self.examined: Examined | None = None
         """The batch of deltas that woke it."""
         self.woken = trio.Event()
@@ -66,8 +65,8 @@ class Waiter:
         self._version: Hashable = None
         self._authorise()
         self._agents = call.node.records.local_agents
-        self._agent = None if call.sees_everything else call.agent
-        self._record = self._agent and self._agents.get(self._agent)
+        self.agent = None if call.sees_everything else call.agent
+        self.record = self._agents.get(self.agent) if self.agent else None
         self.prefixes = self._readable_prefixes()
         """They cover every watched namespace that the caller may read."""
 
@@ -79,7 +78,7 @@ class Waiter:
 
     def is_checked(self, version: Hashable, now_ms: int) -> bool:
         """Whether nothing has happened that could change its rights."""
-        is_expired = 0 < self._expires_at_ms <= now_ms
+        is_expired = self.expires_at_ms <= now_ms
         return version == self._version and not is_expired and self._has_same_record()
 
     def recheck(self) -> bool:
@@ -103,7 +102,7 @@ class Waiter:
             return True
 
     def _has_same_record(self) -> bool:
-        return self._agent is None or self._agents.get(self._agent) == self._record
+        return self.agent is None or self._agents.get(self.agent) == self.record
 
     def _authorise(self) -> None:
         call = self.call
@@ -113,7 +112,7 @@ class Waiter:
             ends_ms.append(call.shared.tokens.require(call.caller.token_hash)["expires_at_ms"])
         if not call.sees_everything:
             ends_ms.append(call.node.trust.accepted_until_ms(call.chain) + 1)
-        self._expires_at_ms = min(filter(None, ends_ms), default=0)
+        self.expires_at_ms = min(filter(None, ends_ms), default=math.inf)
         self._version = rights_version(call)
 
     def _readable_prefixes(self) -> tuple[str, ...]:

@@ -312,6 +312,25 @@ def test_the_watches_of_a_coordinated_key_share_their_checks(on_site, monkeypatc
         assert len(checks) < 10
 
 
+def test_the_cursor_of_an_idle_stream_advances_and_skips_nothing(on_site, monkeypatch):
+    monkeypatch.setattr("hive.api.change_stream.HEARTBEAT_S", 0.1)
+
+    @on_site
+    async def _(site):
+        token = await site.token("reader", "home/notes")
+        watcher = await site.watch(token)
+        first_cursor = watcher.cursor
+        await site.write("unreadable", "home/other")
+        await trio.sleep(3)
+        resumed = Watcher(site.api, token, {})
+        resumed.cursor = watcher.cursor
+        assert resumed.cursor != first_cursor
+        await trio.sleep(3)  # past the read that keeps its agent active
+        await site.write("readable")
+        await resumed.poll()
+        assert resumed.texts == watcher.texts == ["readable"]
+
+
 def test_a_slow_stream_gets_what_was_written_while_it_sent(on_site):
     @on_site
     async def _(site):

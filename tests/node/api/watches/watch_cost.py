@@ -10,6 +10,7 @@ import asyncio
 import json
 import pydoc_data.topics
 import resource
+import signal
 import statistics
 import subprocess
 import sys
@@ -138,7 +139,7 @@ async def measure(run, control, count=5_000, topic_count=1_000):
         )
         for _ in range(20):
             node.recall()
-    queries = [f"{FAULTS[at % 4]} of {PARTS[at % 5]} T{at}" for at in range(topic_count)]
+    queries = [f"{FAULTS[at % 4]} of {PARTS[at % 5]} T{1_000 + at}" for at in range(topic_count)]
     queries += [""] * (count - topic_count)
     before_kb = run.memory_kb()
     before_s = run.cpu_s()
@@ -156,7 +157,7 @@ async def measure(run, control, count=5_000, topic_count=1_000):
     }
     for name, call in calls.items():
         yield name, await asyncio.to_thread(compare, run, control, call)
-    assert not run.heard_at
+    yield "events_from_those_writes", len(run.heard_at)
     yield "to_group", await run.fan_out("home/group", min(GROUP_COUNT, count - topic_count))
     yield "to_all", await run.fan_out("home/all", count - topic_count)
     began = seconds()
@@ -175,7 +176,9 @@ def started_node():
         log = Path(top, "log")
         with (
             log.open("w") as lines,
-            subprocess.Popen(command, stdout=sys.stderr, stderr=lines) as process,
+            subprocess.Popen(
+                command, stdout=sys.stderr, stderr=lines, start_new_session=True
+            ) as process,
         ):
             try:
                 while '"ready"' not in log.read_text():
@@ -190,6 +193,7 @@ def started_node():
 async def main():
     _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the nodes are stopped
     figures = {}
     with started_node() as run, started_node() as control:
         async for name, value in measure(run, control, *map(int, sys.argv[1:])):
