@@ -28,9 +28,9 @@ PAUSE_SHARE: Final = 9
 """The pause as a multiple of the frame's estimated cost, which leaves peers a tenth of the time."""
 PAUSE_US_MAX: Final = 50 * MILLISECOND_US
 BEHIND_MULTIPLE: Final = 4
-BULK_BYTES: Final = 2_048
+BULK_BYTES: Final = 8_192
 """While the index lags, the pause after a frame of at least this size is `BEHIND_MULTIPLE` times as
-long, because its deltas must be indexed too."""
+long, because its deltas must be indexed too. Smaller frames are a relay's ordinary batches."""
 BETWEEN_US: Final = 2 * MILLISECOND_US
 """Pauses continue this long after a reply, because the caller may send its next request."""
 BETWEEN_MULTIPLE: Final = 3

@@ -53,6 +53,9 @@ class Sync:
         """Peers that claim entries which this node lacks. Each claim triggers one fetch."""
         self._fetch = Retry(Delays(config.retry_us, 4 * config.retry_us))
         self._announce_at_us = 0
+        self._announce_to_all_at_us = 0
+        self._reported: dict[PeerId, tuple[int, int]] = {}
+        """The positions that peers have sent since the last periodic announcement."""
         self._published = (0, 0)
         self._contradicting: dict[PeerId, None] = {}
         self._backfills: dict[PeerId, tuple[int, int]] = {}
@@ -139,12 +142,21 @@ class Sync:
         for peer in self._core.connected:
             self._storage.send(peer, update)
 
+    def _announce(self, now_us: int) -> None:
+        """Between the periodic announcements, skips the peers that have reported this position."""
+        if now_us >= self._announce_to_all_at_us:
+            self._announce_to_all_at_us = now_us + self._config.announce_us
+            self._reported.clear()
+        self._announce_at_us = self._announce_to_all_at_us
+        for peer in self._core.connected:
+            if self._reported.get(peer, (-1, 0)) < self._position:
+                self._storage.send(peer, Update(*self._position))
+
     def advance(self, now: Now) -> None:
         """Fetches and announces when due."""
         ledger, now_us = self._ledger, now.monotonic_us
         if now_us >= self._announce_at_us and ledger.charter is not None:
-            self._announce_at_us = now_us + self._config.announce_us
-            self._broadcast(Update(*self._position))
+            self._announce(now_us)
         self._transfer.advance(now_us)
         while self.sources and self._fetch.is_due(now_us) and not self._transfer.download:
             peer = next(iter(self.sources))
@@ -238,6 +250,8 @@ class Sync:
         if self.awaited_checkpoint:
             self.heard(sender, update.generation, update.index)
             return
+        if ledger.charter is not None:
+            self._reported[sender] = update.generation, update.index
         first = ledger.position.first
         for certified in update.entries:
             self._take(sender, certified)

@@ -324,5 +324,5 @@ def test_a_lagging_index_lengthens_the_pause_after_bulk_frames_only() -> None:
         precedence.took_frame(size, 0, is_behind=is_behind)
         return precedence.frames_at_us
 
-    assert pause_us(5_000, is_behind=True) == 4 * pause_us(5_000, is_behind=False)
-    assert pause_us(900, is_behind=True) == pause_us(900, is_behind=False)
+    assert pause_us(10_000, is_behind=True) == 4 * pause_us(10_000, is_behind=False)
+    assert pause_us(5_000, is_behind=True) == pause_us(5_000, is_behind=False)

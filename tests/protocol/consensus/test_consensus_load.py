@@ -205,3 +205,15 @@ def test_writers_do_not_wait_for_a_turn_while_an_older_node_votes():
         index = hive.log(voter).index
         hive.write(writer, f"turn {turn}", NAMESPACE)
         hive.until(lambda index=index: anchors_after(hive, index), seconds=4)
+
+
+@pytest.mark.integration
+def test_new_entries_are_not_announced_back_to_the_leader_that_sent_them():
+    hive = federation(2)
+    index = hive.log(hive.nodes[0]).index
+    traffic = Traffic(hive)
+    write_steadily(hive, 30, every_s=1)
+    entry_count = len(entries_after(hive, index))
+    periodic_count = 2 * (30 // 10 + 1)
+    assert entry_count > periodic_count
+    assert traffic.frames["gov-update"] <= entry_count + periodic_count

@@ -30,6 +30,7 @@ WANTED_COUNT_MAX: Final = 64
 DELAYS: Final = Delays(100 * MILLISECOND_US, 10 * SECOND_US)
 BATCH_WAIT_US: Final = 400 * MILLISECOND_US
 """The least wait before each request of a batch. The first wait is up to four times as long."""
+LATE_WAIT_US: Final = SECOND_US
 
 
 @record("gov-want-branches", 1, bytes_max=1_024)
@@ -62,6 +63,17 @@ def root_of(anchors: Iterable[Anchor]) -> HeadRoot:
 class _Wanted:
     branch: Branch
     fetch: Fetch
+
+
+def _retry_at_us(fetch: Fetch, now_us: int) -> int:
+    """When to repeat a request of a batch.
+
+    The first goes to a neighbour, which often lacks the branch. The second goes to a voter, which
+    is more likely to be late. Further requests then wait longer, and are sent together.
+    """
+    if fetch.attempt_count == 1:
+        return now_us + BATCH_WAIT_US
+    return (now_us // LATE_WAIT_US + 2) * LATE_WAIT_US
 
 
 class Branches:
@@ -134,7 +146,7 @@ class Branches:
                 requests[peer].append(number)
             wanted.fetch.attempted(now_us)
             if voters:
-                wanted.fetch.due_us = max(wanted.fetch.due_us, now_us + BATCH_WAIT_US)
+                wanted.fetch.due_us = max(wanted.fetch.due_us, _retry_at_us(wanted.fetch, now_us))
             if voters and wanted.fetch.attempt_count == 1:
                 sources = (*voters, self._reporter(wanted.branch))
                 wanted.fetch.source = next((x for x in sources if x in holders[scope]), None)
