@@ -23,8 +23,7 @@ K = TypeVar("K", bound=Hashable)
 RELATION_COUNT_MAX: Final = 60
 ENTITY_COUNT_MAX: Final = 20
 OTHER_TIMES_COUNT_MAX: Final = 1_000
-DEEP_STEP_COUNT_MAX: Final = 20_000
-"""The steps for counting beyond an entity's own links."""
+SECOND_LEVEL_STEP_COUNT_MAX: Final = 20_000
 EXAMPLES_PER_ORG: Final = 3
 
 
@@ -142,6 +141,8 @@ class Tally:
         self._groups = _Ranking[_Group]()
         self._facts: dict[_Group, set[object]] = defaultdict(set)
         self._link_count = 0
+        self.whole_depth = 0
+        """The levels of a traversal that ended before its steps ran out."""
         self.examples: dict[str, list[tuple[Link, int]]] = defaultdict(list)
         """The first links of each organisation, with their depths."""
 
@@ -174,18 +175,21 @@ class Tally:
                 entry["depth"] = depth
             if group in self._facts:
                 entry["distinct"] = len(self._facts[group])
-            if self._is_cut(relation):
+            if self._is_cut(relation, depth):
                 entry["at_least"] = True
             found.append(entry)
         return found
 
-    def _is_cut(self, relation: str | None) -> bool:
+    def _is_cut(self, relation: str | None, depth: int = 0) -> bool:
         """Whether links of a relation, or of any relation, may be uncounted."""
         view = self._view
-        if view.steps_left < 0 or not isinstance(view, Sample):
-            return view.steps_left < 0
+        if view.steps_left < 0 and not 0 < depth <= self.whole_depth:
+            return True
+        if not isinstance(view, Sample):
+            return False
         cut = view.cut_relations
-        return view.is_org_cut or (bool(cut) if relation is None else relation in cut)
+        # An uncounted link is not followed, so it can hide any relation at the next depth.
+        return view.is_org_cut or (bool(cut) if relation is None or depth > 1 else relation in cut)
 
     def summary(self) -> Summary:
         relations = self.relations(RELATION_COUNT_MAX + 1)
@@ -209,20 +213,27 @@ def as_lower_bounds(summary: Summary) -> Summary:
     return summary | {"relations": relations, "counts_complete": False}
 
 
-def count_around(sample: Sample, entity: str, depth: int, direction: Direction) -> Tally:
-    """Counts the links within `depth` hops of an entity."""
+def count_around(
+    sample: Sample, entity: str, depth: int, direction: Direction, shown_count: int = 0
+) -> Tally:
+    """Counts the links within `depth` hops of an entity.
+
+    Three hops can reach much of a graph, so there it stops after the `shown_count` of the page.
+    """
     graph = Graph(sample)
     tally = Tally(sample)
 
-    def limit_deeper_levels() -> None:
-        sample.steps_left = min(sample.steps_left, DEEP_STEP_COUNT_MAX)
+    def end_level() -> None:
+        tally.whole_depth += 1
+        sample.steps_left = min(sample.steps_left, SECOND_LEVEL_STEP_COUNT_MAX)
 
     with suppress(WorkLimitReached):  # the tally then says that it is incomplete
-        for (link, near, far), distance in graph.walk(
-            entity, depth, direction, limit_deeper_levels
-        ):
+        steps = graph.walk(entity, depth, direction, end_level)
+        for number, ((link, near, far), distance) in enumerate(steps, 1):
             reached = plain_spelling(graph.entities.canonical(link.origin.org, far))
             tally.add(link, "out" if near == link.subject else "in", distance, reached)
+            if distance > 2 and number > shown_count:
+                sample.steps_left = 0
     return tally
 
 

@@ -32,7 +32,7 @@ def around(
 ) -> Summary:
     view = graph.view
     sample = Sample(view, view.scope, counts.ENTITY_QUOTA)
-    tally = counts.count_around(sample, entity, depth, direction)
+    tally = counts.count_around(sample, entity, depth, direction, len(page.items))
     return tally.summary() | leads(entity, graph, page) | _crowded_out(graph, tally, page)
 
 

@@ -91,6 +91,14 @@ def test_an_entity_that_two_organisations_name_is_counted_once(index):
     assert columns(relations, "direction", "count", "distinct") == [("in", 3, 2)]
 
 
+def test_a_deep_query_counts_two_levels_and_says_where_it_stopped(index):
+    feed(index, [fact("A|r|B"), fact("B|r|C"), *(fact(f"C|r|{number}") for number in range(9))])
+    relations = ask(index, around("A", 3), 1).summary["relations"]
+    assert columns(relations, "depth", "at_least") == [(1, None), (2, None), (3, True)]
+    whole = ask(index, around("A", 3), 11).summary
+    assert (whole["link_count"], whole["counts_complete"]) == (11, True)
+
+
 def test_an_overview_names_the_main_entities_and_lists_one_relation(index):
     first = fact("Ada|plays|Back")
     dispute = fact(f"She does not|contradicts|{first.id.hex()}")

@@ -55,6 +55,7 @@ def test_every_interface_gives_the_same_answer(served, run):
 
     answer = anyio.run(by_mcp)
     assert [link.pop("untrusted") for link in answer["links"]] == [False, False]
+    assert [entry.pop("untrusted") for entry in answer["relations"]] == [False, False]
     assert answer == served.operator.kg_query(**question)
     assert answer == served.http.post("/v1/kg_query", json=question).json()
     assert answer == run("kg query Ada --depth 2 --valid-at 2021 --namespace home")
