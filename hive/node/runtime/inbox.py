@@ -2,13 +2,14 @@
 
 Only a bounded number of local events are taken in a row. Events from peers wait in *lanes*, and
 each organisation's lanes are served round-robin too. Each peer has one lane for datagrams, so that
-large frames do not delay membership, one for proposals and anchors, one for the rest of its stream,
+large frames do not delay discovery, one for proposals and anchors, one for the rest of its stream,
 and one for each other organisation whose deltas it relays. Each lane keeps its order, except that
 pushes overtake reconciliation replies.
 
-A node without a lease or without freshness cannot write at all, and revocations and flow control
-must not wait for a backlog. So each peer has three *urgent* lanes for these, which go first, also
-while the disk lags. Their turns in a row are bounded too.
+A node without a lease or without freshness cannot write at all, and one that answers no probe is
+declared dead. Revocations and flow control must not wait for a backlog either. So each peer has
+*urgent* lanes for these, which go first, also while the disk lags. Their turns in a row are bounded
+too.
 
 Other trust records have a lane of their own. Deltas never overtake their sender's records,
 revocations or flow control.
@@ -50,7 +51,10 @@ from hive.protocol.consensus.messages import Fetch, Read, Submit
 from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import (
+    CLUSTER_RING,
     DISCOVERY,
+    MEMBERSHIP,
+    REGION_RING,
     SCOPED_DISCOVERY,
     SMALL_TALK,
     DatagramOpened,
@@ -103,6 +107,7 @@ class _Kind(bytes, Enum):
     """A kind of lane. The value names its `Flow`."""
 
     DATAGRAMS = b"datagrams"
+    MEMBERSHIP = b"membership"
     FRESHNESS = b"freshness"
     LEASES = b"leases"
     PRIORITY = b"priority"
@@ -111,8 +116,8 @@ class _Kind(bytes, Enum):
     STREAM = DIRECT
 
 
-_OF_DATAGRAMS: Final = (_Kind.DATAGRAMS, _Kind.FRESHNESS)
-_URGENT: Final = (_Kind.LEASES, _Kind.FRESHNESS, _Kind.PRIORITY)
+_OF_DATAGRAMS: Final = (_Kind.DATAGRAMS, _Kind.MEMBERSHIP, _Kind.FRESHNESS)
+_URGENT: Final = (_Kind.LEASES, _Kind.MEMBERSHIP, _Kind.FRESHNESS, _Kind.PRIORITY)
 _NOT_OVERTAKEN: Final = (_Kind.PRIORITY, _Kind.RECORDS)
 _OF_CONSENSUS: Final = (_Kind.LEASES, _Kind.CONSENSUS)
 
@@ -194,8 +199,7 @@ class Inbox:
         """Appends the event to its lane."""
         match event:
             case DatagramOpened():
-                kind = _Kind.FRESHNESS if _is_freshness(event) else _Kind.DATAGRAMS
-                self._put_datagram(_Key(event.sender, kind), event)
+                self._put_datagram(_Key(event.sender, _kind_of(event)), event)
             case FrameReceived():
                 self._put_frame(event)
             case StreamOpened() | StreamClosed():
@@ -429,9 +433,14 @@ def _frame_bytes(event: Event) -> int:
     return len(_frame_of(event))
 
 
-def _is_freshness(event: DatagramOpened) -> bool:
+def _kind_of(event: DatagramOpened) -> _Kind:
+    if event.kind in (MEMBERSHIP, CLUSTER_RING, REGION_RING):
+        return _Kind.MEMBERSHIP
     labels = Records.LABEL, StatementsWanted.LABEL
-    return event.kind == SMALL_TALK and label_of_untrusted(event.untrusted_payload) in labels
+    is_freshness = (
+        event.kind == SMALL_TALK and label_of_untrusted(event.untrusted_payload) in labels
+    )
+    return _Kind.FRESHNESS if is_freshness else _Kind.DATAGRAMS
 
 
 def _is_discovery_request(event: Event) -> bool:

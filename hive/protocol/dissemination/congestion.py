@@ -1,7 +1,7 @@
 """Tells whether missing deltas may merely be queued, here or on their way.
 
 The network counts as *loaded* if this node or a neighbour is busy, or if pushes arrive faster than
-the slowest supported line could carry them. Grafts then give way to `pulls`.
+a slow relay or the slowest supported line could pass them on. Grafts then give way to `pulls`.
 
 Reconciliation would find the same deltas missing, and fetch them a second time. So it asks here
 whether pushes are still delivering a namespace. That answer rests only on what this node has
@@ -18,11 +18,14 @@ from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import REPORT_LIFE_US, SlowestLine
 from hive.protocol.dissemination.pacing import FlowPorts
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 
 LINGER_US: Final = 3 * SECOND_US
 """How long a sign of load stays valid, since queues elsewhere may drain later."""
+QUIET_RATE: Final = Rate.of(8, burst=8)
+"""The most new payloads a second in a quiet network."""
 
 
 class Congestion:
@@ -33,6 +36,8 @@ class Congestion:
         self._ports = ports
         self._line = SlowestLine()
         """For the pushes of all links together."""
+        self._quiet = TokenBucket(QUIET_RATE)
+        self._fast_until_us = 0
         self._delivering_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
         self._catching_up_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
 
@@ -43,6 +48,13 @@ class Congestion:
         link.inflow.line.carried(size * new_count // count, now_us)
         self._line.carried(size * new_count // count, now_us)
         self._ports.load.payload_count += new_count
+        self._quiet.refill(now_us)
+        fast_until_us = self._line.busy_until_us
+        if new_count > self._quiet.tokens:
+            fast_until_us = max(fast_until_us, now_us)
+        if fast_until_us >= now_us:
+            self._fast_until_us = fast_until_us + LINGER_US
+        self._quiet.spend(min(new_count, self._quiet.tokens))
 
     def stored(self, namespace: str, now_us: int) -> None:
         """A pushed payload has passed ingress."""
@@ -54,9 +66,7 @@ class Congestion:
         self._catching_up_until.put(namespace, now_us + LINGER_US)
 
     def _has_measured_load(self, now_us: int) -> bool:
-        busy_until_us = self._line.busy_until_us
-        is_fast = busy_until_us > 0 and now_us < busy_until_us + LINGER_US
-        return is_fast or self._ports.load.spacing_us > 0
+        return now_us < self._fast_until_us or self._ports.load.spacing_us > 0
 
     def is_loaded(self, now_us: int) -> bool:
         return self._has_measured_load(now_us) or any(

@@ -23,6 +23,8 @@ WINDOW_BYTES_MIN: Final = 2 * MESSAGE_BYTES
 RATE_SAMPLE_US: Final = SECOND_US
 BATCH_BYTES: Final = MESSAGE_BYTES // 2
 """A batch of this size gains nothing by waiting, and its receiver answers with a `Credit`."""
+FRAME_BYTES_MIN: Final = 12 * 1_024
+"""Deltas are merged up to this size even for the slowest receiver."""
 RESERVE_BYTES: Final = 8 * 1_024
 """What an organisation with a short queue may send beyond the window, between two credits."""
 REPORT_US: Final = 2 * SECOND_US
@@ -90,10 +92,17 @@ class Outflow:
         """The time that the receiver wants between batches."""
         return self._spacing_us if now_us < self._credited_at_us + REPORT_LIFE_US else 0
 
-    def is_window_full(self, now_us: int) -> bool:
+    def _taken_bytes(self, now_us: int) -> int:
         sample = now_us // RATE_SAMPLE_US
-        window = WINDOW_BYTES_MIN + self._taken.get(sample - 1, 0) + self._taken.get(sample, 0)
+        return self._taken.get(sample - 1, 0) + self._taken.get(sample, 0)
+
+    def is_window_full(self, now_us: int) -> bool:
+        window = WINDOW_BYTES_MIN + self._taken_bytes(now_us)
         return self.sent_bytes - self._credited_bytes >= window
+
+    def frame_bytes_max(self, now_us: int) -> int:
+        """A receiver handles a frame without a pause, so one must not take it seconds."""
+        return max(FRAME_BYTES_MIN, self._taken_bytes(now_us) // 4)
 
     def put(self, org: bytes, id: bytes, size: int) -> bool:
         """Queues an id. False if its organisation's queue is full."""

@@ -185,7 +185,7 @@ class Pacer:
         sender = self._sender
         batch: list[Payload] = []
         dropped: list[bytes] = []
-        room = self._config.message_bytes_max
+        room = min(self._config.message_bytes_max, link.outflow.frame_bytes_max(now_us))
         for id, size in link.outflow.queues[org].items():
             payload = sender.payloads.get(id)
             if payload is None or not sender.may_send(link, payload):

@@ -9,7 +9,8 @@ would duplicate all that follows. No timeout tells the two cases apart, so the n
 3. It requests the ids that are still missing from one announcer, with `WantPushes`.
 
 The tree does not change. A pulled payload is only announced to others, because the tree's copy may
-still reach them. One such *round* runs at a time, so a backlog makes rounds larger, not more.
+still reach them. One such *round* runs at a time, so a backlog makes rounds larger, not more. If
+rounds go on although no node nearby is busy, the tree lacks an edge, and one is grafted after all.
 
 A neighbour can prolong a round beyond `SILENCE_US` only by delivering. So a relay that is slow, or
 that pretends to be, is bypassed. An older release cannot cancel, and is waited for while it
@@ -25,7 +26,12 @@ from typing import Final
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import SILENCE_US
-from hive.protocol.dissemination.messages import DIGEST_COUNT_MAX, CancelPushes, WantPushes
+from hive.protocol.dissemination.messages import (
+    DIGEST_COUNT_MAX,
+    HOPS_MAX,
+    CancelPushes,
+    WantPushes,
+)
 from hive.protocol.dissemination.missing import Missing, MissingId
 from hive.protocol.dissemination.pacing import FlowPorts, Sender
 from hive.protocol.dissemination.payloads import Arriving
@@ -40,7 +46,7 @@ class Pulls:
     """Runs the rounds.
 
     `may_push` tells whether a neighbour might push a namespace, `arriving` finds an id that is in
-    ingress, and `graft` requests ids of one namespace from a peer of an older release.
+    ingress, and `graft` requests ids of one namespace with a `Graft`.
     """
 
     def __init__(
@@ -67,6 +73,8 @@ class Pulls:
         """The neighbours that the round waits for, each with the number that it must confirm."""
         self._number = 0
         self._began_us = 0
+        self._pulling_since_us = 0
+        self._pulled_at_us = 0
         self._next_us = 0
         """When the running round is checked again, or else the next one may begin."""
 
@@ -147,7 +155,12 @@ class Pulls:
         self._pull(now_us)
         self._overdue = {}
         self._awaited = {}
-        self._next_us = self._began_us + max(ROUND_SPACING_US, self._ports.load.spacing_us)
+        spacing_us = 2 * self._spacing_nearby_us(now_us) // self._ports.load.stretch
+        self._next_us = self._began_us + max(ROUND_SPACING_US, spacing_us)
+
+    def _spacing_nearby_us(self, now_us: int) -> int:
+        told = (link.outflow.spacing_us(now_us) for link in self._sender.links.values())
+        return max(self._ports.load.spacing_us, max(told, default=0))
 
     def _must_wait(self, link: Link, number: int, now_us: int) -> bool:
         inflow = link.inflow
@@ -191,6 +204,20 @@ class Pulls:
             wanted.setdefault(announcer, []).append(id)
         for announcer, ids in wanted.items():
             self._request(links[announcer], ids, now_us)
+            self._repair_if_due(links[announcer], self._overdue[ids[0]], now_us)
+
+    def _repair_if_due(self, link: Link, lack: MissingId, now_us: MonotonicUs) -> None:
+        repair_us = self._config.repair_us
+        links = self._sender.links.values()
+        has_backlog = any(other.inflow.backlog_count(now_us) for other in links)
+        is_busy = has_backlog or self._spacing_nearby_us(now_us) > 0
+        if is_busy or now_us > self._pulled_at_us + repair_us:
+            self._pulling_since_us = now_us
+        self._pulled_at_us = now_us
+        is_on_tree = lack.asked[link.peer] < HOPS_MAX
+        if is_on_tree and now_us > self._pulling_since_us + repair_us:
+            self._pulling_since_us = now_us
+            self._graft(link, lack.namespace, (), now_us)
 
     def _request(self, link: Link, ids: Sequence[bytes], now_us: MonotonicUs) -> None:
         if self._ports.is_paced(link.peer):
