@@ -66,7 +66,7 @@ from hive.protocol.events import (
 )
 from hive.protocol.messages import Records, StatementsWanted, WantRecords
 from hive.protocol.policy.leases import LEASE_US
-from hive.wire.clock import SECOND_US, Now
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 
@@ -75,6 +75,9 @@ OWN_IN_A_ROW: Final = 16
 bulk writes."""
 URGENT_IN_A_ROW: Final = 8
 """The most urgent events handled in a row while another event of a peer waits."""
+LONG_EVENT_US: Final = 100 * MILLISECOND_US
+"""For each such time since the last ordinary event, `URGENT_IN_A_ROW` more urgent ones go
+before all others. With a fixed share of the turns, they would pile up between large batches."""
 DATAGRAMS_OF_PEER_MAX: Final = 1_024
 """The most queued datagrams of one peer, or greetings of all unknown senders together. Above it the
 oldest is dropped."""
@@ -177,7 +180,11 @@ class Inbox:
         self._origin_of = origin_of
         self._is_paused = is_paused
         self._local: deque[Event] = deque()
-        self._local_in_a_row = self._urgent_in_a_row = 0
+        self._local_in_a_row = 0
+        self._urgent_in_a_row = 0
+        self._extra_urgent_count = 0
+        self._taken_at_us: int | None = None
+        """When the last event was taken, unless it was urgent."""
         self._lanes: dict[_Key, _Lane] = {}
         self._turns: _Turns = OrderedDict()
         self._urgent_turns: _Turns = OrderedDict()
@@ -374,8 +381,10 @@ class Inbox:
 
     def take(self, *, with_streams: bool = True) -> Event | None:
         """The next event, or None. `with_streams=False` leaves all but urgent frames queued."""
+        self._grant_extra_turns()
         lane = self._lane(with_streams)
-        if self._local and (self._local_in_a_row < OWN_IN_A_ROW or lane is None):
+        is_local_turn = self._local_in_a_row < OWN_IN_A_ROW and not self._extra_urgent_count
+        if self._local and (is_local_turn or lane is None):
             self._local_in_a_row += 1
             return self._local.popleft()
         self._local_in_a_row = 0
@@ -387,10 +396,23 @@ class Inbox:
             lane = self._lane(with_streams)
         return self._local.popleft() if self._local else None
 
+    def _grant_extra_turns(self) -> None:
+        """See `LONG_EVENT_US`."""
+        now_us = self._read().monotonic_us
+        urgent = self._first(self._urgent_turns, True) if self._urgent_turns else None
+        if urgent is None:
+            self._extra_urgent_count = 0
+        elif self._taken_at_us is not None:
+            waited_us = min(now_us - self._taken_at_us, 2 * SECOND_US)
+            self._extra_urgent_count = waited_us // LONG_EVENT_US * URGENT_IN_A_ROW
+        self._taken_at_us = now_us
+
     def _lane(self, with_streams: bool) -> _Lane | None:
         """The lane whose turn it is."""
         urgent = self._first(self._urgent_turns, True) if self._urgent_turns else None
-        if urgent is not None and self._urgent_in_a_row < URGENT_IN_A_ROW:
+        if urgent is not None and (
+            self._urgent_in_a_row < URGENT_IN_A_ROW or self._extra_urgent_count
+        ):
             return urgent
         return self._first(self._turns, with_streams) or urgent
 
@@ -404,6 +426,9 @@ class Inbox:
     def _pop(self, lane: _Lane) -> _Queued:
         turns, group = self._turns_of(lane), lane.group
         self._urgent_in_a_row = self._urgent_in_a_row + 1 if turns is self._urgent_turns else 0
+        if turns is self._urgent_turns:
+            self._extra_urgent_count = max(0, self._extra_urgent_count - 1)
+            self._taken_at_us = None
         turns.move_to_end(group)
         if len(lane.events) > 1:
             turns[group].remove(lane)

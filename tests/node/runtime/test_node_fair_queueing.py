@@ -51,7 +51,9 @@ def scene():
 
 
 def driver_of(scene, handle=None):
-    peer = SimpleNamespace(core=scene.core, deadline=2**62, handle=handle)
+    peer = SimpleNamespace(
+        core=scene.core, deadline=2**62, handle=handle, attach_inbox=lambda has_pushes_of: None
+    )
     store, log = scene.core.reader, Log(io.StringIO(), "error")
     return Driver(peer, store, None, Indexer(store, None), metrics=Metrics(), log=log)
 

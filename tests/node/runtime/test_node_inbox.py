@@ -17,7 +17,7 @@ from hive.protocol.consensus.final_past.roots.branches import WantBranches
 from hive.protocol.consensus.messages import Read
 from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Ping, Pong, encode_message
-from hive.protocol.dissemination.messages import Push
+from hive.protocol.dissemination.messages import Push, Sent
 from hive.protocol.events import (
     DISCOVERY,
     MEMBERSHIP,
@@ -133,7 +133,7 @@ def test_an_overloaded_node_drops_only_stale_discovery_requests() -> None:
     now_us = 1
     inbox.put(fresh)
     now_us = QUESTION_LIFE_US
-    assert drained(inbox) == [answer, probe, fresh]
+    assert drained(inbox) == [probe, answer, fresh]
     assert (inbox.dropped_count, len(inbox)) == (3, 0)
     assert DiscoveryConfig().rto_max_us <= QUESTION_LIFE_US
 
@@ -173,16 +173,52 @@ def test_leases_and_freshness_go_before_anchors_and_bulk_data_even_while_the_dis
     others = [
         FrameReceived(HONEST, Deltas((b"bulk",)).to_body()),
         FrameReceived(HONEST, WantBranches((1,)).to_body()),
-        DatagramOpened(HONEST, MEMBERSHIP, b"ping"),
+        DatagramOpened(HONEST, DISCOVERY, b"reply"),
     ]
     urgent = [
         FrameReceived(HONEST, Read(1).to_body()),
         DatagramOpened(HONEST, SMALL_TALK, Records((b"statement",)).to_body()),
+        DatagramOpened(HONEST, MEMBERSHIP, b"ping"),
     ]
     for event in (*others, *urgent):
         inbox.put(event)
     assert [inbox.take(with_streams=False) for _ in urgent] == urgent
     assert set(drained(inbox)) == set(others)
+
+
+def test_no_push_overtakes_its_records_or_an_earlier_report() -> None:
+    inbox = Inbox(origin_of=lambda frame, sender_org: frame[-1:])
+    batches = [
+        [
+            FrameReceived(HONEST, message.to_body())
+            for message in (
+                Sent(0, org, 0),
+                Records((bytes([org]),)),
+                Push(1, 0, b"", (bytes([org]) * 99,)),
+            )
+        ]
+        for org in range(20)
+    ]
+    for batch in batches:
+        for frame in batch:
+            inbox.put(frame)
+    assert inbox.has_pushes_of(HONEST)
+    position = drained(inbox).index
+    assert all(max(batch, key=position) is batch[-1] for batch in batches)
+    assert not inbox.has_pushes_of(HONEST)
+
+
+def test_probes_do_not_pile_up_between_batches_that_take_a_second() -> None:
+    now_us = 0
+    inbox = Inbox(lambda: Now(now_us, 0))
+    batch = FrameReceived(FLOODER, b"batch")
+    pings = [DatagramOpened(HONEST, MEMBERSHIP, b"ping")] * 40
+    inbox.put(batch)
+    assert inbox.take() == batch
+    now_us = 1_000_000
+    for event in (batch, Ticked(), *pings):
+        inbox.put(event)
+    assert drained(inbox) == [*pings, Ticked(), batch]
 
 
 def test_a_flood_of_lease_requests_leaves_other_frames_a_turn() -> None:

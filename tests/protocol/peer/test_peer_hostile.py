@@ -18,7 +18,7 @@ from strategies import of_record
 from hive.errors import MalformedFrame
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
-from hive.protocol.dissemination.messages import Graft, IHave, Prune, Push
+from hive.protocol.dissemination.messages import FLOW_MESSAGES, Graft, IHave, Prune, Push
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.messages import MESSAGES, Deltas, Forks, Interest, Records
 from hive.protocol.reconciliation import messages as reconciliation
@@ -42,7 +42,7 @@ from tests.protocol.peer.peer_history import (
 )
 from tests.protocol.peer.peer_world import Node, World
 
-FRAMED = (*MESSAGES, Push, IHave, Graft, Prune, *get_args(reconciliation.Message))
+FRAMED = (*MESSAGES, Push, IHave, Graft, Prune, *FLOW_MESSAGES, *get_args(reconciliation.Message))
 hostile = settings(max_examples=150, deadline=None, suppress_health_check=list(HealthCheck))
 
 

@@ -1,0 +1,174 @@
+"""One link's window and spacing, and the load that sets the spacing."""
+
+from hive.protocol.dissemination import events
+from hive.protocol.dissemination.config import DisseminationConfig
+from hive.protocol.dissemination.disseminator import Disseminator
+from hive.protocol.dissemination.flow import REPORT_US, WINDOW_BYTES_MIN, Inflow
+from hive.protocol.dissemination.load import SPACING_US_MAX, LoadMeter
+from hive.protocol.dissemination.messages import (
+    CELL,
+    ID_BYTES,
+    CancelPushes,
+    Credit,
+    Push,
+    Sent,
+    WantPushes,
+)
+from hive.protocol.dissemination.pacing import FlowPorts
+from hive.protocol.machine import Received, Send, Ticked
+from hive.protocol.messages import Records
+from hive.protocol.reconciliation.holds import OFFER_WAIT_US, Holds, Pushes
+from hive.wire.clock import SECOND_US, Now
+from hive.wire.schema import label_of_untrusted
+
+PEER = b"p" * 20
+SIZE = 1_024
+WINDOW_COUNT = WINDOW_BYTES_MIN // SIZE
+
+
+class Writer:
+    """A node with one neighbour."""
+
+    def __init__(self):
+        self.now_us = 10 * SECOND_US
+        self.frames = []
+        self.forbidden = set()
+        self.uncommitted = set()
+        self.count = 0
+        place = events.Place(b"acme", "eu", CELL)
+        self.machine = Disseminator(
+            DisseminationConfig(),
+            b"w" * 20,
+            place,
+            ("",),
+            lambda peer, namespace, regions: namespace not in self.forbidden,
+            b"seed",
+            is_durable=lambda payload: payload.id not in self.uncommitted,
+            flow=FlowPorts(is_paced=lambda peer: True),
+        )
+        self.tell(events.MemberKnown(PEER, place))
+        self.tell(events.LinkOpened(PEER, place))
+        self.tell(events.InterestHeard(PEER, ("",)))
+
+    def tell(self, event):
+        effects = self.machine.handle(event, Now(self.now_us, self.now_us))
+        self.frames += [effect.payload for effect in effects if isinstance(effect, Send)]
+
+    def hear(self, message):
+        self.tell(Received(PEER, message.to_body()))
+
+    def write(self, count=1, org=b"acme", namespace="commons"):
+        ids = [(self.count + number).to_bytes(ID_BYTES) for number in range(count)]
+        self.count += count
+        for id in ids:
+            delta = events.StoredDelta(id, namespace, (), 0, id.ljust(SIZE), id, org, (id,))
+            self.tell(events.DeltasStored((delta,), None))
+        return ids
+
+    def wait(self):
+        self.now_us += SPACING_US_MAX
+        self.tell(Ticked())
+
+    def sent(self, cls):
+        frames = (frame for frame in self.frames if label_of_untrusted(frame) == cls.LABEL)
+        return list(map(cls.from_body_untrusted, frames))
+
+    @property
+    def pushed(self):
+        return [envelope[:ID_BYTES] for push in self.sent(Push) for envelope in push.envelopes]
+
+
+def spaced():
+    """A writer whose next pushes must wait."""
+    writer = Writer()
+    writer.hear(Credit(0, 512))
+    assert writer.write() == writer.pushed
+    writer.frames.clear()
+    return writer
+
+
+def test_a_batch_merges_namespaces_behind_one_frame_of_records():
+    writer = spaced()
+    ids = writer.write(3) + writer.write(3, namespace="commons/other")
+    assert writer.frames == []
+    writer.wait()
+    assert list(map(label_of_untrusted, writer.frames)) == [Records.LABEL, Push.LABEL]
+    assert writer.pushed == ids == list(writer.sent(Records)[0].envelopes)
+
+
+def test_a_write_that_awaits_a_receipt_skips_the_spacing():
+    writer = spaced()
+    ids = writer.write(2)
+    writer.tell(events.PushesAwaited(PEER))
+    assert writer.pushed == ids
+
+
+def test_a_queued_write_is_not_sent_if_it_is_erased_forbidden_or_uncommitted():
+    writer = spaced()
+    erased, kept, uncommitted = writer.write(3)
+    (forbidden,) = writer.write(namespace="secret")
+    writer.machine.tree.payloads.forget(erased, b"")
+    writer.forbidden.add("secret")
+    writer.uncommitted.add(uncommitted)
+    writer.wait()
+    writer.hear(WantPushes(erased + forbidden + uncommitted))
+    assert writer.pushed == [kept]
+    writer.uncommitted.clear()
+    writer.wait()
+    assert writer.pushed == [kept, uncommitted]
+
+
+def test_a_full_window_holds_a_flood_but_not_another_organisations_write():
+    writer = Writer()
+    flood = writer.write(WINDOW_COUNT + 50)
+    honest = writer.write(org=b"bell")
+    writer.wait()
+    assert writer.pushed == flood[:WINDOW_COUNT] + honest
+    assert writer.sent(Sent)[-1].queued_count == 50
+    writer.hear(Credit(WINDOW_BYTES_MIN, 0))
+    assert writer.pushed[-50:] == flood[-50:]
+    assert writer.sent(Sent)[-1].queued_count == 0
+
+
+def test_a_cancelled_write_is_sent_only_on_request():
+    writer = spaced()
+    (queued,) = writer.write()
+    later = writer.count.to_bytes(ID_BYTES)
+    writer.hear(CancelPushes(7, queued + later))
+    assert writer.sent(Sent) == [Sent(7, SIZE, 0)]
+    assert writer.write() == [later]
+    writer.wait()
+    assert writer.pushed == []
+    writer.hear(WantPushes(later))
+    assert writer.pushed == [later]
+
+
+def test_dropped_frames_and_credits_do_not_close_the_window_for_ever():
+    inflow = Inflow()
+    credits = []
+    for turn, is_queued in enumerate([False, True, False, False], 1):
+        inflow.reported(Sent(0, WINDOW_BYTES_MIN, 9), turn * REPORT_US, is_queued=is_queued)
+        credits.append(inflow.due_credit(0, turn * REPORT_US))
+    assert credits == [None, None, Credit(WINDOW_BYTES_MIN, 0), Credit(WINDOW_BYTES_MIN, 0)]
+
+
+def test_the_spacing_follows_the_share_of_time_that_a_node_is_busy():
+    meter = LoadMeter()
+    spacings = []
+    for phase, busy_us in enumerate([5_000, 60_000, 5_000]):
+        for now_us in range(phase * 10 * SECOND_US, (phase + 1) * 10 * SECOND_US, 100_000):
+            meter.payload_count += 1
+            meter.began(1, now_us)
+            meter.ended(1, now_us + busy_us)
+        spacings.append(meter.spacing_us)
+    assert spacings == [0, SPACING_US_MAX, 0]
+
+
+def test_steady_load_postpones_an_offer_only_for_a_while():
+    holds = Holds(lambda namespace: Pushes.FLOWING if namespace == "busy" else Pushes.IDLE)
+    assert not holds.skips_offer(PEER, "quiet", 1)
+    assert holds.skips_offer(PEER, "busy", 1)
+    assert holds.take_due(5 * SECOND_US) is None
+    due_us = 1 + OFFER_WAIT_US[Pushes.FLOWING]
+    assert holds.take_due(due_us) == PEER
+    assert not holds.skips_offer(PEER, "busy", due_us)
