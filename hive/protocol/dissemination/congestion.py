@@ -16,6 +16,7 @@ from typing import Final
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import REPORT_LIFE_US, SlowestLine
+from hive.protocol.dissemination.load import TRUSTED_SPACING_US
 from hive.protocol.dissemination.pacing import FlowPorts
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
@@ -38,6 +39,7 @@ class Congestion:
         """For the pushes of all links together."""
         self._quiet = TokenBucket(QUIET_RATE)
         self._fast_until_us = 0
+        self._any_catching_up_until_us = 0
         self._delivering_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
         self._catching_up_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
 
@@ -63,6 +65,7 @@ class Congestion:
 
     def fetched_old(self, namespace: str, now_us: int) -> None:
         """Reconciliation has brought a delta that is too old for any push."""
+        self._any_catching_up_until_us = now_us + LINGER_US
         self._catching_up_until.put(namespace, now_us + LINGER_US)
 
     def _has_measured_load(self, now_us: int) -> bool:
@@ -76,11 +79,20 @@ class Congestion:
             for peer, link in self._links.items()
         )
 
-    def batching_us(self, now_us: int) -> int:
-        """How long a payload may wait for batches on its way. A neighbour's word counts less."""
+    def spacing_nearby_us(self, now_us: int) -> int:
+        """The longest spacing of this node and its neighbours."""
         load = self._ports.load
         told_us = max((link.outflow.spacing_us(now_us) for link in self._links.values()), default=0)
-        return max(4 * load.spacing_us, 2 * told_us) // load.stretch
+        return max(load.spacing_us, min(told_us, TRUSTED_SPACING_US)) // load.stretch
+
+    def batching_us(self, now_us: int) -> int:
+        """How long a payload may wait for batches on its way. A busy node is more patient."""
+        spacing_count = 6 if self._ports.load.spacing_us else 2
+        return spacing_count * self.spacing_nearby_us(now_us)
+
+    def slows_comparisons(self, now_us: int) -> bool:
+        """Whether this node is busy, and comparing replicas would find only what is in flight."""
+        return self._ports.load.spacing_us > 0 and now_us >= self._any_catching_up_until_us
 
     def is_delivering(self, namespace: str, now_us: int) -> bool:
         """Whether pushes under load will probably bring what this node lacks of the namespace."""

@@ -29,7 +29,10 @@ RESERVE_BYTES: Final = 8 * 1_024
 """What an organisation with a short queue may send beyond the window, between two credits."""
 REPORT_US: Final = 2 * SECOND_US
 REPORT_LIFE_US: Final = 5 * SECOND_US
-"""How often a spacing or a backlog is reported again while it lasts, and when a report expires."""
+"""How often a backlog is reported again while it lasts, and when a report expires."""
+SPACING_RENEWAL_US: Final = 6 * SECOND_US
+SPACING_LIFE_US: Final = 2 * SPACING_RENEWAL_US
+"""The same for a spacing. A change is reported in answer to the next push or digest."""
 SILENCE_US: Final = SECOND_US
 """How long a link may be silent before what it owes counts as lost."""
 QUEUE_COUNT_MAX: Final = 16_384
@@ -90,7 +93,7 @@ class Outflow:
 
     def spacing_us(self, now_us: int) -> int:
         """The time that the receiver wants between batches."""
-        return self._spacing_us if now_us < self._credited_at_us + REPORT_LIFE_US else 0
+        return self._spacing_us if now_us < self._credited_at_us + SPACING_LIFE_US else 0
 
     def _taken_bytes(self, now_us: int) -> int:
         sample = now_us // RATE_SAMPLE_US
@@ -172,7 +175,7 @@ class Inflow:
         is_due = (
             self.received_bytes - self._credit.received_bytes >= BATCH_BYTES
             or spacing_ms != self._credit.spacing_ms
-            or (spacing_ms > 0 and now_us >= self._credited_at_us + REPORT_US)
+            or (spacing_ms > 0 and now_us >= self._credited_at_us + SPACING_RENEWAL_US)
         )
         if not is_due:
             return None

@@ -3,7 +3,7 @@
 A batch costs a wake-up, a pass through ingress and a commit, however few deltas it holds. The node
 counts as busy while any batch is queued, verified or committed. That includes waiting for a CPU or
 for the disk, so the rule needs no knowledge of the machine. The *spacing* doubles for each third of
-a sample that the node is busy, and halves while it is busy for under a sixth.
+a sample that the node is busy, and halves while it is busy for under an eighth.
 
 The meter has no timer. It uses the monotonic clock, not the `TimeoutClock`.
 """
@@ -16,9 +16,11 @@ from hive.protocol.machine import Token
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 SPACING_US_MIN: Final = 64 * MILLISECOND_US
-SPACING_US_MAX: Final = 512 * MILLISECOND_US
+SPACING_US_MAX: Final = 1_024 * MILLISECOND_US
+TRUSTED_SPACING_US: Final = SPACING_US_MAX // 2
+"""The most of a neighbour's spacing that lengthens this node's own waits. It may be a lie."""
 RISE_US: Final = SECOND_US // 2
-FALL_US: Final = 2 * SECOND_US
+FALL_US: Final = 3 * SECOND_US // 2
 """How long the node must be busy before the spacing doubles, and idle before it halves."""
 PAYLOAD_COUNT_MIN: Final = 4
 """With fewer new payloads in a sample there is nothing to merge, as in a catch-up."""
@@ -62,7 +64,7 @@ class LoadMeter:
         if doublings and self.payload_count >= PAYLOAD_COUNT_MIN:
             from_us = max(self.spacing_us, SPACING_US_MIN // 2)
             self.spacing_us = min(from_us << doublings, SPACING_US_MAX)
-        if 6 * self._busy_us > sample_us and self.payload_count:
+        if 8 * self._busy_us > sample_us and self.payload_count:
             self._idle_since_us = now_us
         elif halvings := (now_us - self._idle_since_us) // FALL_US:
             halved_us = self.spacing_us >> halvings

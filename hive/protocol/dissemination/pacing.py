@@ -34,7 +34,7 @@ from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record
 
-SENDER_DIVISOR: Final = 4
+SENDER_DIVISOR: Final = 8
 """A busy sender uses this fraction of its own spacing, since sending is cheaper than receiving."""
 COMMIT_WAIT_US_MIN: Final = 1_000
 """The first wait for the commit of a local write. Later waits are half the write's age."""

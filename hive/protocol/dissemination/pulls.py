@@ -24,6 +24,7 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
 from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.dissemination.congestion import Congestion
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import SILENCE_US
 from hive.protocol.dissemination.messages import (
@@ -56,6 +57,7 @@ class Pulls:
         missing: Missing,
         ports: FlowPorts,
         *,
+        congestion: Congestion,
         may_push: Callable[[Link, str, int], bool],
         arriving: Callable[[bytes], Arriving | None],
         graft: Callable[[Link, str, Sequence[bytes], MonotonicUs], None],
@@ -64,6 +66,7 @@ class Pulls:
         self._sender = sender
         self._missing = missing
         self._ports = ports
+        self._congestion = congestion
         self._may_push = may_push
         self._arriving = arriving
         self._graft = graft
@@ -91,7 +94,7 @@ class Pulls:
 
     @property
     def _patience_us(self) -> int:
-        return SILENCE_US + 4 * self._ports.load.spacing_us
+        return SILENCE_US + 2 * self._ports.load.spacing_us
 
     def ticked(self, now_us: MonotonicUs) -> None:
         if not self._overdue and now_us >= self._next_us:
@@ -100,17 +103,17 @@ class Pulls:
 
     def _begin(self, now_us: MonotonicUs) -> None:
         links = self._sender.links
-        delivering = [peer for peer, link in links.items() if self._is_delivering(link, now_us)]
-        is_bottleneck = any(
-            links[peer].inflow.backlog_count(now_us) and self._ports.has_queued_pushes(peer)
-            for peer in delivering
-        )
+        backlogged = [
+            peer
+            for peer, link in links.items()
+            if link.inflow.backlog_count(now_us) and self._is_delivering(link, now_us)
+        ]
+        is_bottleneck = any(map(self._ports.has_queued_pushes, backlogged))
         for id, lack in self._missing.take_due(now_us):
             self._next_us = now_us + ROUND_SPACING_US
             arriving = self._arriving(id)
             is_expired = now_us > lack.announced_at + self._config.cache_us
-            asked = lack.last_asked
-            is_coming = asked in delivering and links[asked].inflow.backlog_count(now_us) > 0
+            is_coming = lack.last_asked in backlogged
             if is_expired or (arriving is not None and arriving.is_in_vain):
                 self._missing.give_up(id)
             elif arriving is not None or is_bottleneck or is_coming:
@@ -155,12 +158,8 @@ class Pulls:
         self._pull(now_us)
         self._overdue = {}
         self._awaited = {}
-        spacing_us = 2 * self._spacing_nearby_us(now_us) // self._ports.load.stretch
+        spacing_us = 2 * self._congestion.spacing_nearby_us(now_us)
         self._next_us = self._began_us + max(ROUND_SPACING_US, spacing_us)
-
-    def _spacing_nearby_us(self, now_us: int) -> int:
-        told = (link.outflow.spacing_us(now_us) for link in self._sender.links.values())
-        return max(self._ports.load.spacing_us, max(told, default=0))
 
     def _must_wait(self, link: Link, number: int, now_us: int) -> bool:
         inflow = link.inflow
@@ -187,7 +186,7 @@ class Pulls:
             return not is_slow, -link.failed_pulls, is_paced, not link.is_far, offers[peer]
 
         for peer in dict.fromkeys(lack.last_asked for lack in lacks.values()):
-            if peer in links:
+            if peer is not None and peer in links:
                 links[peer].failed_pulls += 1
         ranked = sorted((peer for peer in offers if peer in links), key=preference, reverse=True)
         wanted: dict[PeerId, list[bytes]] = {}
@@ -208,9 +207,8 @@ class Pulls:
 
     def _repair_if_due(self, link: Link, lack: MissingId, now_us: MonotonicUs) -> None:
         repair_us = self._config.repair_us
-        links = self._sender.links.values()
-        has_backlog = any(other.inflow.backlog_count(now_us) for other in links)
-        is_busy = has_backlog or self._spacing_nearby_us(now_us) > 0
+        congestion = self._congestion
+        is_busy = congestion.backlog_count(now_us) or congestion.spacing_nearby_us(now_us)
         if is_busy or now_us > self._pulled_at_us + repair_us:
             self._pulling_since_us = now_us
         self._pulled_at_us = now_us

@@ -54,7 +54,7 @@ from hive.protocol.reconciliation.events import (
     Taken,
 )
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
-from hive.protocol.reconciliation.holds import Holds, Pushes
+from hive.protocol.reconciliation.holds import REVIEW_US, Holds, Pushes
 from hive.protocol.reconciliation.messages import (
     SESSION_BYTES,
     Done,
@@ -75,7 +75,7 @@ from hive.protocol.reconciliation.slices import Jobs, Work
 from hive.protocol.state.stalls import Stalls
 from hive.protocol.state.stalls import Work as StalledWork
 from hive.trust.records import chain_digest
-from hive.wire.clock import MonotonicUs, Now
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.randomness import Stream
 
@@ -83,6 +83,8 @@ Charge = Callable[[PeerId, int, MonotonicUs], bool]
 """Charges a number of signature checks to a peer's budget. Returns False if it is used up."""
 
 _NO_ROOT = Digest(b"")
+BUSY_SESSION_US = 8 * SECOND_US
+"""A node that is busy with pushes starts one routine session in this time."""
 PROBE_BURST = 8
 CACHED_PER_READ = 32
 """Comparing this many namespaces of a cached view costs about as much as reading one."""
@@ -110,6 +112,7 @@ class Reconciler:
         gives_way: Callable[[], bool] = lambda: False,
         stalls: Stalls | None = None,
         pushes: Callable[[str], Pushes] = lambda namespace: Pushes.IDLE,
+        is_busy: Callable[[], bool] = lambda: False,
     ) -> None:
         self._stalls = stalls or Stalls()
         self._config = config
@@ -124,6 +127,8 @@ class Reconciler:
         self._replica = Replica(
             reader, admissible, self._digests, is_standing, prefixes_for, view_key
         )
+        self._is_busy = is_busy
+        self._opened_at_us = 0
         self._holds = Holds(pushes)
         self._fetcher = Fetcher(config, reader, self._stalls, self._holds)
         party_of = owner_of or (lambda header: header.author)
@@ -322,11 +327,19 @@ class Reconciler:
             self._drop(key)
             self._flush(key[0])
         for peer in [peer for peer, at in self._due.items() if now_us >= at]:
-            self._open(peer, now_us)
+            self._open_in_turn(peer, now_us)
         if self._round_at is not None and now_us >= self._round_at:
             self._plan_round(now_us)
             for peer in self._sample():
-                self._open(peer, now_us)
+                self._open_in_turn(peer, now_us)
+
+    def _open_in_turn(self, peer: PeerId, now_us: MonotonicUs) -> None:
+        is_early = now_us < self._opened_at_us + BUSY_SESSION_US
+        if is_early and peer not in self.uncompared and self._is_busy():
+            self._due[peer] = MonotonicUs(now_us + REVIEW_US - now_us % REVIEW_US)
+        else:
+            self._opened_at_us = now_us
+            self._open(peer, now_us)
 
     def _open(self, peer: PeerId, now_us: MonotonicUs) -> None:
         self._due.pop(peer, None)
