@@ -189,12 +189,13 @@ def test_a_private_read_applies_none_of_a_partners_mass_forget(run, monkeypatch)
         links = [{"subject": "tank", "relation": "feeds", "object": f"t{n}"} for n in range(COUNT)]
         ids = (await bell("link_many", links=links, namespace="commons"))["ids"]
         ids += await share(world)
+        await acme("link", subject="pump", relation="in", object="hall", namespace="acme")
         assert (await acme("recall", text="tank depot", exact=True))["links"]
         await bell("forget", ids=ids)
         await world.settle()
         assert texts(await acme("recall", text="pump", prefix="acme")) == ["Pump seven leaks"]
         await acme("list", prefix="acme")
-        await acme("kg_query", entity="pump", prefix="acme")
+        assert (await acme("kg_query", entity="pump", prefix="acme"))["links"]
         node = world.node("acme-1")
         assert len(set(node.indexer._erased)) == len(set(node.graph._erased)) == 2 * COUNT
         monkeypatch.setattr(backlog, "WAIT_S", 0)
