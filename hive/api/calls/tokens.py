@@ -123,6 +123,10 @@ class TokenTable:
             )
         return found
 
+    def is_cached(self, sha256: str) -> bool:
+        """True for a recently used token that has not been removed."""
+        return sha256 in self._recent
+
     async def add(self, token: StoredToken, *more: StoredToken) -> None:
         """Stores tokens durably. A full table first drops its expired tokens."""
         tokens = token, *more

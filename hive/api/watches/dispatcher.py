@@ -39,7 +39,7 @@ BEHIND_ROWS_MAX: Final = 1_024
 """A waiter that joins further behind reads for itself, so that it does not delay the others."""
 WAKE_COUNT: Final = 4
 """The waiters woken in one pass of the event loop. Other calls run between the passes."""
-CHECK_S: Final = 0.5
+CHECK_S: Final = 0.25
 _RUNNING: Final[dict[SharedState, Dispatcher]] = {}
 
 
@@ -219,7 +219,8 @@ class Dispatcher:
         version = rights_version(self._operator)
         records = self._node.records.local_agents
         now_ms = _now_ms()
-        is_same = version == self._checked_version and records == self._checked_records
+        is_same_version = version == self._checked_version
+        is_same = is_same_version and records == self._checked_records
         if is_same and now_ms < self._next_expiry_ms:
             return
         self._checked_version = version
@@ -235,7 +236,14 @@ class Dispatcher:
                 self._wake(waiter, self._examined_row(waiter))
                 self._ready.rotate()  # it goes first, so that a revocation takes effect at once
 
-        await paced_map(check, list(self._waiting))
+        def check_if_revoked(waiter: Waiter) -> None:
+            if waiter.seems_revoked():
+                check(waiter)
+
+        waiters = list(self._waiting)
+        if not is_same_version:  # the full check of thousands would delay the revoked ones
+            await paced_map(check_if_revoked, waiters)
+        await paced_map(check, waiters)
 
 
 def _now_ms() -> int:

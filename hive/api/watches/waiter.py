@@ -14,7 +14,6 @@ from hive.api.watches.feed_filter import FeedFilter
 from hive.api.watches.topic import Topic
 from hive.errors import HiveError
 from hive.node.concurrency import turns
-from hive.protocol.state.access import may_use_grants
 from hive.trust.capability import RECALL, covers_namespace
 
 if TYPE_CHECKING:
@@ -81,6 +80,13 @@ class Waiter:
         is_expired = self.expires_at_ms <= now_ms
         return version == self._version and not is_expired and self._has_same_record()
 
+    def seems_revoked(self) -> bool:
+        """A quick guess at whether `recheck` will fail."""
+        token_hash = self.call.caller.token_hash
+        if token_hash and not self.call.shared.tokens.is_cached(token_hash):
+            return True
+        return self.record is not None and self.call.node.records.is_revoked(self.record)
+
     def recheck(self) -> bool:
         """Whether the caller is still authorised, and `prefixes` is still right."""
         try:
@@ -123,6 +129,6 @@ class Waiter:
         chain = call.agent_chain
         held = [right.prefix for right in chain.capabilities if right.actions & RECALL]
         is_covered = any(covers_namespace(prefix, watched) for prefix in held)
-        if is_covered or may_use_grants(call.node.access.holders, chain):
+        if is_covered or call.node.access.may_use_grants(chain):
             return (watched,)
         return tuple(dict.fromkeys(prefix for prefix in held if covers_namespace(watched, prefix)))
