@@ -53,7 +53,8 @@ def test_a_node_with_stretched_timeouts_announces_its_departure_in_time():
     (fault,) = slow_down(world, [leaver], 400_000)
     advance(world, 60)
     fault.end(world)
-    advance(world, 0.5)
+    advance(world, 1)
+    assert shown_state(observer, leaver) == "alive"
     assert leaver.machine.core.timeout_clock.stretch > 4
     Leaving(name="leave", at_us=0, node=2).begin(world)
     advance(world, 2)

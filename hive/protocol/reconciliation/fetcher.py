@@ -286,7 +286,7 @@ class Fetcher:
 
     def is_holding(self, peer: PeerId) -> bool:
         """Whether something that the peer has is left to pushes for now."""
-        return peer in self._held or peer in self.holds.skipped
+        return peer in self._held or self.holds.is_behind(peer)
 
     @property
     def is_catching_up(self) -> bool:

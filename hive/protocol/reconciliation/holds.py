@@ -9,7 +9,7 @@ Both are bounded, so that steady load does not keep a lost delta from being repa
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from enum import Enum
 from typing import Final
 
@@ -43,9 +43,14 @@ NAMESPACE_COUNT_MAX: Final = 1_024
 
 
 class Holds:
-    """`pushes` gives the state of a namespace."""
+    """`pushes` gives the state of a namespace. `new_peers` are in their first session."""
 
-    def __init__(self, pushes: Callable[[str], Pushes] = lambda namespace: Pushes.IDLE) -> None:
+    def __init__(
+        self,
+        pushes: Callable[[str], Pushes] = lambda namespace: Pushes.IDLE,
+        new_peers: Container[PeerId] = (),
+    ) -> None:
+        self._new_peers = new_peers
         self._pushes = pushes
         self._skipped_since: BoundedMap[str, int] = BoundedMap(NAMESPACE_COUNT_MAX)
         self.skipped: dict[PeerId, str] = {}
@@ -60,7 +65,12 @@ class Holds:
         return RANGE_WAIT_US[self._pushes(namespace)]
 
     def skips_offer(self, peer: PeerId, namespace: str, now_us: int) -> bool:
-        """Decides on an offer, and notes it if it is skipped."""
+        """Decides on an offer, and notes it if it is skipped.
+
+        A new link may end an outage, so its offer is skipped only behind a backlog.
+        """
+        if peer in self._new_peers and self._pushes(namespace) is Pushes.FLOWING:
+            return False
         if namespace not in self._skipped_since:
             self._skipped_since.put(namespace, now_us)
         if not self._is_skipping(namespace, now_us):
@@ -70,6 +80,10 @@ class Holds:
             self._review_at_us = now_us + REVIEW_US
         self.skipped[peer] = namespace
         return True
+
+    def is_behind(self, peer: PeerId) -> bool:
+        """Whether the peer's offer was skipped, and is more than what is always in flight."""
+        return peer in self.skipped and self._pushes(self.skipped[peer]) is not Pushes.FLOWING
 
     def _is_skipping(self, namespace: str, now_us: int) -> bool:
         waited_us = now_us - (self._skipped_since.get(namespace) or now_us)

@@ -129,7 +129,9 @@ class Reconciler:
         )
         self._is_busy = is_busy
         self._opened_at_us = 0
-        self._holds = Holds(pushes)
+        self.uncompared: dict[PeerId, None] = {}
+        """Peers with which no session has ended since they connected."""
+        self._holds = Holds(pushes, self.uncompared)
         self._fetcher = Fetcher(config, reader, self._stalls, self._holds)
         party_of = owner_of or (lambda header: header.author)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream, party_of)
@@ -156,8 +158,6 @@ class Reconciler:
         self._now_us = MonotonicUs(0)
         self._out: list[Effect] = []
         self.first_met_us: MonotonicUs | None = None
-        self.uncompared: dict[PeerId, None] = {}
-        """Peers with which no session has ended since they connected."""
         self.is_fetching, self.reconsider = self._fetcher.is_fetching, self._fetcher.reconsider
         self.reconsider_all = self._fetcher.reconsider_all
         self.is_claimed = self._fetcher.is_claimed

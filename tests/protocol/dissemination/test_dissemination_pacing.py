@@ -164,6 +164,11 @@ def test_the_spacing_follows_the_share_of_time_that_a_node_is_busy():
     assert spacings == [0, SPACING_US_MAX, 0]
 
 
+def test_a_node_that_returns_to_a_busy_namespace_catches_up_at_once():
+    assert not Holds(lambda namespace: Pushes.FLOWING, [PEER]).skips_offer(PEER, "busy", 1)
+    assert Holds(lambda namespace: Pushes.BEHIND, [PEER]).skips_offer(PEER, "busy", 1)
+
+
 def test_steady_load_postpones_an_offer_only_for_a_while():
     holds = Holds(lambda namespace: Pushes.FLOWING if namespace == "busy" else Pushes.IDLE)
     assert not holds.skips_offer(PEER, "quiet", 1)
