@@ -83,6 +83,8 @@ def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
     if count := result.get("at_other_times"):
         how = "omit valid_at and add" if result["valid_at"] else "give valid_at, or add"
         yield f"At least {count} more links hold at other times: {how} include_invalidated=true."
+    if result.get("entities"):
+        yield "A fact stated twice is two links. Give an entity to count distinct things."
     if result.get("more_relations"):
         yield "Only the most frequent relations are listed."
     if result["cursor"] and "relations" in result:
