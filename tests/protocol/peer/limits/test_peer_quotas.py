@@ -13,7 +13,7 @@ from hive.protocol.commands import Authored, Declined
 from hive.protocol.config import PeerConfig
 from hive.protocol.events import RefusedNews
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas, size_of
-from hive.protocol.limits.space import Resource, Space
+from hive.protocol.limits.space import IndexUsage, Resource, Space
 from hive.protocol.messages import Deltas, Records
 from hive.protocol.ports import Usage
 from hive.store.memory_store import MemoryStore, MemoryStoreConfig
@@ -101,6 +101,15 @@ def test_the_own_organisation_may_use_what_the_others_are_not_guaranteed() -> No
     quotas.observe(Usage(76_000, 10**9), 2, Space(disk_capacity_bytes=100_000))
     assert quotas.short_resource(partner, [Kind.MEMORY], 10_000) is Resource.DISK
     assert quotas.short_resource(own, [Kind.MEMORY], 50_000) is None
+
+
+def test_a_full_search_index_still_admits_forgets() -> None:
+    partner = Inception(b"b" * 32)
+    quotas = StorageQuotas(QuotaConfig(), lambda leaf: None, b"a" * 32)
+    quotas.observe(Usage(0, 10**9), 2, Space(index=IndexUsage(100_000, {partner: 100_000}, 0)))
+    assert quotas.short_resource(partner, [Kind.MEMORY], 1_000) is Resource.INDEX
+    assert quotas.short_resource(partner, [Kind.FORGET, Kind.MEMORY], 1_000) is Resource.INDEX
+    assert quotas.short_resource(partner, [Kind.FORGET], 1_000) is None
 
 
 @pytest.mark.parametrize("fault", [None, "signature", "epochs", "revoked", "organisation"])
