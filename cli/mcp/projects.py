@@ -18,6 +18,8 @@ if TYPE_CHECKING:
     from hive.client.client import Client
     from hive.server.mcp.tools import Caller
 
+    from ..common.session import Session
+
 
 def open_project(client: Client, repository: Repository | None, home: Path) -> Project:
     """Its name is "" outside a repository."""
@@ -26,7 +28,7 @@ def open_project(client: Client, repository: Repository | None, home: Path) -> P
     except ConfigError as error:
         if not is_unknown_to_node(error):
             raise
-    if repository and repository.former_origins:
+    if repository and (repository.written_origin or repository.former_origins):
         return open_project(client, _for_earlier_node(repository), home)
     return _on_earlier_node(client.call("destination"), repository, home)
 
@@ -38,9 +40,20 @@ async def open_project_async(call: Caller, repository: Repository | None, home: 
     except ConfigError as error:
         if not is_unknown_to_node(error):
             raise
-    if repository and repository.former_origins:
+    if repository and (repository.written_origin or repository.former_origins):
         return await open_project_async(call, _for_earlier_node(repository), home)
     return _on_earlier_node((await call("destination", {}))[0], repository, home)
+
+
+def switch_project(session: Session, repository: Repository, *, is_off: bool) -> dict[str, Any]:
+    """Turns hive off or on, also on a node of an earlier release."""
+    try:
+        return session.call("project_switch", is_off=is_off, **_arguments(repository))
+    except ConfigError as error:
+        has_new_fields = repository.written_origin or repository.former_origins
+        if not (has_new_fields and is_unknown_to_node(error)):
+            raise
+    return switch_project(session, _for_earlier_node(repository), is_off=is_off)
 
 
 def current_repository() -> Repository:
@@ -57,6 +70,8 @@ def _arguments(repository: Repository | None) -> dict[str, Any]:
 
 def _for_earlier_node(repository: Repository) -> Repository:
     """A node of release 0.6 takes one digest of the origin, by its own rules."""
+    if repository.written_origin:  # release 0.7 lacks only this field
+        return repository._replace(written_origin="")
     return repository._replace(origin=repository.former_origins[0], former_origins=())
 
 

@@ -107,12 +107,12 @@ def off(session: Session, undo: bool) -> None:
     """
     from hive.node import clocks
 
-    from ..mcp.projects import current_repository
+    from ..mcp.projects import current_repository, switch_project
     from .sharing.reachability import ensure_running
 
     repository = current_repository()
     ensure_running(session)
-    found = session.call("project_switch", repository=repository.as_argument(), is_off=not undo)
+    found = switch_project(session, repository, is_off=not undo)
     if undo:  # a message that is dated only to this second would count as said while off
         time.sleep(1 - clocks.read().wall_us / 1e6 % 1)
     session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

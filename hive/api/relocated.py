@@ -1,5 +1,8 @@
 """Leads from any id that a memory has had to the namespace in which it now is.
 
+For example, bob stores a memory in `bob/shop`, and sharing copies it to `ann/shop` under a second
+id. An update by the first id then changes the copy. After a stop, either id leads to `bob/shop`.
+
 `hive.memory.relocation` has the rules. A caller never gets a version that it may not read.
 """
 
@@ -12,6 +15,7 @@ from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
 from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound, NotPermitted
 from hive.memory.deltas.log import Held
+from hive.memory.sharing import Role
 from hive.node.relocation.copies import Copies
 from hive.node.relocation.layouts import Layout
 from hive.trust.capability import covers_namespace
@@ -105,10 +109,7 @@ async def follow_key(call: Call, namespace: str, key: str, current: Held | None)
 
 def _is_paused(layout: Layout | None, namespace: str) -> bool:
     """Whether hosts read the person's memories there, which have no private copies yet."""
-    if layout is None:
-        return False
-    root = layout.root_of(namespace)
-    return root in layout.closed and root not in layout.entry.left
+    return layout is not None and layout.role_of(namespace) is Role.PAUSED
 
 
 async def has_current_value(call: Call, memory: Held, id: str) -> bool | None:
@@ -148,8 +149,7 @@ async def to_change(call: Call, held: Held) -> Held:
 def unless_paused(call: Call, namespace: str) -> str:
     """Where a statement about an entry goes by default: beside it, unless sharing is paused."""
     for layout in call.node.relocator.layouts:
-        root = layout.root_of(namespace)
-        if root not in layout.entry.left and _writes_privately(call, layout, namespace):
+        if _is_paused(layout, namespace) and _writes_privately(call, layout, namespace):
             return layout.in_home(namespace)
     return namespace
 

@@ -44,11 +44,14 @@ class Project(NamedTuple):
     """For the person: why sharing is paused, and how to go on."""
     stall: str = ""
     """For the person: that writes have waited for days or the origin has changed."""
+    is_paused: bool = False
+    """`paused` alone does not say so: it is also set while a stop copies the memories."""
 
     @classmethod
     def from_result(cls, result: Mapping[str, Any]) -> Project:
         """From the result of the operation `project`."""
         given = {name: result[name] for name in cls._fields if name in result}
+        given.setdefault("is_paused", bool(result.get("notice")))  # from a node of release 0.7
         lists = ("other_names", "left", "read_names")
         return cls(**given | {name: tuple(given.get(name, ())) for name in lists})
 

@@ -79,6 +79,7 @@ SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "project-accept": ("project", ""),
     "project-publish": ("project", ""),
     "project-resume": ("project", ""),
+    "project-transfer": ("project", ""),
     "project-undo": ("project", ""),
     "project-off": ("project", ""),
     "project-on": ("project", ""),

@@ -6,8 +6,7 @@ from datetime import UTC, datetime
 import pytest
 
 from hive.node import clocks
-from hive.node.hosts.off_periods import said_while_off
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.off_periods import OffSwitch, said_while_off
 from hive.node.hosts.repositories import repository_of
 from tests.hosts.test_host_capture import claude, codex, gemini, saved
 
@@ -93,17 +92,17 @@ def test_the_period_outlasts_a_change_of_origin(project):
 
 
 def test_an_unknown_or_rounded_time_counts_if_it_may_be_in_a_period():
-    entry = Entry().turned_off("clone", 5_500).turned_on(7_500)
+    switch = OffSwitch().turned_off("clone", 5_500).turned_on(7_500)
     times = [0, 4_001, 0, 5_000, 0, 7_501, 0]
-    assert said_while_off(entry, times, 9_000) == [False, False, True, True, True, False, False]
-    assert said_while_off(entry, [0], 9_000) == [True]
-    assert said_while_off(Entry(), [0], 9_000) == [False]
+    assert said_while_off(switch, times, 9_000) == [False, False, True, True, True, False, False]
+    assert said_while_off(switch, [0], 9_000) == [True]
+    assert said_while_off(OffSwitch(), [0], 9_000) == [False]
 
 
 def test_the_periods_are_bounded_and_none_is_forgotten():
-    entry = Entry(is_off=True).turned_on(5)  # release 0.6 recorded no start
+    switch = OffSwitch(is_off=True).turned_on(5)  # release 0.6 recorded no start
     for start in range(10, 3_000, 10):
-        entry = entry.turned_off("clone", start).turned_on(start + 5)
-    assert len(entry.off_periods) == 256
-    assert all(entry.was_off(start, start) for start in range(0, 3_000, 10))
-    assert not entry.was_off(2_985, 2_989)
+        switch = switch.turned_off("clone", start).turned_on(start + 5)
+    assert len(switch.off_periods) == 256
+    assert all(switch.was_off(start, start) for start in range(0, 3_000, 10))
+    assert not switch.was_off(2_985, 2_989)

@@ -4,7 +4,7 @@ import json
 import subprocess
 
 from cli.mcp.briefing import HEADING, NOTICE_PREFIX
-from hive.node.hosts import bindings
+from hive.memory import sharing
 
 
 def hook_lines(project, **event):
@@ -16,7 +16,7 @@ def hook_lines(project, **event):
 
 def test_the_opening_hook_reports_a_pause_with_or_without_memories(project, monkeypatch):
     assert hook_lines(project) == []
-    monkeypatch.setattr(bindings, "_doubt", lambda *_: "this home was restored")
+    monkeypatch.setattr(sharing, "_pause", lambda *_: sharing.State.PAUSED_RESTORED)
     (notice,) = hook_lines(project)
     assert notice.startswith(NOTICE_PREFIX)
     assert "stay private, because this home was restored" in notice

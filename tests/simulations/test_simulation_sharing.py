@@ -74,8 +74,8 @@ MUTANTS = {
         SHARED,
     ),
     "where a project is shared": (
-        "hive.node.hosts.bindings._doubt",
-        lambda *_: "",
+        "hive.memory.sharing._pause",
+        lambda *_: None,
         STOPPED_AND_RESTORED,
     ),
     "captured messages": (
@@ -111,6 +111,14 @@ FOUND = {
     "a shared memory is forgotten after an exit": f"""{SHARED}
         bell-1 person-leaves
         bell-1 host-forget of=1""",
+    "one machine stops a transferred project, and the other has the old origin": """
+        acme-1 host-store project=shop
+        acme-1 project-offer project=shop to=bell
+        acme-1 project-transfer project=shop
+        acme-1 project-undo project=shop
+        acme-2 host-store project=shop
+        acme-2 project-resume project=shop
+        acme-1 host-update of=5""",
     "a stop is lost with the disk": STOPPED_AND_RESTORED,
     "a restored machine stops a project that was shared in two namespaces": """
         acme-1 host-store project=shop

@@ -6,10 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
+from hive.errors import ConfigError
 from hive.memory.projects import UNNAMED_ORG
 from hive.node.hosts.repositories import Repository
 from hive.wire.clock import iso_time
 
+from ...common.builds import is_unknown_to_node
 from ...common.session import Session
 from .reachability import restart_with
 
@@ -47,9 +49,13 @@ class Sharing:
         return not self.is_dry_run
 
     def status(self) -> dict[str, Any]:
-        """Restarts a node of release 0.6, which would not take the memories along."""
-        if "invited_servers" in (status := self.call("project_status")):
-            return status
+        """Restarts a node of an earlier release, which would not take all memories along."""
+        try:
+            if "state" in (status := self.call("project_status")):
+                return status
+        except ConfigError as error:
+            if not is_unknown_to_node(error):
+                raise
         self.session.say("Restarting the node, which runs an earlier release.")
         restart_with(self.session, {})
         return self.call("project_status")
@@ -105,12 +111,13 @@ class Sharing:
         planned = self.call("project_bind", namespace=namespace, dry_run=True)
         others = [*planned["partners"], *planned["invited"]]
         servers = servers_to_preview(status, others)
-        if not (others and set(others) <= set(agreed) - set(servers)):
+        changes = _change_lines(planned, status)
+        if changes or not (others and set(others) <= set(agreed) - set(servers)):
             receivers = people(others, founder or status["founder"]) or "Your organisation"
             lines = self.describe(planned["preview"], namespace, receivers)
             if others:
                 lines += server_lines(servers, others)
-            if not self.agrees(lines, "Share it?"):
+            if not self.agrees([*lines, *changes], "Share it?"):
                 return
         self.report(self.call("project_bind", namespace=namespace, founder=founder))
 
@@ -130,7 +137,7 @@ class Sharing:
             ]
         if status["partners"]:
             lines += [
-                f"To erase that too: hive forget --namespace {namespace} --org {status['org']}",
+                _erasure_line(status, namespace),
                 "Your node still receives their memories, but your hosts no longer get them.",
             ]
         if status["is_shared"] and status["has_other_nodes"]:
@@ -142,6 +149,34 @@ class Sharing:
         for line in lines:
             self.session.say(line)
         self.report(after | {"kept_by": status["partners"]})
+
+
+def _change_lines(planned: Status, status: Status) -> list[str]:
+    """What a binding ends or merges."""
+    lines = []
+    if partners := people(planned["ends_with"], status["founder"]):
+        lines.append(
+            f"This ends your sharing with {partners} in {status['paused'] or status['namespace']}, "
+            "because a project has one namespace. They keep what you shared there, and your hosts "
+            "no longer get what they store there. To keep everybody together, decline, and invite "
+            "the new partner with `hive mcp share NAME`."
+        )
+    if planned["continues"]:
+        lines.append(
+            f"This repository continues the project {planned['continues']}. The two become one, "
+            "so sharing or stopping applies to all of its memories and clones."
+        )
+    return lines
+
+
+def _erasure_line(status: Status, namespace: str) -> str:
+    """The forget would also erase another project's memories, with their private originals."""
+    if others := ", ".join(status["other_projects"]):
+        return (
+            f"You still share {others} in {namespace}. Stop that too, in its repository, before "
+            "you erase anything there."
+        )
+    return f"To erase that too: hive forget --namespace {namespace} --org {status['org']}"
 
 
 def _delivery_lines(delivery: Status, founder: str) -> list[str]:

@@ -3,7 +3,7 @@
 Each person is an organisation, and a shared project is a namespace that their organisations own
 together. Ownership cannot be taken back, so a project stops being shared by moving to a private
 namespace. A *binding* only chooses where a person's hosts write; it gives nobody else a right.
-When it changes, the node relocates the person's own memories (`hive.node.relocation`).
+`hive.memory.sharing` has the transitions, and `hive.node.relocation` takes the memories along.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
-from hive.api.hosts.stalls import Delivery, delivery_of, org_names, stall_notice
+from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
 from hive.errors import ConfigError, NotPermitted
@@ -32,15 +32,17 @@ from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
 from hive.memory.queries.filters import RecallFilter
+from hive.memory.sharing import GENERATED_NAME, Facts, bind, state_of, stop
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
-from hive.node.hosts.bindings import PRIVATE_SUFFIX, chosen_namespace, is_own
+from hive.node.hosts.bindings import facts_of
+from hive.node.hosts.continuation import continued, continued_by_binding
 from hive.node.hosts.privacy import exposure_warnings
-from hive.node.hosts.project_table import Decision, Entry
+from hive.node.hosts.project_table import Entry
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.node.relocation.layouts import GENERATED_NAME
 from hive.node.trust import signing
+from hive.policy.table import overlaps
 from hive.trust.capability import (
     ALL_ACTIONS,
     CAPABILITY_COUNT_MAX,
@@ -80,6 +82,10 @@ class ProjectStatus(Binding, total=False):
     """Where a project is, and who receives its memories."""
 
     project: str
+    state: Annotated[str, "`private`, `offered`, `shared`, `stopping`, or `paused_` and a cause."]
+    other_projects: Annotated[list[str], "The person's others that write in the same namespace."]
+    continues: Annotated[str, "In a dry run: the project with which this one would be merged."]
+    ends_with: Annotated[list[str], "In a dry run: the partners in the namespace that it leaves."]
     is_shared: bool
     is_off: bool
     paused: Annotated[str, "A shared namespace that hosts read, but do not write."]
@@ -143,7 +149,7 @@ async def project_invite(
     grant = CoOwnership(namespace)
     org = member(ledger.founded, name).record if is_member else None
     needs_grant = org is not None and grant.added_to(org) != org
-    entry = _rebound(call, entry, namespace, Decision.SHARED)
+    entry = _bound(call, entry, namespace, is_offered=True)
     found: Invitation = {
         "namespace": namespace,
         "partners": _partners(node, namespace),
@@ -157,6 +163,8 @@ async def project_invite(
     if dry_run or is_member:  # otherwise `org_invite` warns
         call.warnings += exposure_warnings(node, [namespace], name)
     if dry_run:
+        if notice := earlier_project(call, project_named(call, entry.name), unless_read=False):
+            call.warnings.append(notice)
         if not is_member and await has_unused_invite(node, name):
             call.warnings.append(
                 f"This replaces the earlier invite for {name}. To share several projects, wait "
@@ -175,11 +183,12 @@ async def project_invite(
     if server:  # it has no clone, so it only joins, and then holds whatever it is granted
         await node.networking.listener.greet_known()
         return {**found, "invite": invited.get("invite", ""), "addresses": []}
+    origin = repository.get("origin", "")
     invite = ProjectInvite(
         federation=node.federation,
         namespace=namespace,
         repository=repository["name"],
-        origin=entry.current_origin,
+        origin=origin if origin in entry.identity.aliases else entry.identity.current_origin,
         invitee=name,
         partners=(ledger.org_name, *(other for other in found["partners"] if other != name)),
         founder=_founder(node),
@@ -214,9 +223,9 @@ def _checked_invitee(node: Node, name: str) -> str:
 async def _namespace_to_offer(call: Call, entry: Entry) -> str:
     node = call.node
     personal = call.default_namespace
-    namespace = chosen_namespace(entry, personal)
-    layout = node.relocator.layout_of(_rebound(call, entry, namespace, Decision.SHARED))
-    if not is_own(node, personal, namespace) or await invitees(node, namespace):
+    namespace = entry.sharing.chosen(personal)
+    layout = node.relocator.layout_of(_bound(call, entry, namespace, is_offered=True))
+    if not _facts(call).is_own(namespace) or await invitees(node, namespace):
         if contents := await private_contents(call, layout):
             call.warnings.append(f"{namespace} is shared already, with its {', '.join(contents)}.")
     elif not await can_share_in_place(call, layout):
@@ -245,14 +254,20 @@ async def project_bind(
         namespace = node.projects.unused_namespace(before.personal, entry.name)
     await _require_bindable(call, before, namespace)
     invited = await invitees(node, namespace)
-    is_private = is_own(node, before.personal, namespace) and not invited
-    entry = _rebound(call, entry, namespace, Decision.PRIVATE if is_private else Decision.SHARED)
+    personal = before.personal
+    previous = entry.sharing.chosen(personal)
+    old = continued_by_binding(entry, node.projects.current, personal, namespace)
+    entry = _bound(call, entry, namespace, is_offered=bool(invited))
+    if old:
+        entry = continued(_bound(call, old, namespace, is_offered=bool(invited)), entry, personal)
     if dry_run:
         layout = node.relocator.layout_of(entry)
         return ProjectStatus(
             namespace=namespace,
             partners=_partners(node, namespace),
             invited=invited,
+            continues=old.name if old else "",
+            ends_with=[] if namespace == previous else _partners(node, previous),
             preview=await preview_of(call, layout, with_present=False),
         )
     await _extend_agents(call, before.personal, namespace)
@@ -268,24 +283,12 @@ async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus
     if not node.access.is_private(personal):
         hint = "set `namespace` in config.toml to a private namespace, and restart the node"
         raise NotPermitted(f"all of {personal} is shared", hint=hint)
-    current = chosen_namespace(entry, personal)
-    own = [
-        name for name in (f"{personal}/{entry.name}", *entry.former) if name not in entry.borrowed
-    ]
-    for namespace in dict.fromkeys((current, *own)):
+    sharing = entry.sharing
+    for namespace in dict.fromkeys((sharing.chosen(personal), *sharing.own_namespaces(personal))):
         await cancel_offers(node, namespace)
-    # Only the machine that made an invite can cancel it, and a restore loses its record.
-    is_known = entry.is_decided_here and entry.changed_ms >= node.projects.restored_ms
-    may_be_offered = entry.decision == Decision.SHARED and not is_known
-    if is_own(node, personal, current) and not may_be_offered:
-        return await _relocate(call, _rebound(call, entry, current, Decision.PRIVATE), is_stop=True)
-    free = (name for name in own if name not in (current, *entry.left))
-    namespace = next((name for name in free if is_own(node, personal, name)), "")
-    if project_named(call, entry.name).notice:
-        namespace = f"{personal}/{entry.name}{PRIVATE_SUFFIX}"
-    namespace = namespace or node.projects.unused_namespace(personal, entry.name)
-    entry = _rebound(call, entry, namespace, Decision.PRIVATE, was_shared=True)
-    return await _relocate(call, entry, is_stop=True)
+    unused = node.projects.unused_namespace(personal, entry.name)
+    stopped = stop(sharing, _facts(call), unused, call.now_ms)
+    return await _relocate(call, entry._replace(sharing=stopped), is_stop=True)
 
 
 @operation()
@@ -302,51 +305,16 @@ def _with_founder(node: Node, entry: Entry, founder: str) -> Entry:
     require_record_name(founder)
     if founder in org_names(node).values():
         raise ConfigError(f"{founder} is a member's name", hint="choose another with --as")
-    return entry._replace(founder=founder)
+    return entry._replace(sharing=entry.sharing._replace(founder=founder))
 
 
-def _rebound(
-    call: Call, entry: Entry, namespace: str, decision: str, *, was_shared: bool = False
-) -> Entry:
-    """The entry after a decision. A private namespace stays readable, for what stays there."""
-    node = call.node
-    personal = call.default_namespace
-    previous = chosen_namespace(entry, personal)
-    names = {*entry.other_names}
-    left = {*entry.left}
-    former = {*entry.former}
-    stopped = entry.stopped or next((name for name in entry.uncopied if name in left), "")
-    if previous != namespace and is_own(node, personal, previous) and not was_shared:
-        names.add(previous.removeprefix(f"{personal}/"))
-        former.add(previous)
-    elif previous != namespace:
-        left.add(previous)
-        stopped = previous
-    borrowed = {name for name in (previous, namespace) if _is_another_projects(call, entry, name)}
-    if borrowed == {namespace} != {previous} and not entry.borrowed:
-        entry = entry._replace(borrowed_ms=call.now_ms)
-    return entry._replace(
-        bound="" if namespace == f"{personal}/{entry.name}" else namespace,
-        other_names=tuple(sorted(names - {entry.name})),
-        left=tuple(sorted(left - {namespace})),
-        former=tuple(sorted(former)),
-        borrowed=tuple(sorted({*entry.borrowed, *borrowed})),
-        stopped="" if stopped == namespace else stopped,
-        uncopied=tuple(sorted({*entry.uncopied, previous} - {namespace})),
-        changed_ms=max(call.now_ms, entry.changed_ms + 1, node.projects.restored_ms),
-        decision=decision,
-        is_decided_here=True,
-    )
+def _facts(call: Call) -> Facts:
+    return facts_of(call.node, call.default_namespace)
 
 
-def _is_another_projects(call: Call, entry: Entry, namespace: str) -> bool:
-    """Whether hive named a private namespace for another repository, which may have no entry."""
-    personal = call.default_namespace
-    name = namespace.removeprefix(f"{personal}/").partition("/")[0]
-    own_names = entry.name, *entry.other_names
-    is_ours = name in own_names or name.rpartition(".")[0] in own_names
-    is_generated = GENERATED_NAME.fullmatch(name) is not None
-    return is_generated and not is_ours and is_own(call.node, personal, namespace)
+def _bound(call: Call, entry: Entry, namespace: str, *, is_offered: bool) -> Entry:
+    sharing = bind(entry.sharing, _facts(call), namespace, call.now_ms, is_offered=is_offered)
+    return entry._replace(sharing=sharing)
 
 
 async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> ProjectStatus:
@@ -356,7 +324,7 @@ async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> Proje
         call.warnings.append(f"Your other machines were not told of this change: {failure}")
     if is_stop:
         call.warnings += [
-            f"No private copy was made of {what} ({count:,}); they are in {entry.stopped}."
+            f"No private copy was made of {what} ({count:,}); they are in {entry.sharing.stopped}."
             for what, count in plan.staying.items()
         ]
     count = sum(held.delta.header.kind in VERSION_KINDS for held in plan.entries)
@@ -382,13 +350,15 @@ async def _status(call: Call, name: str) -> ProjectStatus:
     ]
     knowledge = RecallFilter(without_kind=MESSAGE_KIND)
     counts = await node.indexer.counts(earlier, knowledge) if earlier else {}
-    chosen = project.paused if project.notice else project.namespace
+    chosen = project.paused if project.is_paused else project.namespace
     return {
         "partners": _partners(node, chosen),
         "invited": await invitees(node, chosen),
         "project": project.name,
+        "state": state_of(entry.sharing, _facts(call)).value,
+        "other_projects": _others_writing(call, entry, chosen),
         "namespace": project.namespace,
-        "is_shared": not is_own(node, project.personal, project.namespace),
+        "is_shared": not _facts(call).is_own(project.namespace),
         "is_off": project.is_off,
         "paused": project.paused,
         "notice": project.notice,
@@ -397,10 +367,10 @@ async def _status(call: Call, name: str) -> ProjectStatus:
         "sources": [
             Source(
                 namespace=namespace,
-                is_private=is_own(node, project.personal, namespace),
-                is_main=namespace in (project.namespace, *entry.uncopied),
+                is_private=_facts(call).is_own(namespace),
+                is_main=namespace in (project.namespace, *entry.sharing.uncopied),
             )
-            for namespace in dict.fromkeys((*project.namespaces, *entry.uncopied))
+            for namespace in dict.fromkeys((*project.namespaces, *entry.sharing.uncopied))
         ],
         "private_count": sum(counts.values()),
         "pending_count": node.relocator.pending_count(entry),
@@ -415,8 +385,15 @@ async def _status(call: Call, name: str) -> ProjectStatus:
 
 
 def _founder(node: Node) -> str:
-    named = [each for each in node.projects.entries if each.founder]
-    return max(named, key=lambda each: each.changed_ms).founder if named else ""
+    named = [entry.sharing for entry in node.projects.entries if entry.sharing.founder]
+    return max(named, key=lambda sharing: sharing.changed_ms).founder if named else ""
+
+
+def _others_writing(call: Call, entry: Entry, namespace: str) -> list[str]:
+    """The person's other projects that write in, above or below a namespace."""
+    others = (other for other in call.node.projects.current if other.name not in ("", entry.name))
+    personal = call.default_namespace
+    return [other.name for other in others if overlaps(other.sharing.chosen(personal), namespace)]
 
 
 def _partners(node: Node, namespace: str) -> list[str]:

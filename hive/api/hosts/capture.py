@@ -99,17 +99,17 @@ async def capture(
 
 async def _without_off_periods(call: Call, project: str, items: Sequence[Item]) -> list[Item]:
     """Records the digests of what it leaves out, because a fork can repeat that with new times."""
-    entry = call.node.projects.named(project)
-    if not (entry.is_off or entry.off_periods):
+    switch = call.node.projects.named(project).switch
+    if not (switch.is_off or switch.off_periods):
         return list(items)
     contents = await trio.to_thread.run_sync(lambda: list(map(checked_content, items)))
-    verdicts = said_while_off(entry, [content.created_at_ms for content in contents], call.now_ms)
+    verdicts = said_while_off(switch, [content.created_at_ms for content in contents], call.now_ms)
     kept = []
     exclusions = []
     for item, content, was_off in zip(items, contents, verdicts, strict=True):
         if not was_off:
             kept.append(item)
-        elif content.created_at_ms or entry.is_off:
+        elif content.created_at_ms or switch.is_off:
             await trio.lowlevel.checkpoint()
             digest = history.digest_of(_stored_text(content.text), content.tags)
             exclusions.append(history.exclusion(digest))

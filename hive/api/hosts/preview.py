@@ -10,7 +10,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
-from hive.node.hosts.bindings import PRIVATE_SUFFIX
+from hive.memory.sharing import PRIVATE_SUFFIX
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
 from hive.node.relocation.planning import OTHER_PROJECTS, own_entries, why_never_shared

@@ -46,6 +46,7 @@ class RepositoryId(TypedDict, total=False):
     inode: _Digest
     history: _Digest
     former_origins: Annotated[Sequence[_Digest], Range(0, FORMER_ORIGIN_COUNT_MAX)]
+    written_origin: _Digest
 
 
 class ProjectView(TypedDict):
@@ -60,6 +61,7 @@ class ProjectView(TypedDict):
     left: Annotated[list[str], "Namespaces in which it is no longer shared."]
     founder: Annotated[str, "The person whose organisation is called `home`."]
     is_off: bool
+    is_paused: bool
     paused: Annotated[str, "A shared namespace that it reads, but does not write."]
     notice: Annotated[str, "Why sharing is paused, and how to go on."]
     stall: Annotated[str, "Reports old unsent writes or a changed origin, with the remedy."]
@@ -99,8 +101,9 @@ async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> 
     """Turn installed hosts' tools, hooks and capture off or on for a repository, on this node."""
     entry = await open_entry(call, repository)
     clone = Repository(**repository).clone
-    entry = entry.turned_off(clone, call.now_ms) if is_off else entry.turned_on(call.now_ms)
-    await call.node.projects.put(entry)
+    switch = entry.switch
+    switch = switch.turned_off(clone, call.now_ms) if is_off else switch.turned_on(call.now_ms)
+    await call.node.projects.put(entry._replace(switch=switch))
     return project_view(call, entry.name)
 
 
@@ -155,6 +158,7 @@ def project_view(call: Call, name: str) -> ProjectView:
         "left": list(found.left),
         "founder": found.founder,
         "is_off": found.is_off,
+        "is_paused": found.is_paused,
         "paused": found.paused,
         "notice": found.notice,
         "stall": stall_notice(call, found),

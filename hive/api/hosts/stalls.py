@@ -6,7 +6,7 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
 from hive.memory.projects import UNNAMED_ORG, Project
-from hive.node.hosts.bindings import chosen_namespace
+from hive.node.hosts.continuation import predecessors
 from hive.node.node import Node
 from hive.transport.addresses import format_address
 from hive.trust.capability import RECALL
@@ -68,7 +68,7 @@ def _contacts(node: Node, namespace: str) -> list[PartnerContact]:
 def stall_notice(call: Call, project: Project) -> str:
     """Empty if nothing is wrong."""
     return project.name and (
-        _changed_origin(call, project)
+        earlier_project(call, project, unless_read=True)
         or _missed_binding(call, project)
         or _old_writes(call, project)
     )
@@ -79,7 +79,7 @@ def _missed_binding(call: Call, project: Project) -> str:
     node = call.node
     if not node.networking.servers.by_name() or node.identity.issuer_service.is_open:
         return ""
-    if project.notice or node.projects.named(project.name).changed_ms:
+    if project.is_paused or node.projects.named(project.name).sharing.changed_ms:
         return ""
     if node.own.org in node.deliveries.reached_orgs():
         return ""
@@ -99,20 +99,26 @@ def _missed_binding(call: Call, project: Project) -> str:
     return ""
 
 
-def _changed_origin(call: Call, project: Project) -> str:
+def earlier_project(call: Call, project: Project, *, unless_read: bool) -> str:
+    """Offers to continue the project from before a change of origin or disk, until a decision."""
     projects = call.node.projects
     entry = projects.named(project.name)
-    if not entry.previous_origin or entry.changed_ms:
-        return ""
-    previous = next((old for old in projects.current if old.origin == entry.previous_origin), None)
-    namespace = chosen_namespace(previous, project.personal) if previous else ""
-    if not (namespace and _may_read(call, namespace)):
-        return ""
-    return (
-        "This repository's origin has changed, so it is a new, private project. Its earlier "
-        f"memories are in {namespace}. In the repository, `hive mcp share --namespace {namespace}` "
-        "continues there, and `hive mcp share --undo` keeps the new project."
-    )
+    for old in () if entry.sharing.changed_ms else predecessors(entry, projects.current):
+        namespace = old.sharing.chosen(project.personal)
+        is_read = namespace in project.read_namespaces
+        if old.identity.origin:
+            cause = "This repository's origin has changed"
+        elif (is_read and unless_read) or not (is_read or old.sharing.changed_ms):
+            continue
+        else:
+            cause = "This repository was copied or moved to another disk"
+        if _may_read(call, namespace):
+            return (
+                f"{cause}, so it is a new, private project. Its earlier memories are in "
+                f"{namespace}. In the repository, `hive mcp share --namespace {namespace}` "
+                "continues there, and `hive mcp share --undo` keeps the new project."
+            )
+    return ""
 
 
 def _old_writes(call: Call, project: Project) -> str:

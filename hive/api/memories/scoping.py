@@ -27,7 +27,8 @@ def real_namespace(node: Node, name: str) -> str:
     moved = node.settings.real_namespace(name)
     if moved == name or not is_namespace(name) or covers_namespace(COMMONS, name):
         return moved
-    chosen = (place for entry in node.projects.entries for place in (entry.bound, *entry.left))
+    projects = (entry.sharing for entry in node.projects.entries)
+    chosen = (place for sharing in projects for place in (sharing.bound, *sharing.left))
     if any(place and covers_namespace(place, name) for place in chosen):
         return name
     heads = node.store.heads(name) if node.access.is_private(name) else ()

@@ -17,7 +17,7 @@ from hive.errors import HiveError
 from hive.memory.deltas.log import Head
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
-from hive.node.hosts.bindings import Binding, chosen_namespace
+from hive.node.hosts.bindings import Binding
 from hive.node.hosts.repositories import digest_of
 from hive.node.network.servers import Servers
 from hive.node.reporting.logs import Log
@@ -99,8 +99,8 @@ class Deliveries:
         """Asks the partners that are in contact about unconfirmed writes."""
         node = self._node
         try:
-            bound = (entry for entry in node.projects.entries if entry.changed_ms)
-            chosen = (chosen_namespace(entry, node.settings.namespace) for entry in bound)
+            bound = (entry for entry in node.projects.entries if entry.sharing.changed_ms)
+            chosen = (entry.sharing.chosen(node.settings.namespace) for entry in bound)
             if namespaces := list(filter(self._partners, chosen)):
                 async with self._lock:
                     await self._refresh(namespaces)

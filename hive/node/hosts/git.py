@@ -15,6 +15,7 @@ from hive.errors import StateError
 from hive.node.hosts.origins import SshHost
 
 TIMEOUT_S: Final = 10
+_REFLOG_BYTES_MAX: Final = 1_024
 _OVERRIDE: Final = re.compile(r"GIT_(?!CONFIG_)")
 """Variables such as GIT_DIR, with which a parent process chooses a repository for every folder."""
 
@@ -50,6 +51,27 @@ def origin_urls(git: Path) -> tuple[str, str]:
     }
     longest = max(bases, key=len, default="")
     return url, bases.get(longest, "") + url.removeprefix(longest)
+
+
+def first_reflog_entry(git: Path) -> str:
+    """Of HEAD, as a line of the file `logs/HEAD`. Empty before the first commit."""
+    path = git / "logs" / "HEAD"
+    if os.path.isfile(path) and os.access(path, os.R_OK):
+        with path.open("rb") as file:
+            return os.fsdecode(file.readline(_REFLOG_BYTES_MAX)).removesuffix("\n")
+    return _ask_for_first_reflog_entry(git) if os.path.isdir(git / "reftable") else ""
+
+
+def _ask_for_first_reflog_entry(git: Path) -> str:
+    options = "--walk-reflogs", "--no-show-signature", "--date=raw"
+    fields = "--format=%H%x00%gn <%ge>%x00%gd%x00%gs"
+    done = _git(git, f"--git-dir={git}", "log", *options, fields, "HEAD", "--")
+    match done.stdout.rstrip(b"\n").rpartition(b"\n")[2].split(b"\0"):
+        case [commit, person, selector, message]:
+            time = selector.removeprefix(b"HEAD@{").removesuffix(b"}")
+            line = b"%s %s %s %s\t%s" % (b"0" * len(commit), commit, person, time, message)
+            return os.fsdecode(line[:_REFLOG_BYTES_MAX])
+    return ""
 
 
 def ssh_host(alias: str) -> SshHost:

@@ -2,11 +2,11 @@
 
 A repository *has* a project only if it has the project's origin, or is the same git directory.
 Anything weaker, such as a folder's name, a copied history or a reused path, lets it only *read*
-that project's namespace (`Entry.read_names`). Sharing never takes memories from there.
+that project's namespace (`Sharing.read_names`). Sharing never takes memories from there.
 
 Earlier releases reduced some URLs to another digest, and some different repositories to the same
 one. The first repository that is opened with such a digest keeps that project, which
-`Entry.current_origin` records. Any other repository only reads it.
+`Identity.current_origin` records. Any other repository only reads it.
 """
 
 from __future__ import annotations
@@ -14,6 +14,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
+from hive.memory.sharing import Sharing
+from hive.node.hosts.identity import Identity
 from hive.node.hosts.project_table import Entry, derived_name, merged
 from hive.node.hosts.repositories import Repository, digest_of
 
@@ -22,43 +24,66 @@ class KnownProjects(NamedTuple):
     """A node's own and announced entries, and the state of their namespaces."""
 
     entries: Sequence[Entry]
-    is_private: Callable[[Entry], bool]
+    is_private: Callable[[Sharing], bool]
     is_used: Callable[[str], bool]
 
     def identify(self, repository: Repository) -> tuple[Entry, list[Entry]]:
         """The repository's entry, and the entries that it replaces."""
-        unclaimed = self._without_claimed_origins(repository)
-        found = [entry for entry in self.entries if entry.is_for(unclaimed, self.is_private)]
-        found += self._unlisted(unclaimed, found)
-        entry = (self._merged(found) if found else self._new(repository)).at(repository)
-        derived = derived_name(repository)
-        entry = entry._replace(name=entry.name or self._unused_name(repository))
+        repository = self._on_known_route(repository)
+        found = self._entries_for(self._without_claimed_origins(repository))
+        sharing, identity, switch = self._merged(found) if found else self._new(repository)
+        identity = identity.at(repository)
+        sharing = sharing._replace(name=sharing.name or self._unused_name(repository))
         if repository.origin:  # another node may have used the derived name
-            other_names = sorted({*entry.other_names, derived} - {entry.name})
-            entry = entry._replace(other_names=tuple(other_names))
+            sharing = sharing.with_names(derived_name(repository))
         for other in self.entries:  # a clone keeps its switch if its origin changes
-            if repository.clone in other.off_clones:
-                entry = entry.with_switch_of(other)
-            elif repository.clone in other.former_off_clones:
-                entry = entry.with_off_periods(other.off_periods)
-            if repository.clone in other.clones and other not in found:
-                entry = self._after_origin_change(entry, other)
-        return entry.turned_off(repository.clone) if entry.is_off else entry, found
+            if repository.clone in other.switch.off_clones:
+                switch = switch.with_times_of(other.switch)
+            elif repository.clone in other.switch.former_off_clones:
+                switch = switch.with_off_periods(other.switch.off_periods)
+            if repository.clone in other.identity.clones and other not in found:
+                identity = self._after_origin_change(identity, other)
+        if switch.is_off:
+            switch = switch.turned_off(repository.clone)
+        return Entry(sharing, identity, switch), found
 
-    def _after_origin_change(self, entry: Entry, previous: Entry) -> Entry:
+    def _on_known_route(self, repository: Repository) -> Repository:
+        """A clone whose URL is unchanged keeps its origin, wherever an ssh alias leads today."""
+        clone_url = repository.clone_url
+        for known in (entry.identity for entry in self.entries):
+            is_unchanged = repository.clone in known.clones and clone_url in known.clone_urls
+            if is_unchanged and repository.origin not in (known.origin, known.key, *known.aliases):
+                written = repository.written_origin or repository.origin
+                return repository._replace(
+                    origin=known.key, written_origin=written, former_origins=()
+                )
+        return repository
+
+    def _entries_for(self, repository: Repository) -> list[Entry]:
+        """They include those of machines that know the project only by another of its origins."""
+        found = [entry for entry in self.entries if entry.is_for(repository, self.is_private)]
+        if aliases := {key for entry in found for key in entry.identity.aliases}:
+            others = [entry for entry in self.entries if entry not in found]
+            found += [entry for entry in others if entry.identity.key in aliases]
+        return found + self._unlisted(repository, found)
+
+    def _after_origin_change(self, identity: Identity, previous: Entry) -> Identity:
         """Notes where the clone's memories are, unless it has only returned to its old origin."""
-        if entry.origin and previous.previous_origin == entry.origin:
-            return entry
-        is_used = self.is_used(previous.name) or not self.is_private(previous)
-        origin = previous.origin if is_used else previous.previous_origin
-        return entry._replace(previous_origin=origin or entry.previous_origin)
+        if identity.precedes(previous.identity):
+            return identity
+        is_used = self._has_begun(previous.sharing)
+        origin = previous.identity.origin if is_used else previous.identity.previous_origin
+        return identity._replace(previous_origin=origin or identity.previous_origin)
+
+    def _has_begun(self, sharing: Sharing) -> bool:
+        return self.is_used(sharing.name) or not self.is_private(sharing)
 
     def _without_claimed_origins(self, repository: Repository) -> Repository:
         claimed = {
             digest
-            for entry in self.entries
-            if entry.current_origin not in ("", repository.origin)
-            for digest in (entry.origin, entry.current_origin)
+            for known in (entry.identity for entry in self.entries)
+            if known.current_origin not in ("", repository.origin)
+            for digest in (known.origin, known.current_origin)
         }
         free = tuple(digest for digest in repository.former_origins if digest not in claimed)
         released = "" if repository.released_origin in claimed else repository.released_origin
@@ -66,35 +91,39 @@ class KnownProjects(NamedTuple):
 
     def _unlisted(self, repository: Repository, found: Sequence[Entry]) -> list[Entry]:
         """Its projects without an entry: release 0.6 saved none for a derived name."""
-        listed = {name for entry in found for name in (entry.name, *entry.other_names)}
+        listed = {name for entry in found for name in (entry.name, *entry.sharing.other_names)}
         digests = filter(None, dict.fromkeys((repository.origin, *repository.former_origins)))
         possible = (
-            Entry(derived_name(repository._replace(origin=digest)), digest) for digest in digests
+            Entry(Sharing(derived_name(repository._replace(origin=digest))), Identity(digest))
+            for digest in digests
         )
         return [
             entry
             for entry in possible
-            if entry.name not in listed and (self.is_used(entry.name) or not self.is_private(entry))
+            if entry.name not in listed and self._has_begun(entry.sharing)
         ]
 
     def _merged(self, found: Sequence[Entry]) -> Entry:
         """Unless one was bound, a shared name is preferred, so that sharing continues."""
-        ordered = sorted(found, key=lambda entry: not entry.current_origin)
+        ordered = sorted(found, key=lambda entry: not entry.identity.current_origin)
         return merged(ordered, self.is_private)
 
     def _new(self, repository: Repository) -> Entry:
         """It reads the projects that it may continue, and is off if one of them is."""
-        entry = Entry()
+        sharing, identity, switch = Entry()
         for other in self.entries:
-            if other.may_precede(repository):
-                entry = entry.with_switch_of(other)
-                if other.origin or self.is_private(other):
-                    entry = entry.reading(other.name, *other.other_names, *other.read_names)
-        return entry
+            if other.identity.may_precede(repository):
+                switch = switch.with_times_of(other.switch)
+                old = other.sharing
+                if other.identity.origin or self.is_private(old):
+                    sharing = sharing.reading(old.name, *old.other_names, *old.read_names)
+        return Entry(sharing, identity, switch)
 
     def _unused_name(self, repository: Repository) -> str:
         """Without birth times or commits, a reused folder derives its predecessor's name."""
-        taken = {entry.name for entry in self.entries}
+        taken = {
+            name for entry in self.entries for name in (entry.name, *entry.sharing.merged_names)
+        }
         while (name := derived_name(repository)) in taken and not repository.origin:
             repository = repository._replace(inode=digest_of(name))
         return name

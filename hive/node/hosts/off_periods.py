@@ -1,4 +1,4 @@
-"""Finds the messages that may have been said while hive was off.
+"""Records when hive was off for a project, and finds the messages said meanwhile.
 
 Their times decide, because no hook need run while hive is off. A message without a time was said
 at some point between its dated neighbours.
@@ -6,12 +6,70 @@ at some point between its dated neighbours.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
 
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.identity import newest_clones
+
+_OFF_PERIOD_COUNT_MAX: Final = 256
 
 
-def said_while_off(entry: Entry, times_ms: Sequence[int], now_ms: int) -> list[bool]:
+class OffSwitch(NamedTuple):
+    """The effect of `hive mcp off` on one project, on this machine."""
+
+    is_off: bool = False
+    off_clones: tuple[str, ...] = ()
+    """The clones that were seen while it was off. They stay off if their origin changes."""
+    former_off_clones: tuple[str, ...] = ()
+    """Those of earlier periods. They keep `off_periods` if their origin changes."""
+    off_since_ms: int = 0
+    """When it was turned off. Release 0.6 did not record that."""
+    off_periods: tuple[tuple[int, int], ...] = ()
+    """The start and end of each earlier period in which it was off, in ms and in order."""
+
+    def turned_off(self, clone: str, now_ms: int = 0) -> OffSwitch:
+        return self._replace(
+            is_off=True,
+            off_clones=newest_clones(self.off_clones, [clone]),
+            off_since_ms=self.off_since_ms if self.is_off else now_ms,
+        )
+
+    def turned_on(self, now_ms: int) -> OffSwitch:
+        if not self.is_off:
+            return self
+        return self.with_off_periods([(self.off_since_ms, now_ms)])._replace(
+            is_off=False,
+            off_clones=(),
+            former_off_clones=newest_clones(self.former_off_clones, self.off_clones),
+            off_since_ms=0,
+        )
+
+    def with_times_of(self, other: OffSwitch) -> OffSwitch:
+        """Also off whenever the other is or was."""
+        starts = [switch.off_since_ms for switch in (self, other) if switch.is_off]
+        switch = self._replace(is_off=bool(starts), off_since_ms=min(starts, default=0))
+        return switch.with_off_periods(other.off_periods)
+
+    def with_off_periods(self, added: Iterable[tuple[int, int]]) -> OffSwitch:
+        """Above the limit, the oldest periods are joined, so that none is forgotten."""
+        periods = sorted({*self.off_periods, *added})
+        if len(oldest := periods[: 1 - _OFF_PERIOD_COUNT_MAX]) > 1:
+            periods[: len(oldest)] = [(oldest[0][0], max(end for _, end in oldest))]
+        return self._replace(off_periods=tuple(periods))
+
+    def was_off(self, from_ms: int, to_ms: int) -> bool:
+        """Whether an earlier period overlaps this time."""
+        return any(start <= to_ms and from_ms < end for start, end in self.off_periods)
+
+    def including(self, other: OffSwitch) -> OffSwitch:
+        """With the times and clones from another record of the same project."""
+        return self.with_times_of(other)._replace(
+            off_clones=newest_clones(self.off_clones, other.off_clones),
+            former_off_clones=newest_clones(self.former_off_clones, other.former_off_clones),
+        )
+
+
+def said_while_off(switch: OffSwitch, times_ms: Sequence[int], now_ms: int) -> list[bool]:
     """For each message of a conversation, in order. A time of 0 is unknown."""
     earliest = [0]
     for time_ms in times_ms:
@@ -20,7 +78,7 @@ def said_while_off(entry: Entry, times_ms: Sequence[int], now_ms: int) -> list[b
     for time_ms in reversed(times_ms):
         latest.append(_end_of(time_ms) if time_ms else latest[-1])
     spans = zip(earliest[1:], reversed(latest[1:]), strict=True)
-    return [entry.is_off or entry.was_off(min(span), max(span)) for span in spans]
+    return [switch.is_off or switch.was_off(min(span), max(span)) for span in spans]
 
 
 def _end_of(time_ms: int) -> int:

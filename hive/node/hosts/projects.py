@@ -22,14 +22,15 @@ from hive.errors import HiveError, StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
+from hive.memory.sharing import Sharing, after_move
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.home import Home
+from hive.node.hosts.continuation import next_repair
 from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import (
     RELEASED_FILE,
-    Decision,
     Entry,
     decode_entries,
     encode_entries,
@@ -106,13 +107,18 @@ class Projects:
 
     def named(self, name: str) -> Entry:
         """The entry of a project; a default one if it needs none."""
-        found = [entry for entry in (*self.entries, *self.current) if name and entry.name == name]
-        return merged(found) if found else Entry(name)
+        found = [
+            entry
+            for entry in (*self.entries, *self.current)
+            if name and entry.sharing.includes(name)
+        ]
+        return merged(found) if found else Entry(Sharing(name))
 
     async def start(self) -> None:
-        """Imports the projects of release 0.5, so that the next backup has them."""
+        """Converts the projects of earlier releases, so that the next backup has them."""
         try:
             await self._import_released()
+            await self._repair_doubles()
         except HiveError as error:  # `open` tries again, and reports it to the host
             self._node.log.write("warning", "projects_not_imported", reason=str(error))
 
@@ -120,16 +126,20 @@ class Projects:
         """The repository's entry. It is saved if the table has room."""
         async with self._lock:
             await self._import_released()
+            await self._repair_doubles()
             known = KnownProjects(
-                [*self.entries, *(entry for entry in self._announcements() if entry.origin)],
+                [
+                    *self.entries,
+                    *(entry for entry in self._announcements() if entry.identity.origin),
+                ],
                 partial(self._is_private, personal),
                 partial(self._is_used, personal),
             )
             entry, replaced = known.identify(repository)
             if self._reads_folder_name(entry, repository, personal):
-                entry = entry.reading(repository.folder)
+                entry = entry._replace(sharing=entry.sharing.reading(repository.folder))
             own = [old for old in self.entries if old in replaced]
-            is_needed = own or entry.is_off or entry.needs_announcing
+            is_needed = own or entry.switch.is_off or entry.needs_announcing
             if own != [entry] and (is_needed or len(self.entries) < AUTOMATIC_COUNT_MAX):
                 others = (old for old in self.entries if old not in own)
                 await self._save([*(old.without_clone(repository.clone) for old in others), entry])
@@ -138,8 +148,17 @@ class Projects:
     async def put(self, entry: Entry) -> None:
         """Saves a change to an entry that `open` returned."""
         async with self._lock:
-            others = [each for each in self.entries if each.name != entry.name]
-            await self._save([*others, entry])
+            await self._put(entry)
+
+    async def _put(self, entry: Entry) -> None:
+        others = [old for old in self.entries if not entry.sharing.includes(old.name)]
+        await self._save([*others, entry])
+
+    async def _repair_doubles(self) -> None:
+        for _ in range(sum(bool(entry.identity.previous_origin) for entry in self.entries)):
+            if (repaired := next_repair(self.current, self._node.settings.namespace)) is None:
+                return
+            await self._put(repaired)
 
     async def remove(self, is_unwanted: Callable[[Entry], bool]) -> bool:
         """Returns whether any entry was removed."""
@@ -153,36 +172,23 @@ class Projects:
         """Takes the table of a home that moves. What it had shared is private after the move."""
         await old._import_released()
         personal = renamed(old._node.settings.namespace)
-
-        def carried(entry: Entry) -> Entry:
-            bound = entry.bound and renamed(entry.bound)
-            # A shared namespace and the project's own can get the same name.
-            left = tuple(
-                name
-                for name in map(renamed, entry.left)
-                if name != (bound or f"{personal}/{entry.name}")
-            )
-            stopped = entry.stopped and renamed(entry.stopped)
-            return entry._replace(
-                bound=bound,
-                left=left,
-                stopped=stopped if stopped in left else "",
-                uncopied=tuple(map(renamed, entry.uncopied)),
-                former=tuple(map(renamed, entry.former)),
-                borrowed=tuple(map(renamed, entry.borrowed)),
-                decision=Decision.PRIVATE if entry.changed_ms else "",
-                founder="",
-            )
-
-        await self._save(list(map(carried, dict.fromkeys((*old.entries, *old.current)))))
+        entries = dict.fromkeys((*old.entries, *old.current))
+        await self._save(
+            [
+                entry._replace(sharing=after_move(entry.sharing, personal, renamed))
+                for entry in entries
+            ]
+        )
 
     def unannounced(self) -> list[str]:
         """The text of each announcement that this person's other nodes still need."""
         known, federation = self._announcements(), self._node.federation.hex()
         return [
-            json.dumps({"federation": federation, **each.announced.to_row()})
-            for each in self.entries
-            if each.needs_announcing and each.announced not in known
+            json.dumps({"federation": federation, **announcement.to_row()})
+            for entry in self.entries
+            if entry.needs_announcing
+            for announcement in entry.announcements
+            if announcement not in known
         ]
 
     def unused_namespace(self, personal: str, name: str) -> str:
@@ -195,9 +201,10 @@ class Projects:
         """Whether it starts to read `PERSONAL/FOLDER`, where earlier set-ups kept a project."""
         name = repository.folder
         has_begun = repository.origin and self._is_used(personal, entry.name)
-        if has_begun or not (self._is_used(personal, name) and self._is_private(personal, entry)):
+        is_private = self._is_private(personal, entry.sharing)
+        if has_begun or not (is_private and self._is_used(personal, name)):
             return False
-        if any(name in other.read_names for other in self.entries):
+        if any(name in other.sharing.read_names for other in self.entries):
             return False
         return not (self._is_taken(personal, name) or self._began_elsewhere(personal, name))
 
@@ -207,14 +214,14 @@ class Projects:
         if name in (CONVERSATIONS, ANNOUNCEMENTS):
             return True
         return (access.is_private(personal) and not access.is_private(namespace)) or any(
-            name in (each.name, *each.other_names) or namespace in (each.bound, *each.left)
-            for each in (*self.entries, *self._announcements())
+            name in (other.name, *other.other_names) or namespace in (other.bound, *other.left)
+            for other in (entry.sharing for entry in (*self.entries, *self._announcements()))
         )
 
-    def _is_private(self, personal: str, entry: Entry) -> bool:
+    def _is_private(self, personal: str, sharing: Sharing) -> bool:
         access = self._node.access
-        is_private = access.is_private(f"{personal}/{entry.name}".rstrip("/"))
-        return not entry.bound and (is_private or not access.is_private(personal))
+        is_private = access.is_private(f"{personal}/{sharing.name}".rstrip("/"))
+        return not sharing.bound and (is_private or not access.is_private(personal))
 
     def _is_used(self, personal: str, name: str) -> bool:
         places = f"{personal}/{name}", f"{personal}/{CONVERSATIONS}/{name}"
@@ -243,7 +250,8 @@ class Projects:
             live = (each.delta for each in stored if each.state is State.LIVE)
             contents = (views.content_in(each) for each in live if self._is_ours(each.header))
             found = filter(None, (self._parse(each.text) for each in contents if each))
-            self._announced = sorted(found, key=lambda each: -each.changed_ms)[:ENTRY_COUNT_MAX]
+            self._announced = sorted(found, key=lambda entry: -entry.sharing.changed_ms)
+            del self._announced[ENTRY_COUNT_MAX:]
             self._announced_heads = ids
             self._current = None
         self._announced_row = row
@@ -257,7 +265,7 @@ class Projects:
             self._node.log.write("warning", "project_announcement_invalid", reason=str(error))
             return None
         is_current = row.get("federation") == self._node.federation.hex()
-        return entry.announced if is_current and (entry.origin or entry.name) else None
+        return entry.announced if is_current and (entry.identity.origin or entry.name) else None
 
     async def _import_released(self) -> None:
         """A name that two repositories had stays with the first. The other only reads there."""
@@ -265,13 +273,15 @@ class Projects:
         if not (file := node.home.path / RELEASED_FILE).exists():
             return
         entries = list(self.entries)
-        for each in await trio.to_thread.run_sync(released_entries, node.home.path):
-            namesakes = [x.origin for x in entries if x.name == each.name and x.origin]
-            is_second = bool(namesakes) and each.origin not in namesakes
-            if is_second or self._began_elsewhere(node.settings.namespace, each.name):
-                entries.append(each._replace(name="", other_names=(each.name,)))
+        for entry in await trio.to_thread.run_sync(released_entries, node.home.path):
+            origins = {other.identity.origin for other in entries if other.name == entry.name} - {
+                ""
+            }
+            is_second = bool(origins) and entry.identity.origin not in origins
+            if is_second or self._began_elsewhere(node.settings.namespace, entry.name):
+                entries.append(entry._replace(sharing=Sharing(other_names=(entry.name,))))
             else:
-                entries.append(each)
+                entries.append(entry)
         await self._save(list(dict.fromkeys(entries)))
         if not node.store.is_read_only:
             file.unlink(missing_ok=True)

@@ -15,8 +15,20 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
-from hive.node.hosts.git import UnreadableRepository, git_directory, origin_urls, ssh_host
-from hive.node.hosts.origins import canonical_origin, former_origins, parse_remote, released_origin
+from hive.node.hosts.git import (
+    UnreadableRepository,
+    first_reflog_entry,
+    git_directory,
+    origin_urls,
+    ssh_host,
+)
+from hive.node.hosts.origins import (
+    SshHost,
+    canonical_origin,
+    former_origins,
+    parse_remote,
+    released_origin,
+)
 from hive.system import birth_time_ns
 
 NAME_LENGTH_MAX: Final = 56
@@ -42,6 +54,8 @@ class Repository(NamedTuple):
     """Of the first entry of its reflog, which survives a copy."""
     former_origins: Sequence[str] = ()
     """As release 0.6 may have computed it, the likeliest first. Empty if that is `origin`."""
+    written_origin: str = ""
+    """With its ssh alias unresolved. Empty if that is `origin`."""
 
     def as_argument(self) -> dict[str, Any]:
         """Without empty fields, which a node of an earlier release may not know."""
@@ -55,6 +69,16 @@ class Repository(NamedTuple):
     def clone(self) -> str:
         """Identifies this clone on this machine, whatever its origin is."""
         return self.inode or self.path
+
+    @property
+    def clone_url(self) -> str:
+        """Identifies this clone together with its URL as it is written."""
+        return digest_of(f"{self.clone} {self.written_origin or self.origin}")
+
+    @property
+    def key(self) -> str:
+        """The best digest that it has: of its origin, or else of its folder."""
+        return self.origin or self.inode or digest_of(self.path + self.history)
 
 
 def repository_of(folder: str) -> Repository | None:
@@ -83,6 +107,8 @@ def repository_at(git: Path) -> Repository:
     url, expanded = origin_urls(git)
     origin, *former = _origins_of(git, url, expanded, _CLONE_DEPTH_MAX)
     former = list(dict.fromkeys(former)) if set(former) - {origin} else []
+    remote = parse_remote(expanded, SshHost)
+    written = canonical_origin(remote) if remote else origin
     born_ns = birth_time_ns(git) if git.exists() else 0
     return Repository(
         name=segment_of(origin.rpartition("/")[2]) if origin else folder,
@@ -91,8 +117,9 @@ def repository_at(git: Path) -> Repository:
         origin=digest_of(origin),
         released_origin=digest_of(released_origin(url)),
         inode=digest_of(f"{git.stat().st_ino}:{born_ns}") if born_ns else "",
-        history=digest_of(_first_reflog_entry(git)),
+        history=digest_of(first_reflog_entry(git)),
         former_origins=tuple(map(digest_of, former)),
+        written_origin="" if written == origin else digest_of(written),
     )
 
 
@@ -127,11 +154,3 @@ def _origins_of(git: Path, url: str, expanded: str, depth: int) -> list[str]:
             if inner and (inherited := _origins_of(inner, *origin_urls(inner), depth - 1))[0]:
                 return inherited
     return [str(source).removesuffix(".git").rstrip("/")]
-
-
-def _first_reflog_entry(git: Path) -> str:
-    path = git / "logs" / "HEAD"
-    if not (os.path.isfile(path) and os.access(path, os.R_OK)):
-        return ""
-    with path.open("rb") as file:
-        return os.fsdecode(file.readline(1_024)).removesuffix("\n")

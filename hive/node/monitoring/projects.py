@@ -10,9 +10,9 @@ from hive.node.presentation.views import View
 def findings(node: Node) -> list[View]:
     found = []
     for entry in node.projects.current:
-        if notice := project_of(node, entry, node.settings.namespace).notice:
+        if (project := project_of(node, entry, node.settings.namespace)).is_paused:
             remedy = "Run `hive mcp share` in the project's repository."
-            found.append(_finding("sharing_paused", notice, remedy, entry.name))
+            found.append(_finding("sharing_paused", project.notice, remedy, entry.name))
     if failure := node.relocator.failure:
         cause = (
             "A project has changed its namespace, and some of its memories could not be copied or "

@@ -16,6 +16,7 @@ from hive.memory.erasure import subject_requests
 from hive.memory.life_cycle import VERSION_KINDS, BodyState, Life, version_of
 from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated, first_version_elsewhere
+from hive.memory.sharing import Role
 from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.hosts.bindings import Binding
@@ -219,10 +220,10 @@ class CopyFinder:
         policy = access.policies.of(header.namespace)
         if period_ms != policy.active.retention_ms and self.is_local(header):
             return period_ms  # this node's own setting, which says nothing about others' writes
-        if layout.root_of(header.namespace) not in layout.entry.left:
+        if layout.role_of(header.namespace) is not Role.LEFT:
             return policy.active.retention_ms
         # What its other owners decide after the person has left must not end a private memory.
-        left_ms = layout.entry.changed_ms
+        left_ms = layout.sharing.changed_ms
         epochs = [old.epoch for old in policy.versions if 0 < old.activated_at_ms <= left_ms]
         periods = policy.at(max(epochs, default=0)).retention_ms, policy.active.retention_ms
         return max(periods) if all(periods) else 0

@@ -1,24 +1,25 @@
-"""Describes the namespaces in which one project has memories."""
+"""Describes the namespaces in which one project has memories.
+
+Suppose that bob shared `bob/shop` in `ann/shop`, stopped, and now shares it in `commons/shop`. Then
+`home` is `commons/shop`, `earlier` has `bob/shop`, and `closed` has `ann/shop`. A memory from
+`bob/shop/api` is relocated to `commons/shop/api`. If his project `blog` also writes in
+`commons/shop`, that namespace is `joint`.
+"""
 
 from __future__ import annotations
 
-import re
-from collections.abc import Iterable, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Iterable
+from typing import NamedTuple
 
-from hive.node.hosts.bindings import Binding, chosen_namespace, is_own, project_of
-from hive.node.hosts.project_table import Decision, Entry
+from hive.memory.sharing import GENERATED_NAME, Facts, Role, Sharing, State, roles_of, state_of
 from hive.policy.table import overlaps
 from hive.trust.capability import covers_namespace
-
-GENERATED_NAME: Final = re.compile(r".*(-[0-9a-f]{8}|\.\d+|\.private)")
-"""A name that hive made for one repository. A plain one can also hold other notes."""
 
 
 class Layout(NamedTuple):
     """Each namespace includes those below it."""
 
-    entry: Entry
+    sharing: Sharing
     home: str
     """Where its hosts write."""
     is_private: bool
@@ -38,6 +39,21 @@ class Layout(NamedTuple):
     def root_of(self, namespace: str) -> str:
         """Which of `roots` has the namespace; empty if none."""
         return next((root for root in self.roots if covers_namespace(root, namespace)), "")
+
+    def role_of(self, namespace: str) -> Role | None:
+        """None outside the project."""
+        root = self.root_of(namespace)
+        if root in self.closed:
+            return Role.LEFT if root in self.sharing.left else Role.PAUSED
+        if root in self.earlier:
+            return Role.EARLIER
+        return Role.WRITTEN if root else None
+
+    def sources(self, *, is_stop: bool) -> list[str]:
+        """From where a new binding takes memories. A stop leaves private ones where they are."""
+        recent = self.sharing.stopped, *self.sharing.uncopied
+        shared = [name for name in self.closed if name in recent]
+        return shared if is_stop else [*shared, *self.earlier]
 
     def in_home(self, namespace: str) -> str:
         """The namespace at or below `home` that corresponds to one of the project's."""
@@ -70,49 +86,36 @@ class Layout(NamedTuple):
         return -self.roots.index(root) if root else -len(self.roots)
 
 
-def layout_of(node: Binding, entry: Entry, personal: str, entries: Sequence[Entry]) -> Layout:
-    """`entries` are all of the person's projects."""
-    project = project_of(node, entry, personal)
-    home = project.namespace
-    # A stop copies only what is read from the stopped namespace, so that precedes older ones.
-    left = sorted(entry.left, key=lambda name: name != entry.stopped)
-    others = [name for name in dict.fromkeys((*project.namespaces, *left)) if name != home]
-    closed = tuple(
-        name
-        for name in others
-        if name in (project.paused, *entry.left) or not _is_personal(node, personal, name)
-    )
+def layout_of(sharing: Sharing, facts: Facts, projects: Iterable[Sharing]) -> Layout:
+    """`projects` are all of the person's."""
+    personal = facts.personal
+    roles = roles_of(sharing, facts)
+    home, *others = roles
     joint = {
         f"{personal}/{name}": 0
-        for name in entry.other_names
-        if not GENERATED_NAME.fullmatch(name) and f"{personal}/{name}" not in (home, *entry.former)
+        for name in sharing.other_names
+        if not GENERATED_NAME.fullmatch(name)
+        and f"{personal}/{name}" not in (home, *sharing.former)
     }
-    for other in entries:
-        for namespace in _written_by(other, personal) if other.name != entry.name else ():
+    for other in projects:
+        for namespace in () if sharing.includes(other.name) else _written_by(other, personal):
             for root in (root for root in (home, *others) if overlaps(root, namespace)):
                 inner = max(root, namespace, key=len)
                 since_ms = other.borrowed_ms if namespace in other.borrowed else 0
                 joint[inner] = min(since_ms, joint.get(inner, since_ms))
-    joint |= dict.fromkeys(entry.borrowed, 0)
-    is_offered = entry.decision == Decision.SHARED and not project.notice
+    joint |= dict.fromkeys(sharing.borrowed, 0)
     return Layout(
-        entry,
+        sharing,
         home,
-        is_private=is_own(node, personal, home) and not is_offered,
-        earlier=tuple(name for name in others if name not in closed),
-        closed=closed,
+        is_private=facts.is_own(home) and state_of(sharing, facts) is not State.OFFERED,
+        earlier=tuple(name for name in others if roles[name] is Role.EARLIER),
+        closed=tuple(name for name in others if roles[name] is not Role.EARLIER),
         joint=tuple(sorted(joint.items())),
     )
 
 
-def _is_personal(node: Binding, personal: str, namespace: str) -> bool:
-    """Whether a namespace has no more readers than the person's other memories."""
-    access = node.facades.access
-    return access.is_private(namespace) or not access.is_private(personal)
-
-
-def _written_by(entry: Entry, personal: str) -> Iterable[str]:
-    if not entry.name:
+def _written_by(sharing: Sharing, personal: str) -> Iterable[str]:
+    if not sharing.name:
         return ()
-    names = chosen_namespace(entry, personal), f"{personal}/{entry.name}", *entry.former
-    return (name for name in names if name not in entry.left)
+    names = sharing.chosen(personal), f"{personal}/{sharing.name}", *sharing.former
+    return (name for name in names if name not in sharing.left)

@@ -111,7 +111,7 @@ def is_by_person(node: Finding, finder: CopyFinder, header: Header) -> bool:
 
 
 def _is_the_projects(layout: Layout, copies: Copies) -> bool:
-    """What the person shared jointly for two projects stays with both."""
+    """Whether a memory is this project's. A stop also copies those of unknown project."""
     header = min((held.delta.header for held in copies.deltas.values()), key=lambda one: one.hlc)
     root = layout.root_of(header.namespace)
     if root == layout.home or (root in layout.closed and layout.is_private):

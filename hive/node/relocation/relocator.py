@@ -24,10 +24,11 @@ from hive.errors import HiveError
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
+from hive.memory.sharing import Role, finish_copying
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
-from hive.node.hosts.bindings import has_paused
+from hive.node.hosts.bindings import facts_of, has_paused
 from hive.node.hosts.project_table import Entry
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
@@ -74,7 +75,8 @@ class Relocator:
 
     def layout_of(self, entry: Entry) -> Layout:
         node = self._node
-        return layout_of(node, entry, node.settings.namespace, node.projects.current)
+        projects = (other.sharing for other in node.projects.current)
+        return layout_of(entry.sharing, facts_of(node, node.settings.namespace), projects)
 
     def covers(self, namespace: str) -> bool:
         """Whether a namespace belongs to a project that has several."""
@@ -117,19 +119,18 @@ class Relocator:
     def holds_back(self, queued: Queued) -> bool:
         """Whether a write was queued after another machine had stopped sharing its namespace."""
         for entry in () if queued.is_forget else self._node.projects.current:
-            if entry.stopped and covers_namespace(entry.stopped, queued.write.namespace):
+            sharing = entry.sharing
+            if sharing.stopped and covers_namespace(sharing.stopped, queued.write.namespace):
                 changed_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
-                was_unaware = changed_ms != entry.changed_ms or queued.at_ms <= learnt_ms
-                if was_unaware and not entry.is_decided_here and queued.at_ms >= entry.changed_ms:
+                was_unaware = changed_ms != sharing.changed_ms or queued.at_ms <= learnt_ms
+                is_late = queued.at_ms >= sharing.changed_ms
+                if was_unaware and is_late and not sharing.is_decided_here:
                     return not self.layout_of(entry).is_joint(queued.write.namespace)
         return False
 
     async def plan(self, layout: Layout, *, is_stop: bool = False) -> planning.Plan:
-        """What `relocate` would take along. A stop leaves private memories where they are."""
-        entry = layout.entry
-        sources = [name for name in layout.closed if name in (entry.stopped, *entry.uncopied)]
-        if not is_stop:
-            sources += layout.earlier
+        """What `relocate` would take along."""
+        sources = layout.sources(is_stop=is_stop)
         return await planning.plan_relocation(self._node, self.finder([layout]), layout, sources)
 
     # Writing.
@@ -210,19 +211,19 @@ class Relocator:
 
     def _current_layouts(self) -> list[Layout]:
         node = self._node
-        personal = node.settings.namespace
-        entries = node.projects.current
+        projects = [entry.sharing for entry in node.projects.current]
+        facts = facts_of(node, node.settings.namespace)
         layouts = (
-            layout_of(node, entry, personal, entries)
-            for entry in entries
-            if entry.name and (entry.changed_ms or has_paused(node, entry, personal))
+            layout_of(sharing, facts, projects)
+            for sharing in projects
+            if sharing.name and (sharing.changed_ms or has_paused(sharing, facts))
         )
         return [layout for layout in layouts if len(layout.roots) > 1]
 
     async def _review_changes(self) -> bool:
         node = self._node
         state = self._state
-        conditions = {layout.entry.name: self._conditions(layout) for layout in self.layouts}
+        conditions = {layout.sharing.name: self._conditions(layout) for layout in self.layouts}
         row = node.store.last_row()
         is_whole = conditions != state.conditions
         if not is_whole and row == self._reviewed_row:
@@ -235,8 +236,8 @@ class Relocator:
         if is_whole:
             ids += [*state.hidden, *state.approved]
             for layout in self.layouts:
-                if state.learnt_ms.get(layout.entry.name, (0, 0))[0] != layout.entry.changed_ms:
-                    state.learnt_ms[layout.entry.name] = layout.entry.changed_ms, _now_ms()
+                if state.learnt_ms.get(layout.sharing.name, (0, 0))[0] != layout.sharing.changed_ms:
+                    state.learnt_ms[layout.sharing.name] = layout.sharing.changed_ms, _now_ms()
                 ids += await self._connect_unlinked(layout)
         for head in () if is_whole else heads:
             for first in range(
@@ -273,7 +274,7 @@ class Relocator:
             for root in layout.roots
         ]
         cut_off = node.store.cut_off_bytes().get(node.own.org, 0)
-        facts = layout[1:], layout.entry.changed_ms, rules, cut_off, node.own.inception
+        facts = layout[1:], layout.sharing.changed_ms, rules, cut_off, node.own.inception
         return digest("hive/relocation-conditions", repr(facts).encode())
 
     async def _connect_unlinked(self, layout: Layout) -> list[bytes]:
@@ -380,7 +381,7 @@ class Relocator:
         if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
             return True
         header = held.delta.header
-        stopped = layout.entry.stopped
+        stopped = layout.sharing.stopped
         if not (layout.is_private and stopped and layout.root_of(header.namespace) == stopped):
             return False
         had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
@@ -410,7 +411,7 @@ class Relocator:
             return
         is_at_home = layout.root_of(memory.namespace) == layout.home
         for namespace, version in left_behind:
-            if not layout.entry.decision and layout.root_of(namespace) in layout.entry.left:
+            if not layout.sharing.decision and layout.role_of(namespace) is Role.LEFT:
                 continue  # release 0.6 stopped it, and an upgrade changes no listing
             is_vacated = layout.root_of(namespace) in layout.earlier and not layout.is_joint(
                 namespace
@@ -461,8 +462,9 @@ class Relocator:
         """Hosts read a stopped namespace until the person's memories there have private copies."""
         projects = self._node.projects
         for entry in list(projects.entries):
-            if entry.uncopied and entry.decision and not self.pending_count(entry):
-                await projects.put(entry._replace(uncopied=()))
+            finished = finish_copying(entry.sharing)
+            if finished != entry.sharing and not self.pending_count(entry):
+                await projects.put(entry._replace(sharing=finished))
                 self.layouts = self._current_layouts()
 
     async def _save(self) -> None:
@@ -480,7 +482,7 @@ class Relocator:
 
 def _approval(layout: Layout) -> tuple[str, int]:
     """An approval holds for one binding, so a later stop or pause cancels it."""
-    return layout.home, layout.entry.changed_ms
+    return layout.home, layout.sharing.changed_ms
 
 
 def _now_ms() -> int:

@@ -27,7 +27,11 @@ class Checks:
     def hosts_on(self, node: str) -> Iterator[Host]:
         for project in self._model.projects:
             if project not in self._model.replicas[node].without_rights:
-                yield Host(self._session, node, project)
+                yield self.host(node, project)
+
+    def host(self, node: str, project: str) -> Host:
+        transfer_count = self._model.replicas[node].transfer_counts[project]
+        return Host(self._session, node, project, transfer_count)
 
     async def check_read(self, host: Host, operation: str = "list") -> None:
         """The host gets each of its person's memories once, and others' only while it shares."""

@@ -40,7 +40,7 @@ async def install_host(world: World, node: str) -> None:
 class Host:
     """A host on a running machine, in a clone of `project` or outside any repository."""
 
-    def __init__(self, session: Session, node: str, project: str) -> None:
+    def __init__(self, session: Session, node: str, project: str, transfer_count: int = 0) -> None:
         self.node = node
         self.project = project
         self.agent = _agent_of(session.world, node)
@@ -49,7 +49,7 @@ class Host:
             "name": project,
             "folder": project,
             "path": digest_of(f"{node}/{project}"),
-            "origin": digest_of(project),
+            "origin": digest_of("new/" * transfer_count + project),
         }
 
     async def call(self, operation: str, **arguments: Any) -> dict[str, Any]:

@@ -8,7 +8,7 @@ lowers it to that of the backup. So the model is exact once a machine has the la
 
 from __future__ import annotations
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
@@ -86,6 +86,8 @@ class Replica:
     """The projects that the person accepted after this second machine had joined."""
     is_off: dict[str, bool] = field(default_factory=dict)
     """By project, the last switch since the machine was restored."""
+    transfer_counts: Counter[str] = field(default_factory=Counter)
+    """By project, how often the clone's origin has changed since the machine was restored."""
     conversations: dict[str, list[dict[str, object]]] = field(default_factory=dict)
     """By project, the messages since the machine was restored."""
 
@@ -221,6 +223,7 @@ class SharingModel:
         for memory in forgotten if keeps_forgets else ():
             replica.memories[memory] = replace(replica.knowledge(memory), is_forgotten=True)
         replica.is_off.clear()
+        replica.transfer_counts.clear()
         replica.conversations.clear()
         for machine in self.machines_of(replica.person):
             machine.unconfirmed.update(self.projects)

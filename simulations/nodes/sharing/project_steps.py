@@ -57,6 +57,23 @@ class ProjectSteps:
         shared = [name for name in self._model.decisions[step.org, host.project] if name != PRIVATE]
         return bool(shared) and await self._bind(step, host, shared[-1])
 
+    async def transfer(self, step: Step, host: Host) -> bool:
+        """The clone gets a new origin, and the person continues the project as the hook says."""
+        model = self._model
+        replica = model.replicas[step.node]
+        if step.org in model.former_members or host.project in replica.unconfirmed:
+            return False
+        await self._machines.settle()
+        namespace = await host.namespace()
+        replica.transfer_counts[host.project] += 1
+        host = Host(self._session, step.node, host.project, replica.transfer_counts[host.project])
+        if model.certain_share(replica, host.project):
+            model.share(replica, host.project, namespace, with_history=False)
+        else:
+            model.decide(replica, host.project, PRIVATE)
+        await host.command("project_bind", namespace=namespace)
+        return True
+
     async def _bind(self, step: Step, host: Host, namespace: str) -> bool:
         model = self._model
         first, *others = model.machines_of(step.org)

@@ -56,6 +56,7 @@ class _Runner:
             "project-accept": projects.accept,
             "project-publish": projects.publish,
             "project-resume": projects.resume,
+            "project-transfer": projects.transfer,
             "project-undo": projects.undo,
             "project-off": projects.switch,
             "project-on": projects.switch,
@@ -108,7 +109,7 @@ class _Runner:
         if project is None or project in self._model.replicas[step.node].without_rights:
             return False
         counts = self._session.report.counts
-        host = Host(self._session, step.node, project)
+        host = self._checks.host(step.node, project)
         try:
             has_run = await self._host_steps[step.verb](step, host)
         except Refused as error:

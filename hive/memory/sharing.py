@@ -1,0 +1,467 @@
+"""The state machine of one project's sharing.
+
+`Sharing` records what the person chose, and `Facts` is what a node knows now. Together they give
+the project's `State`, and one `Role` for each of its namespaces. The state itself is not stored,
+because a restore or a partner's grant changes it without a command.
+
+Three rules hold:
+
+- Hosts write where others read only in the state `SHARED`. If the node cannot know that the
+  person's choice still stands, sharing is *paused*: hosts read there, but write privately.
+- Ownership of a namespace cannot be taken back, so a stop moves the project to a private one.
+- A project never loses a namespace, because copies of its memories and their disputes stay there.
+
+For example, bob accepts ann's invite, and later stops:
+
+    event    state      bob/shop   ann/shop
+             PRIVATE    WRITTEN
+    SHARE    SHARED     EARLIER    WRITTEN
+    STOP     STOPPING   WRITTEN    LEFT (read until his memories there are copied)
+    COPIED   PRIVATE    WRITTEN    LEFT
+
+Which repositories have the project is a separate question: see `hive.node.hosts.identity`.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Mapping
+from enum import Enum, StrEnum, auto
+from typing import Final, NamedTuple
+
+from hive.memory.projects import Project
+from hive.trust.capability import covers_namespace
+
+PRIVATE_SUFFIX: Final = ".private"
+"""Ends the name of a namespace that is never shared, so even a restored node can rely on it."""
+GENERATED_NAME: Final = re.compile(r".*(-[0-9a-f]{8}|\.\d+|\.private)")
+"""A name that hive made for one repository. A plain one can also hold other notes."""
+_READ_NAME_COUNT_MAX: Final = 64
+
+
+class State(StrEnum):
+    PRIVATE = auto()
+    OFFERED = auto()
+    """An invite is open, and nobody else has the namespace yet."""
+    SHARED = auto()
+    STOPPING = auto()
+    """Private, but some of the person's memories are still only in the shared namespace."""
+    PAUSED_RESTORED = auto()
+    PAUSED_UNCONFIRMED = auto()
+    PAUSED_AWAITING_MACHINES = auto()
+    PAUSED_AWAITING_PARTNER = auto()
+    PAUSED_DEPARTED = auto()
+
+    @property
+    def is_paused(self) -> bool:
+        return self in _PAUSE_CAUSES
+
+
+class Event(Enum):
+    SHARE = auto()
+    """The person invites somebody, or chooses a namespace that is shared or offered."""
+    STOP = auto()
+    """The person stops sharing, or chooses a private namespace."""
+    COPIED = auto()
+    """The node has relocated the memories."""
+    GRANTED = auto()
+    """Another organisation has gained the project's namespace."""
+    RESTORED = auto()
+    CAUGHT_UP = auto()
+    """A new or restored node has heard from its peers."""
+    DEPARTED = auto()
+    """The person has left the federation, or was expelled."""
+
+
+class Role(Enum):
+    WRITTEN = auto()
+    """Hosts write here. Exactly one namespace has this role."""
+    EARLIER = auto()
+    """Private and still read. Sharing offers its memories."""
+    PAUSED = auto()
+    """Others may receive it. Hosts read it, but do not write."""
+    LEFT = auto()
+    """The project was shared here. Forgets still reach it, and its disputes still count."""
+
+
+_SHARING: Final = (State.OFFERED, State.SHARED)
+_STOPPED: Final = (State.STOPPING, State.PRIVATE)
+_COMMANDS: Final = {Event.SHARE: _SHARING, Event.STOP: _STOPPED}
+_WHILE_PRIVATE: Final = {
+    Event.GRANTED: (State.PAUSED_UNCONFIRMED,),
+    Event.RESTORED: (State.PAUSED_AWAITING_PARTNER,),
+}
+_WHILE_SHARED: Final = {
+    Event.RESTORED: (State.PAUSED_RESTORED,),
+    Event.DEPARTED: (State.PAUSED_DEPARTED, *_STOPPED),
+}
+TRANSITIONS: Final[Mapping[State, Mapping[Event, tuple[State, ...]]]] = {
+    State.PRIVATE: {**_COMMANDS, **_WHILE_PRIVATE},
+    State.STOPPING: {**_COMMANDS, **_WHILE_PRIVATE, Event.COPIED: (State.PRIVATE,)},
+    State.OFFERED: {**_COMMANDS, **_WHILE_SHARED, Event.GRANTED: (State.SHARED,)},
+    State.SHARED: {**_COMMANDS, **_WHILE_SHARED},
+    State.PAUSED_RESTORED: {**_COMMANDS, **_WHILE_SHARED},
+    State.PAUSED_UNCONFIRMED: {**_COMMANDS, Event.DEPARTED: (State.PAUSED_DEPARTED,)},
+    State.PAUSED_AWAITING_MACHINES: {**_COMMANDS, **_WHILE_SHARED, Event.CAUGHT_UP: _SHARING},
+    State.PAUSED_AWAITING_PARTNER: {
+        **_COMMANDS,
+        **_WHILE_PRIVATE,
+        Event.CAUGHT_UP: _STOPPED,
+        Event.DEPARTED: _STOPPED,
+    },
+    State.PAUSED_DEPARTED: {Event.STOP: _STOPPED},
+}
+"""The states to which an event can lead. Any other event leaves the state as it is."""
+
+_PAUSE_CAUSES: Final = {
+    State.PAUSED_RESTORED: "this home was restored, and sharing may have been stopped since",
+    State.PAUSED_UNCONFIRMED: "others receive {namespace}, and you have not confirmed that here",
+    State.PAUSED_AWAITING_MACHINES: (
+        "this machine has yet to hear from your others whether it is still shared"
+    ),
+    State.PAUSED_AWAITING_PARTNER: (
+        "this home was restored, and no partner has yet told it what was shared since"
+    ),
+    State.PAUSED_DEPARTED: "you are no longer in its federation: see `hive doctor`",
+}
+
+
+class Decision:
+    """What a person last chose for a project. Records of release 0.6 have neither."""
+
+    SHARED: Final = "shared"
+    PRIVATE: Final = "private"
+
+
+class Sharing(NamedTuple):
+    """The stored record. A *name* is relative to the personal namespace."""
+
+    name: str = ""
+    """Empty until the repository is next used, which derives it."""
+    other_names: tuple[str, ...] = ()
+    """Further names under which it has memories."""
+    merged_names: tuple[str, ...] = ()
+    """The names of the projects that were merged into this one, with its own."""
+    read_names: tuple[str, ...] = ()
+    """Names that it reads although they are not its own. Sharing takes nothing from them."""
+    bound: str = ""
+    """The chosen namespace, if that is not the one with its name."""
+    decision: str = ""
+    changed_ms: int = 0
+    """When it was last bound. Among a person's nodes, the latest change wins."""
+    is_decided_here: bool = False
+    founder: str = ""
+    """The person whose organisation is called `home`, as an invite named them."""
+    left: tuple[str, ...] = ()
+    stopped: str = ""
+    """The last of `left`. The person's late writes there follow into a private namespace."""
+    former: tuple[str, ...] = ()
+    """The private namespaces in which it has written before."""
+    uncopied: tuple[str, ...] = ()
+    """Former namespaces whose memories this node has yet to relocate."""
+    borrowed: tuple[str, ...] = ()
+    """Other projects' private namespaces to which it was bound."""
+    borrowed_ms: int = 0
+    """When that first happened."""
+
+    def chosen(self, personal: str) -> str:
+        """Where the project writes unless sharing is paused."""
+        return self.bound or f"{personal}/{self.name}".rstrip("/")
+
+    def own_namespaces(self, personal: str) -> list[str]:
+        """Those to which a stop can return, if they are still private."""
+        names = (f"{personal}/{self.name}", *self.former)
+        return [name for name in names if name not in self.borrowed]
+
+    def includes(self, name: str) -> bool:
+        """Whether a project's name means this project."""
+        return name == self.name or name in self.merged_names
+
+    def reading(self, *names: str) -> Sharing:
+        read_names = tuple(filter(None, dict.fromkeys((*self.read_names, *names))))
+        return self._replace(read_names=read_names[-_READ_NAME_COUNT_MAX:])
+
+    def with_names(self, *names: str) -> Sharing:
+        return self._replace(other_names=_union(self.other_names, names, without=self.name))
+
+    @property
+    def announced(self) -> Sharing:
+        """Without what concerns only this machine."""
+        return self._replace(uncopied=(), read_names=(), is_decided_here=False)
+
+
+class Facts(NamedTuple):
+    """What a node knows. The functions only read."""
+
+    personal: str
+    is_private: Callable[[str], bool]
+    """Whether no other organisation receives a namespace."""
+    is_used: Callable[[str], bool]
+    """Whether a namespace has stored or queued writes."""
+    restored_ms: int
+    """Decisions before this time may have been changed without this node's knowledge."""
+    has_departed: bool
+    awaits_machines: Callable[[], bool]
+    """Whether the node is new, and may lack decisions of the person's other machines."""
+    awaits_partner: Callable[[], bool]
+    """Whether the node was restored, and may lack grants."""
+
+    def is_own(self, namespace: str) -> bool:
+        """Whether a namespace is one person's: private, and below their personal one."""
+        return covers_namespace(self.personal, namespace) and self.is_private(namespace)
+
+
+# The state, and what follows from it.
+
+
+def state_of(sharing: Sharing, facts: Facts) -> State:
+    # A pause needs a private namespace to write in.
+    if sharing.name and facts.is_private(facts.personal) and (pause := _pause(sharing, facts)):
+        return pause
+    if not facts.is_own(sharing.chosen(facts.personal)):
+        return State.SHARED
+    if sharing.decision == Decision.SHARED and not facts.has_departed:
+        return State.OFFERED
+    return State.STOPPING if sharing.stopped in sharing.uncopied else State.PRIVATE
+
+
+def _pause(sharing: Sharing, facts: Facts) -> State | None:
+    namespace = sharing.chosen(facts.personal)
+    is_exposed = not facts.is_private(namespace)
+    predates_restore = sharing.changed_ms < facts.restored_ms
+    if facts.has_departed:
+        return State.PAUSED_DEPARTED if is_exposed else None
+    if _chose_to_share(sharing, facts):
+        if predates_restore:
+            return State.PAUSED_RESTORED
+        if not sharing.is_decided_here and facts.awaits_machines():
+            return State.PAUSED_AWAITING_MACHINES
+    elif is_exposed:
+        return State.PAUSED_UNCONFIRMED
+    elif predates_restore and facts.awaits_partner() and not namespace.endswith(PRIVATE_SUFFIX):
+        return State.PAUSED_AWAITING_PARTNER
+    return None
+
+
+def _chose_to_share(sharing: Sharing, facts: Facts) -> bool:
+    """A record of release 0.6 has only the time of its last binding."""
+    if sharing.decision:
+        return sharing.decision == Decision.SHARED
+    has_stopped = sharing.left and facts.is_own(sharing.chosen(facts.personal))
+    return bool(sharing.changed_ms) and not has_stopped
+
+
+def _notice(state: State, name: str, namespace: str) -> str:
+    """It names the commands if the pause does not end by itself, and they can end it."""
+    cause = _PAUSE_CAUSES[state].format(namespace=namespace)
+    notice = f"New memories of the project {name} stay private, because {cause}."
+    if Event.CAUGHT_UP in TRANSITIONS[state] or Event.SHARE not in TRANSITIONS[state]:
+        return notice
+    return (
+        f"{notice} In the repository, `hive mcp share --namespace {namespace}` shares them, and "
+        "`hive mcp share --undo` keeps them private."
+    )
+
+
+def project_in(sharing: Sharing, facts: Facts) -> Project:
+    """Where hosts read and write."""
+    personal = facts.personal
+    names = filter(None, dict.fromkeys((sharing.name, *sharing.merged_names)))
+    fallbacks = (name + PRIVATE_SUFFIX for name in names)
+    used = [name for name in fallbacks if facts.is_used(f"{personal}/{name}")]
+    project = Project(
+        personal,
+        sharing.name,
+        bound=sharing.bound,
+        other_names=(*sharing.other_names, *used),
+        read_names=sharing.read_names,
+        left=sharing.left,
+        founder=sharing.founder,
+    )
+    if (state := state_of(sharing, facts)).is_paused:
+        return project._replace(
+            bound=_fallback(sharing, facts),
+            is_paused=True,
+            paused=project.namespace,
+            notice=_notice(state, sharing.name, project.namespace),
+        )
+    if sharing.stopped in sharing.uncopied:  # its own memories are still only there
+        return project._replace(paused=sharing.stopped)
+    return project
+
+
+def _fallback(sharing: Sharing, facts: Facts) -> str:
+    return f"{facts.personal}/{sharing.name}{PRIVATE_SUFFIX}"
+
+
+def roles_of(sharing: Sharing, facts: Facts) -> dict[str, Role]:
+    """The project's own namespaces, the written one first."""
+    project = project_in(sharing, facts)
+    roles = {project.namespace: Role.WRITTEN}
+    # A stop copies only what is read from the stopped namespace, so that precedes older ones.
+    left = sorted(sharing.left, key=lambda name: name != sharing.stopped)
+    for name in (*project.namespaces, *left):
+        has_more_readers = facts.is_private(facts.personal) and not facts.is_private(name)
+        if name in left:
+            roles.setdefault(name, Role.LEFT)
+        elif name == project.paused or has_more_readers:
+            roles.setdefault(name, Role.PAUSED)
+        else:
+            roles.setdefault(name, Role.EARLIER)
+    return roles
+
+
+# Transitions.
+
+
+def bind(
+    sharing: Sharing, facts: Facts, namespace: str, now_ms: int, *, is_offered: bool
+) -> Sharing:
+    """The person chooses a namespace: `SHARE`, or `STOP` if it is private and not offered."""
+    is_private = facts.is_own(namespace) and not is_offered
+    leaves = not facts.is_own(sharing.chosen(facts.personal))
+    decision = Decision.PRIVATE if is_private else Decision.SHARED
+    return _decide(sharing, facts, namespace, decision, now_ms, leaves=leaves)
+
+
+def stop(sharing: Sharing, facts: Facts, unused: str, now_ms: int) -> Sharing:
+    """`STOP`, after this node has cancelled its invites. `unused` is a new private namespace."""
+    current = sharing.chosen(facts.personal)
+    # Only the machine that made an invite can cancel it, and a restore loses its record.
+    is_known = sharing.is_decided_here and sharing.changed_ms >= facts.restored_ms
+    may_be_offered = sharing.decision == Decision.SHARED and not is_known
+    if facts.is_own(current) and not may_be_offered:
+        namespace = current
+    elif state_of(sharing, facts).is_paused:
+        namespace = _fallback(sharing, facts)
+    else:
+        own = filter(facts.is_own, sharing.own_namespaces(facts.personal))
+        namespace = next((name for name in own if name not in (current, *sharing.left)), unused)
+    return _decide(sharing, facts, namespace, Decision.PRIVATE, now_ms, leaves=True)
+
+
+def finish_copying(sharing: Sharing) -> Sharing:
+    """`COPIED`. Release 0.6 approved no copies, so its records wait for the next command."""
+    return sharing._replace(uncopied=()) if sharing.decision else sharing
+
+
+def _decide(
+    sharing: Sharing, facts: Facts, namespace: str, decision: str, now_ms: int, *, leaves: bool
+) -> Sharing:
+    """The previous namespace becomes `LEFT` if the project `leaves` it, and else `EARLIER`."""
+    personal = facts.personal
+    previous = sharing.chosen(personal)
+    borrowed = {name for name in (previous, namespace) if _is_borrowed(sharing, facts, name)}
+    if namespace in borrowed and previous not in borrowed and not sharing.borrowed:
+        sharing = sharing._replace(borrowed_ms=now_ms)
+    left = sharing.left
+    stopped = sharing.stopped or next((name for name in sharing.uncopied if name in left), "")
+    if previous != namespace and leaves:
+        left = (*left, previous)
+        stopped = previous
+    elif previous != namespace:
+        sharing = _with_former(sharing, personal, previous)
+    return sharing._replace(
+        bound="" if namespace == f"{personal}/{sharing.name}" else namespace,
+        left=_union(left, without=namespace),
+        borrowed=_union(sharing.borrowed, borrowed),
+        stopped="" if stopped == namespace else stopped,
+        uncopied=_union(sharing.uncopied, [previous], without=namespace),
+        changed_ms=max(now_ms, sharing.changed_ms + 1, facts.restored_ms),
+        decision=decision,
+        is_decided_here=True,
+    )
+
+
+def _with_former(sharing: Sharing, personal: str, namespace: str) -> Sharing:
+    named = sharing.with_names(namespace.removeprefix(f"{personal}/"))
+    return named._replace(former=_union(sharing.former, [namespace]))
+
+
+def _is_borrowed(sharing: Sharing, facts: Facts, namespace: str) -> bool:
+    """Whether hive named a private namespace for another repository, which may have no entry."""
+    name = namespace.removeprefix(f"{facts.personal}/").partition("/")[0]
+    own_names = sharing.name, *sharing.other_names
+    is_ours = name in own_names or name.rpartition(".")[0] in own_names
+    return bool(GENERATED_NAME.fullmatch(name)) and not is_ours and facts.is_own(namespace)
+
+
+def after_move(sharing: Sharing, personal: str, renamed: Callable[[str], str]) -> Sharing:
+    """The record in the home's new federation, where nothing is shared yet."""
+    bound = sharing.bound and renamed(sharing.bound)
+    # A shared namespace and the project's own can get the same name.
+    left = _union(map(renamed, sharing.left), without=bound or f"{personal}/{sharing.name}")
+    stopped = sharing.stopped and renamed(sharing.stopped)
+    return sharing._replace(
+        bound=bound,
+        left=left,
+        stopped=stopped if stopped in left else "",
+        uncopied=tuple(map(renamed, sharing.uncopied)),
+        former=tuple(map(renamed, sharing.former)),
+        borrowed=tuple(map(renamed, sharing.borrowed)),
+        decision=Decision.PRIVATE if sharing.changed_ms else "",
+        founder="",
+    )
+
+
+# Several records of one project.
+
+
+def reconcile(latest: Sharing, other: Sharing) -> Sharing:
+    """The latest decision, with the names that another machine's or an older record has."""
+    is_unknown = other.bound not in ("", latest.bound, *latest.left, *latest.former)
+    if is_unknown and (other.decision, latest.decision) == (Decision.SHARED, Decision.PRIVATE):
+        # Sharing was stopped on a machine that had not heard of its start.
+        latest = latest._replace(left=(*latest.left, other.bound), stopped=other.bound)
+    latest = latest.reading(*other.read_names).with_names(other.name, *other.other_names)
+    return latest._replace(merged_names=_union(latest.merged_names, other.merged_names))
+
+
+def can_merge_unasked(old: Sharing, new: Sharing, personal: str) -> bool:
+    """Whether `merge` would share no more than before, and end only what the person has stopped."""
+    earlier, latest = sorted((old, new), key=lambda sharing: sharing.changed_ms)
+    namespace = earlier.chosen(personal)
+    is_private = earlier.decision == Decision.PRIVATE or not earlier.changed_ms
+    if latest.uncopied:  # a merge would cancel the approval of those copies
+        return False
+    if latest.decision == Decision.PRIVATE:
+        return is_private or namespace in (latest.chosen(personal), *latest.left)
+    return not is_private and namespace == latest.chosen(personal)
+
+
+def merge(old: Sharing, new: Sharing, personal: str) -> Sharing:
+    """One project with the old name, the latest decision and the namespaces of both.
+
+    Both must have chosen the same namespace, unless they `can_merge_unasked`.
+    """
+    earlier, latest = sorted((old, new), key=lambda sharing: sharing.changed_ms)
+    namespace = latest.chosen(personal)
+    if earlier.chosen(personal) not in (namespace, *latest.left):
+        earlier = _with_former(earlier, personal, earlier.chosen(personal))
+    names = _union(old.merged_names, new.merged_names, [old.name, new.name])
+    own = [f"{personal}/{name}" for name in names]
+    borrowed = _union(
+        name
+        for name in (*old.borrowed, *new.borrowed)
+        if name not in own and name.rpartition(".")[0] not in own
+    )
+    starts_ms = [one.borrowed_ms for one in (old, new) if set(one.borrowed) & set(borrowed)]
+    stopped = latest.stopped or earlier.stopped
+    return latest.reading(*earlier.read_names)._replace(
+        name=old.name,
+        other_names=_union(earlier.other_names, latest.other_names, names, without=old.name),
+        merged_names=names,
+        bound="" if namespace == f"{personal}/{old.name}" else namespace,
+        changed_ms=latest.changed_ms + 1,
+        founder=latest.founder or earlier.founder,
+        left=_union(old.left, new.left, without=namespace),
+        stopped="" if stopped == namespace else stopped,
+        former=_union(earlier.former, latest.former),
+        uncopied=_union(old.uncopied, new.uncopied, without=namespace),
+        borrowed=borrowed,
+        borrowed_ms=min(starts_ms, default=0),
+    )
+
+
+def _union(*lists: Iterable[str], without: str = "") -> tuple[str, ...]:
+    return tuple(sorted({name for names in lists for name in names} - {"", without}))

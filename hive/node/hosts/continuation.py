@@ -1,0 +1,77 @@
+"""Decides when a repository continues a project, so that two entries become one.
+
+A new origin may mean a transfer, or a template that became a client's repository. hive cannot
+tell, so the repository starts a private project. The person continues the old one by choosing its
+namespace. Unrelated repositories that choose one namespace stay two projects.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from hive.memory.sharing import Decision, Sharing, can_merge_unasked, merge
+from hive.node.hosts.project_table import Entry
+
+
+def predecessors(entry: Entry, entries: Sequence[Entry]) -> Iterator[Entry]:
+    """The projects that the repository had under another origin, or may have on another disk."""
+    for old in entries:
+        is_earlier = old.identity.precedes(entry.identity) or _is_copy(entry, old)
+        if is_earlier and old.name and not entry.sharing.includes(old.name):
+            yield old
+
+
+def _is_copy(new: Entry, old: Entry) -> bool:
+    """A copy reads its original, unless that was shared. Only a folder's entry has a history."""
+    history = old.identity.history
+    if not history or new.name in old.sharing.read_names:
+        return False
+    return history == new.identity.history or old.name in new.sharing.read_names
+
+
+def continued_by_binding(
+    entry: Entry, entries: Sequence[Entry], personal: str, namespace: str
+) -> Entry | None:
+    """The project that the repository continues if the person chooses this namespace."""
+    for old in predecessors(entry, entries):
+        resumes = namespace in old.sharing.left or _has_used(entry.sharing, old.sharing, personal)
+        is_private = old.sharing.decision == Decision.PRIVATE or not old.sharing.changed_ms
+        if namespace == old.sharing.chosen(personal) or (resumes and is_private):
+            return old
+    namesakes = (old for old in entries if _is_namesake(old, entry))
+    return next((old for old in namesakes if old.sharing.chosen(personal) == namespace), None)
+
+
+def _is_namesake(old: Entry, new: Entry) -> bool:
+    """A fresh clone of a transferred repository has only its name in common with the old one."""
+    if new.sharing.includes(old.name) or not (old.identity.origin and new.identity.origin):
+        return False
+    return bool(old.repository_name) and old.repository_name == new.repository_name
+
+
+def _has_used(new: Sharing, old: Sharing, personal: str) -> bool:
+    """Whether the new project was ever bound to a namespace of the old one."""
+    namespaces = {old.chosen(personal), *old.left, *old.former}
+    return not namespaces.isdisjoint((new.bound, *new.left, *new.former))
+
+
+def continued(old: Entry, new: Entry, personal: str) -> Entry:
+    return Entry(
+        merge(old.sharing, new.sharing, personal),
+        old.identity.continued_by(new.identity),
+        old.switch.including(new.switch),
+    )
+
+
+def next_repair(entries: Sequence[Entry], personal: str) -> Entry | None:
+    """One entry for the two that release 0.7 kept when a project was continued.
+
+    If that would share more than before, they stay apart until `continued_by_binding` applies.
+    """
+    for new in (entry for entry in entries if entry.identity.previous_origin):
+        for old in predecessors(new, entries):
+            records = old.sharing, new.sharing
+            is_double = old.identity.origin and _has_used(new.sharing, old.sharing, personal)
+            if is_double and can_merge_unasked(*records, personal):
+                return continued(old, new, personal)
+    return None
