@@ -90,7 +90,12 @@ def _key_of(memory: briefing.Memory) -> str:
 
 
 def output_for(event: Event, text: str) -> dict[str, Any]:
-    """The JSON with which the host adds the text to the model's context."""
+    """The JSON with which the host gives the text to the model, and a notice to the person."""
     if event.name in _CURSOR_EVENTS:
         return {"additional_context": text} | ({} if event.prompt is None else {"continue": True})
-    return {"hookSpecificOutput": {"hookEventName": event.name, "additionalContext": text}}
+    context = {"hookEventName": event.name, "additionalContext": text}
+    output: dict[str, Any] = {"hookSpecificOutput": context}
+    if text.startswith(briefing.NOTICE_PREFIX):  # memories only ever follow a heading
+        notice = text.partition("\n")[0].removeprefix(briefing.NOTICE_PREFIX)
+        output["systemMessage"] = f"hive:{notice}"
+    return output

@@ -22,7 +22,7 @@ from hive.client.remote import Remote
 from hive.client.requests import Credentials, Token, credentials_for, is_url
 from hive.errors import ConfigError, TransportError
 from hive.node.layout import CONFIG_FILE, absent, control_socket
-from hive.node.starting import wait_for_start
+from hive.node.starting import require_no_socket, wait_for_start
 from hive.system import exists
 
 if TYPE_CHECKING:
@@ -290,6 +290,9 @@ def _running_node(home: Path, patience_s: float | None, credentials: Credentials
         try:
             return Remote(control_socket(home), patience_s, credentials)
         except (ConnectionRefusedError, FileNotFoundError):  # a killed node leaves its socket
+            return None
+        except PermissionError as error:
+            require_no_socket(home, error)
             return None
 
     if remote := attempt():

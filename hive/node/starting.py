@@ -32,14 +32,27 @@ def announce_node(home: Path) -> Iterator[None]:
 
 
 def is_listening(home: Path) -> bool:
-    """Whether the home's control socket accepts connections."""
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
-        probe.setblocking(False)
-        try:
+    """Whether the home's control socket accepts connections. See `require_no_socket`."""
+    try:
+        with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
+            probe.setblocking(False)
             probe.connect(str(control_socket(home)))
-        except OSError as error:
-            return isinstance(error, BlockingIOError)  # its accept queue is full
+    except PermissionError as error:
+        require_no_socket(home, error)
+        return False
+    except OSError as error:
+        return isinstance(error, BlockingIOError)  # its accept queue is full
     return True
+
+
+def require_no_socket(home: Path, denial: PermissionError) -> None:
+    """After a denied `connect`, raises `TransportError` unless there is nothing to connect to."""
+    if os.path.exists(control_socket(home)):
+        raise TransportError(
+            f"this process may not connect to the node in {home}: {denial.strerror}",
+            hint="a coding agent's sandbox denies sockets: use hive's MCP tools there, or run this "
+            "outside it. Otherwise run hive as the user who owns the home",
+        ) from None
 
 
 def is_starting(home: Path) -> bool:

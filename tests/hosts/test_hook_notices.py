@@ -11,7 +11,10 @@ def hook_lines(project, **event):
     done = project.type("mcp", "hook", stdin=json.dumps({"cwd": str(project.folder), **event}))
     assert done.exit_code == 0, done.output
     output = json.loads(done.stdout or "{}")
-    return output.get("hookSpecificOutput", {}).get("additionalContext", "").splitlines()
+    lines = output.get("hookSpecificOutput", {}).get("additionalContext", "").splitlines()
+    notices = [line.replace(NOTICE_PREFIX, "hive:") for line in lines if NOTICE_PREFIX in line]
+    assert output.get("systemMessage", "").splitlines() == notices
+    return lines
 
 
 def test_the_opening_hook_reports_a_pause_with_or_without_memories(project, monkeypatch):

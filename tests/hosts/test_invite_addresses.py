@@ -5,6 +5,7 @@ from types import SimpleNamespace
 
 import pytest
 import trio
+from trio.testing import MockClock
 
 from cli.start.sharing.contact import reconnect
 from cli.start.sharing.reachability import require_route_to
@@ -79,6 +80,24 @@ def test_a_joiner_passes_over_silent_addresses_and_other_nodes(monkeypatch):
     with pytest.raises(TransportError, match="home: timed out; vpn: timed out") as failure:
         ask("home", "vpn")
     assert "--advertise" in failure.value.hint
+
+
+def test_an_address_that_loses_packets_delays_a_joiner_by_a_quarter_second(monkeypatch):
+    async def exchange(address, payload, proxy):
+        if address != "vpn":
+            await trio.sleep(5)
+            raise TransportError(f"{address}: timed out")
+        return EnrolmentReply(b"sealed", b"").to_body()
+
+    async def ask():
+        letter = EnrolmentLetter(bytes(200))
+        await inviter.ask_inviter(["wifi", "dock", "vpn"], letter, on_answer=answered.append)
+        return trio.current_time()
+
+    answered = []
+    monkeypatch.setattr(inviter, "exchange", exchange)
+    assert trio.run(ask, clock=MockClock(autojump_threshold=0)) == 0.5
+    assert answered == ["vpn"]
 
 
 def test_a_failed_repair_names_the_addresses_and_does_not_block_a_new_project():

@@ -1,5 +1,6 @@
 """Clients wait for a node that is starting. The node's progress is counted in their polls."""
 
+import errno
 import socket
 from contextlib import ExitStack
 from types import SimpleNamespace
@@ -77,3 +78,20 @@ def test_a_node_counts_as_starting_before_it_has_imported_its_modules(tmp_path, 
     monkeypatch.setattr("cli.start.up.run", lambda *arguments: seen.append(is_starting(tmp_path)))
     CliRunner().invoke(main, ["up", "--home", str(tmp_path)], catch_exceptions=False)
     assert seen == [True]
+
+
+@pytest.mark.parametrize("denied", ["__init__", "connect"])
+def test_a_client_in_a_sandbox_fails_at_once_if_a_node_runs(tmp_path, process, monkeypatch, denied):
+    def deny(*_):
+        raise PermissionError(errno.EPERM, "Operation not permitted")
+
+    monkeypatch.setattr(socket.socket, denied, deny)
+    at_third_poll(monkeypatch, lambda: pytest.fail("it waits"))
+    assert not starting.is_listening(tmp_path)
+    control_socket(tmp_path).parent.mkdir(mode=0o700, exist_ok=True)
+    control_socket(tmp_path).touch()
+    with pytest.raises(TransportError, match="may not connect"):
+        connect(tmp_path)
+    for words in (["recall", "pump"], ["mcp", "context"]):
+        done = CliRunner().invoke(main, [*words, "--home", str(tmp_path)])
+        assert "sandbox" in done.stderr

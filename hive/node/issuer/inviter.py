@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from itertools import pairwise
 from typing import Final
 
 import trio
@@ -16,7 +17,9 @@ from hive.transport.tls.proxy import Proxy
 from hive.wire.schema import Record
 
 HEAD_START_S: Final = 1
-"""The delay before each relay is tried, unless the attempts before it have already failed."""
+"""The delay before each relay is tried, unless the attempt before it has already failed."""
+ADDRESS_DELAY_S: Final = 0.25
+"""The same between the inviter's own addresses (RFC 8305)."""
 _DIRECT_HINT: Final = (
     "check that the inviting node is running (`hive up`) and reachable from this machine, as on "
     "one network or VPN; if it has another address, its owner sets that with --advertise and "
@@ -34,6 +37,7 @@ async def ask_inviter(
     message: Record,
     proxy: Proxy | None = None,
     decrypt: Callable[[bytes], object] | None = None,
+    on_answer: Callable[[str], object] = lambda route: None,
 ) -> EnrolmentReply:
     """Returns the first reply of a node that knows the invite. `addresses` may be routes.
 
@@ -41,31 +45,30 @@ async def ask_inviter(
     `decrypt` raises `MalformedFrame` for a forged reply, so that one relay cannot block the others.
     """
     relayed = [route for route in addresses if Route.parse(route).target]
-    direct = [route for route in addresses if route not in relayed]
     failures: dict[str, HiveError] = {}
     replies: list[EnrolmentReply] = []
 
-    async def ask_in_turn(routes: Sequence[str], failed: trio.Event) -> None:
-        for route in routes:
-            try:
-                untrusted = await exchange(route, message.to_body(), proxy=proxy)
-                reply = EnrolmentReply.from_body_untrusted(untrusted)
-                if reply.sealed and decrypt and relayed:
-                    decrypt(reply.sealed)
-            except (TransportError, MalformedFrame) as error:
-                failures[route] = error
-                continue
+    async def ask(route: str, failed: trio.Event) -> None:
+        try:
+            untrusted = await exchange(route, message.to_body(), proxy=proxy)
+            reply = EnrolmentReply.from_body_untrusted(untrusted)
+            if reply.sealed and decrypt and relayed:
+                decrypt(reply.sealed)
+        except (TransportError, MalformedFrame) as error:
+            failures[route] = error
+        else:
             replies.append(reply)
             if reply.sealed:
+                on_answer(route)
                 nursery.cancel_scope.cancel()
-                return
         failed.set()
 
     async with trio.open_nursery() as nursery:
-        for routes in (direct, *([route] for route in relayed)):
+        for route, following in pairwise((*addresses, "")):
             failed = trio.Event()
-            nursery.start_soon(ask_in_turn, routes, failed)
-            with trio.move_on_after(HEAD_START_S):
+            nursery.start_soon(ask, route, failed)
+            is_direct = route not in relayed and following not in relayed
+            with trio.move_on_after(ADDRESS_DELAY_S if is_direct else HEAD_START_S):
                 await failed.wait()
     if replies:
         return max(replies, key=lambda reply: bool(reply.sealed))

@@ -65,6 +65,7 @@ class OrgJoin:
             require_unexpired(invite.not_after_ms, now_ms())
         self._path, self._invite, self._settings, self._place = path, invite, settings, place
         self._proxy = joining_proxy(Home(path), settings.proxy)
+        self._routes = invite_routes(invite.addresses, invite.secret)
         require_ready(custody)
         self._keyring = joining_keyring(Home(path), passphrase)
         make_keys(self._keyring, clocks.entropy, custody)
@@ -94,8 +95,10 @@ class OrgJoin:
             listen = self._settings.listen, self._settings.tls_port
             sealed = await await_inviter(listen, secret, message)
         else:
-            routes = invite_routes(self._invite.addresses, secret)
-            sealed = (await ask_inviter(routes, message, self._proxy, self._decrypt)).sealed
+            reply = await ask_inviter(
+                self._routes, message, self._proxy, self._decrypt, self._prefer
+            )
+            sealed = reply.sealed
         if not sealed:
             raise NotPermitted("the invite is unknown, withdrawn or replaced", hint=_INVITE_AGAIN)
         answer = self._decrypt(sealed)
@@ -108,6 +111,9 @@ class OrgJoin:
                 hint="synchronise both clocks (NTP), then run the same command again",
             )
         return answer
+
+    def _prefer(self, route: str) -> None:
+        self._routes = list(dict.fromkeys((route, *self._routes)))
 
     def _decrypt(self, untrusted: bytes) -> JoinAnswer:
         opened = open_message(self._invite.secret, TO_JOINER, untrusted, len(untrusted))
