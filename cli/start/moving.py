@@ -24,6 +24,7 @@ from hive.moving.switch import KEPT_FOLDER, Switch
 from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
 from hive.node.home import first_settings, initialise
+from hive.node.hosts.aliases import alias_notice
 from hive.transport.addresses import format_address
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
@@ -267,12 +268,9 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig, *, is_brief: boo
             f"Your `{COMMONS}` becomes the private {plan.namespace(COMMONS)}. Afterwards, "
             f"`{COMMONS}` is the federation's, which other organisations read."
         )
-    real = [x for x in plan.offer.shared if x.partition("/")[0] in aliases.keys() - {COMMONS}]
-    if real and not is_brief:
-        lines.append(
-            f"These shared names will still mean your own namespaces: {_some(real)}. To use a "
-            'shared one, add "NAME=NAME" to `namespace_aliases` in config.toml.'
-        )
+    for name in () if is_brief else plan.offer.shared:
+        if name.partition("/")[0] in aliases:
+            lines.append(" ".join(alias_notice(name, plan.namespace(name))))
     if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:
         lines.append(
             f"These agents are not issued again; {plan.default_agent} takes over their memories: "

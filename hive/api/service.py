@@ -24,7 +24,7 @@ from hive.api.calls.strict_interest import interest_notice
 from hive.api.calls.tokens import token_hash
 from hive.api.calls.visibility import await_writes
 from hive.api.durability import acknowledge, conclude_write, require_still_allowed
-from hive.api.memories.scoping import resolve_aliases, resolve_scope
+from hive.api.memories.scoping import alias_warnings, resolve_aliases, resolve_scope
 from hive.api.registry import find_operation, operations
 from hive.errors import (
     ConfigError,
@@ -291,6 +291,9 @@ class Api:
             outbox = NO_OUTBOX
         call = Call(self.node, self._shared, caller, agent, found.read_only, outbox)
         began(call)
+        has_aliases = found.agents and self.node.settings.namespace_aliases
+        hidden = alias_warnings(self.node, found, arguments) if has_aliases else []
+        call.warnings += hidden
         may_be_incomplete = found.is_read and self.node.networking.first_catch_up.is_pending()
         is_brief_read = found.is_read and not found.is_feed
         self._shared.reading_count += is_brief_read
@@ -300,6 +303,7 @@ class Api:
             result = cast("View", await found.handler(call, **resolved))
             result = own_part(result, call.chain.org_name) if call.reads_own_only else result
         except NotFound as error:
+            error.hint = " ".join([*hidden, error.hint]).strip()
             if self.node.settings.strict_interest:
                 error.hint = f"{interest_notice(call, found, named)} {error.hint}".strip()
             if may_be_incomplete:

@@ -14,12 +14,12 @@ import trio
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.pacing import paced_map
-from hive.api.memories.scoping import real_namespace
 from hive.errors import ConfigError, StateError
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
+from hive.node.hosts.aliases import real_namespace
 from hive.node.identity.agent_table import CLIENT, AgentFilter, AgentRow, assertions_of
 from hive.node.identity.agents import NewAgent, require_hours
 from hive.node.identity.records import agent_renewal

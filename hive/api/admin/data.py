@@ -16,9 +16,9 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import from_base64, paced_map
-from hive.api.memories.scoping import real_namespace
 from hive.errors import ConfigError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
+from hive.node.hosts.aliases import real_namespace
 from hive.node.presentation.views import View, absent_count
 from hive.protocol.commands import Import, Imported
 from hive.store.backups.backup import back_up

@@ -31,13 +31,13 @@ from hive.api.calls.call import Call, Caller
 from hive.api.calls.operation import Operation
 from hive.api.durability import acknowledged_ids
 from hive.api.graph.arguments import scope_of
-from hive.api.memories.scoping import real_namespace
 from hive.errors import HiveError, LocalError, Refused, ResourceError
 from hive.graph.index import GraphIndex
 from hive.graph.view import View
 from hive.memory.deltas.audit import Read
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
+from hive.node.hosts.aliases import real_namespace
 from hive.node.memories.admission import is_denial
 from hive.node.node import Node
 from hive.node.runtime.followers.graph_indexer import need_of

@@ -12,27 +12,10 @@ from hive.errors import ConfigError
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.projects import Project
 from hive.memory.scopes import segment_of
+from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
 from hive.node.hosts.bindings import project_of
 from hive.node.node import Node
 from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
-
-
-def real_namespace(node: Node, name: str) -> str:
-    """Resolves a move's alias. Nothing that others offer or write changes the result.
-
-    The alias gives way to a namespace to which the person has bound a project, and to a private one
-    that this node has written in. An alias of `commons` always applies: it keeps what was meant for
-    former partners from the new ones.
-    """
-    moved = node.settings.real_namespace(name)
-    if moved == name or not is_namespace(name) or covers_namespace(COMMONS, name):
-        return moved
-    projects = (entry.sharing for entry in node.projects.entries)
-    chosen = (place for sharing in projects for place in (sharing.bound, *sharing.left))
-    if any(place and covers_namespace(place, name) for place in chosen):
-        return name
-    heads = node.store.heads(name) if node.access.is_private(name) else ()
-    return name if any(head.writer == node.own.inception for head in heads) else moved
 
 
 def require_unambiguous_binding(node: Node, project: Project, namespace: str) -> None:
@@ -75,6 +58,18 @@ def resolve_aliases(node: Node, arguments: dict[str, Any]) -> None:
     for place in ("namespace", "prefix"):
         if name := arguments.get(place):
             arguments[place] = real_namespace(node, name)
+
+
+def alias_warnings(node: Node, operation: Operation, given: Mapping[str, Any]) -> list[str]:
+    """Names the shared namespaces that an alias kept a call from. Every member knows the names."""
+    name = given.get("prefix") or given.get("namespace")
+    if not name or node.settings.real_namespace(name) == name:
+        return []
+    if is_hidden(node, name):
+        hidden = [name]
+    else:
+        hidden = hidden_namespaces(node, name) if operation.place == "prefix" else []
+    return [" ".join(alias_notice(shared, real_namespace(node, shared))) for shared in hidden]
 
 
 def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) -> dict[str, Any]:

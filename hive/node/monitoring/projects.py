@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hive.node.hosts.aliases import alias_notice, hidden_namespaces, real_namespace
 from hive.node.hosts.bindings import project_of
 from hive.node.node import Node
 from hive.node.presentation.views import View
@@ -13,6 +14,10 @@ def findings(node: Node) -> list[View]:
         if (project := project_of(node, entry, node.settings.namespace)).is_paused:
             remedy = "Run `hive mcp share` in the project's repository."
             found.append(_finding("sharing_paused", project.notice, remedy, entry.name))
+    for name in hidden_namespaces(node):
+        cause, remedy = alias_notice(name, real_namespace(node, name))
+        # The person may have declined that namespace, and then nothing needs repair.
+        found.append(_finding("alias_hides_namespace", cause, remedy, name) | {"severity": "info"})
     if failure := node.relocator.failure:
         cause = (
             "A project has changed its namespace, and some of its memories could not be copied or "
