@@ -7,7 +7,10 @@ from typing import Any
 
 import click
 
+from hive.errors import ConfigError
+
 from ..access.revoke import WAIT
+from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.command import command
 from ..common.flags import warn, warn_ignored
 from ..common.inputs import DELTA_ID, NAMESPACE
@@ -86,9 +89,19 @@ def expel(session: Session, name: str, reason: str, wait: int | None, yes: bool)
     others use `hive org approve`. What the organisation has written so far stays valid. Its later
     writes are cut off once the request is approved, so decide promptly.
     """
-    if not yes:
-        session.confirm(f"Expel {name} from the federation? This cannot be undone.")
     options = {"wait_s": wait} if wait else {}
+    if not yes:
+        try:
+            plan = _warned(
+                session.call("org_expel", name=name, reason=reason, dry_run=True, **options)
+            )
+        except ConfigError as error:
+            if not is_unknown_to_node(error):
+                raise
+            warn(f"there is no preview, because {RESTART_HINT}")
+        else:
+            session.say("\n".join(plan["effects"]))
+        session.confirm(f"Expel {name} from the federation? This cannot be undone.")
     done = session.call("org_expel", name=name, reason=reason, **options)
     report(session, done)
 
@@ -119,7 +132,9 @@ def forget(
     """
     wanted = {"name": name, "ids": list(ids), "prefix": namespace or "", "author": agent or ""}
     if not (yes or dry_run):
-        count = len(session.call("org_forget", dry_run=True, **wanted)["targets"])
+        plan = session.call("org_forget", dry_run=True, **wanted)
+        session.warn(plan)
+        count = len(plan["targets"])
         session.confirm(f"Ask to erase {count} deltas of {name} on every node?")
     done = session.call("org_forget", reason=reason, dry_run=dry_run, **wanted)
     session.warn(done)

@@ -17,14 +17,16 @@ TEXT_WIDTH: Final = 60
 _PREFIX: Final = click.option(
     "-n", "--prefix", "--namespace", "prefix", help="Only at or below this namespace."
 )
-_AUTHOR: Final = click.option("--author", help="Only those of the agent with this name or id.")
+_AUTHOR: Final = click.option(
+    "--author", help="Only those of this agent, or of this expelled organisation."
+)
 
 
 def _selection(function: Callable[..., None]) -> Callable[..., None]:
     for option in (
         click.option("--dry-run", is_flag=True, help="Show the entries and change nothing."),
         click.option("-a", "--agent", help="The agent that signs.  [default: the home's agent]"),
-        click.option("--all", is_flag=True, help="Everything that `hive cut-off list` shows."),
+        click.option("--all", is_flag=True, help="All that your organisation wrote."),
         _AUTHOR,
         _PREFIX,
         click.argument("ids", type=DELTA_ID, nargs=-1),
@@ -38,7 +40,8 @@ def cut_off() -> None:
     """List, restore or drop what a revocation, a fork or a new policy cut off.
 
     Such entries are hidden from every answer. Each node that held them keeps them for
-    `cut_off_keep_s` (30 days by default). These commands see only your organisation's.
+    `cut_off_keep_s` (30 days by default). These commands see your organisation's. `list` and
+    `restore` also see those of expelled organisations.
     """
 
 
@@ -125,7 +128,7 @@ def _table(entries: Sequence[Mapping[str, Any]]) -> str:
             each["id"][:12],
             each["kind"],
             each["namespace"],
-            quoted(each["author_name"]),
+            _author(each),
             each["cause"],
             moment(each["kept_until_ms"]),
             (each["restored_as"] or "-")[:12],
@@ -135,6 +138,11 @@ def _table(entries: Sequence[Mapping[str, Any]]) -> str:
     ]
     heading = ("id", "kind", "namespace", "author", "cause", "kept until", "restored as", "text")
     return table([heading, *rows]) if rows else ""
+
+
+def _author(entry: Mapping[str, Any]) -> str:
+    org = entry.get("expelled_org")
+    return quoted(entry["author_name"]) + (f" of {quoted(org)} (expelled)" if org else "")
 
 
 def _targets(body: Mapping[str, Any]) -> str:

@@ -269,7 +269,7 @@ def _described(plan: Plan, switch: Switch, network: NodeConfig, *, is_brief: boo
             f"`{COMMONS}` is the federation's, which other organisations read."
         )
     for name in () if is_brief else plan.offer.shared:
-        if name.partition("/")[0] in aliases:
+        if name.partition("/")[0] in aliases and name != COMMONS:
             lines.append(" ".join(alias_notice(name, plan.namespace(name))))
     if left := [each["name"] for each in survey["agents"] if each["name"] not in plan.agents]:
         lines.append(

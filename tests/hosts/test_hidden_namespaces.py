@@ -31,7 +31,11 @@ def test_results_and_doctor_name_both_namespaces_and_a_remedy_that_works(team):
             assert "warnings" not in await bob.call("remember", text="private", namespace=name)
 
         await restart_with("acme=bell/acme", re.search('"(.*)"', warning)[1])
-        assert "warnings" not in await bob.call("remember", text="shared", namespace=shared)
+        await world.node(bob.node).renewer.renew_what_is_due()
+        rights = [{"prefix": shared, "actions": ["remember"]}]
+        await bob.call("agent_issue", name="scribe", capabilities=rights)
+        done = await bob.call("remember", agent="scribe", text="shared", namespace=shared)
+        assert "warnings" not in done
         assert not await reported()
         await world.settle()
         assert await ann.texts() == ["shared"]

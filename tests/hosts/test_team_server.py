@@ -106,6 +106,82 @@ def test_renewals_reach_a_colleague_who_never_meets_the_founder(with_founder):
             await world.stop(person.node)
 
 
+def test_a_server_restores_what_an_expulsion_cut_off_in_a_project_without_the_founder(with_founder):
+    @with_founder
+    async def _(world):
+        ann = Clone(world, "acme-1")
+        await ann.call("upgrade")
+        hub = await add_server(ann)
+        cy = Clone(world, (await ann.add_colleague("cy")).node, "api")
+        first = await cy.store("zqport 8")
+        await cy.call("update", id=first, text="zqport 9")
+        made = await cy.call("project_invite", name="hub")
+        await world.advance(3)
+        await ann.call("org_approve", name="hub", fingerprint=made["fingerprint"])
+        await hub.gets("zqport 9")
+        await world.stop(cy.node)
+        expel = partial(ann.call, "org_expel", name="cy", reason="compromised", wait_s=1)
+        assert f"does not hold {made['namespace']}" in str((await expel(dry_run=True))["effects"])
+        assert "cy" in (await ann.call("project_status"))["members"]
+        await expel()
+        await world.advance(12)
+        assert not await hub.texts()
+        listed = (await hub.call("cut_off_list"))["entries"]
+        assert [entry["expelled_org"] for entry in listed] == ["cy", "cy"]
+        assert not (await hub.call("cut_off_restore", all=True))["restored_count"]
+        for count in (2, 0):
+            assert (await hub.call("cut_off_restore", author="cy"))["restored_count"] == count
+        (memory,) = (await hub.call("list", prefix=""))["memories"]
+        assert memory["text"] == "zqport 9"
+        await hub.call("forget", ids=[memory["id"]])
+        assert not await hub.has_on_disk("zqport")
+
+
+def test_restoring_an_expelled_members_writes_changes_none_of_the_holders_own(in_world):
+    async def scenario(world):
+        ann, bob, cy = (Clone(world, node) for node in world.names)
+        write = partial(cy.call, "remember", namespace="commons")
+        sealed = (await write(text="sealed"))["id"]
+        await bob.call("remember", text="own value", key="port", namespace="commons")
+        await world.settle()
+        world.partition(ann.node)
+        await write(text="their value", key="port")
+        await cy.call("update", id=sealed, text="late update")
+        await cy.call("kg_invalidate", id=sealed)
+        await world.advance(3)
+        await ann.call("org_expel", name="cora", wait_s=1)
+        await come_to_rest(world)
+        done = await bob.call("cut_off_restore", author="cora")
+        assert "your organisation has its own value" in done["skipped"][0]["reason"]
+        await world.settle()
+        assert await ann.texts() == ["late update", "own value", "sealed"]
+
+    in_world(scenario, names=("acme-1", "bell-1", "cora-1"))
+
+
+def test_a_team_forgets_a_former_members_rule_and_goes_on_without_the_founder(with_founder):
+    @with_founder
+    async def _(world):
+        ann = Clone(world, "acme-1")
+        await ann.call("upgrade")
+        hub = await add_server(ann)
+        rule = await (await ann.add_colleague("bob")).store("Deploy on Fridays")
+        await ann.gets("Deploy on Fridays")
+        await ann.call("org_expel", name="bob", wait_s=1)
+        forget = partial(ann.call, "org_forget", name="bob", ids=[rule])
+        assert "governance log" in (await forget(dry_run=True))["warnings"][0]
+        assert not world.node(ann.node).governance.is_enabled
+        (action,) = (await forget())["actions"]
+        await world.advance(12)
+        await hub.call("policy_approve", id=action["id"])
+        await world.advance(12)
+        assert await ann.texts() == await hub.texts() == []
+        namespace = await ann.namespace()
+        await world.stop(ann.node)
+        await world.advance(50)
+        await hub.call("remember", text="Still writable", namespace=namespace)
+
+
 def test_a_server_gets_only_the_projects_that_it_is_given(with_founder):
     @with_founder
     async def _(world):

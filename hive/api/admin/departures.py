@@ -19,7 +19,7 @@ from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.erasure.forgetting import Reason
 from hive.api.erasure.leftovers import Leftovers
-from hive.api.governance import enable_solo, read_index
+from hive.api.governance import enable_solo, read_index, require_protocol
 from hive.api.memories.versions import version_ids
 from hive.api.policy.actions import policy_action, policy_approve
 from hive.errors import ConfigError, NotPermitted, StateError
@@ -53,9 +53,14 @@ from hive.trust.identity.departures import Departure, departures
 from hive.trust.records import OrgRecord
 from hive.trust.revocation import RETIRED
 from hive.wire.ids import RecordId
+from hive.wire.version import NEW_FORMATS
 
 POLL_S: Final = 0.2
 PAGE_COUNT: Final = 256
+_NEW_LOG: Final = (
+    "the owners' votes need a governance log. With the only root key, this command starts one, "
+    "which cannot be turned off; this node is its only voter, and must run for every approval"
+)
 
 
 @operation(destructive=True)
@@ -64,6 +69,7 @@ async def org_expel(
     name: str,
     reason: Literal["retired", "compromised"] = "retired",
     wait_s: Wait = WAIT_S,
+    dry_run: Annotated[bool, "Only report what it would end and cut off."] = False,
 ) -> View:
     """Ask the root's holders to expel an organisation, and approve if this node can."""
     node, ledger = call.node, call.node.identity.org_requests.ledger
@@ -74,6 +80,9 @@ async def org_expel(
     drafted = await revocations.propose_after_asking(
         node, name, revocations.ORG, reason, revocations.HOLDERS, keep_nothing=False, wait_s=wait_s
     )
+    if dry_run:
+        warnings = [*drafted["warnings"], *warnings]
+        return {"name": name, "effects": _effects(node, org, reason), "warnings": warnings}
     proposal = drafted["proposal"].encode()
     if pages := await trio.to_thread.run_sync(read_pages, proposal):
         # The request carries only the root. This node supplies the pages once it is signed.
@@ -82,6 +91,28 @@ async def org_expel(
     terms = unarmour(PROPOSAL, without_pages(proposal), SEALED_ARMOUR_BYTES_MAX)
     done = await open_request(node, replace(ledger.draft(EXPEL, name), card=terms))
     return done | {"warnings": [*drafted["warnings"], *warnings]}
+
+
+def _effects(node: Node, org: OrgRecord, reason: str) -> list[str]:
+    """What an expulsion ends, for the person who must confirm it."""
+    orgs = node.identity.org_requests.ledger.founded.current_orgs
+    names = sorted({name for signed in orgs for name in signed.record.namespaces})
+    holders = {name: node.access.holders.of(name) for name in names}
+    shared = [name for name in names if org.inception in holders[name] and len(holders[name]) > 1]
+    effects = [f"{org.name} loses access to {', '.join(shared)}."] if shared else []
+    if org.name in node.networking.servers.by_name():
+        effects.append(f"{org.name} is a server: members who meet only through it lose contact.")
+    if unseen := [name for name in shared if node.own.org not in holders[name]]:
+        witnesses = "another holder confirms" if reason == RETIRED else "two other nodes confirm"
+        effects.append(
+            f"This node does not hold {', '.join(unseen)}. What {org.name} wrote there is cut off, "
+            f"unless {witnesses} it now."
+        )
+    effects.append(
+        "Whoever holds what is cut off can read it with `hive cut-off list`, and keep it with "
+        f"`hive cut-off restore --author {org.name}`."
+    )
+    return effects
 
 
 @operation(destructive=True)
@@ -244,14 +275,18 @@ async def org_forget(
         "left": await Leftovers(call).report(found),
         "actions": [],
     }
+    if targets and not node.governance.is_enabled:
+        call.warnings.append(_NEW_LOG)
     if dry_run or not targets:
         return done
-    await enable_solo(node)
-    await read_index(node)
+    if node.governance.is_enabled:
+        await read_index(node)
     if not node.governance.is_upgraded:
         raise StateError(
             "earlier releases would ignore this forget", hint="run `hive upgrade` first"
         )
+    await enable_solo(node)
+    await require_protocol(node, NEW_FORMATS)
     own = Party(node.own.org, node.identity.org_requests.ledger.org_name)
     for namespace, some in targets.items():
         drafts = [for_departed(draft) for _, draft in forgetting(some, reason)]

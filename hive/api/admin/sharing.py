@@ -11,8 +11,6 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Annotated, Final, NotRequired, TypedDict
 
-from hive.api.admin.agents import admit_own
-from hive.api.admin.moving import all_agents
 from hive.api.admin.orgs import GOSSIP_WAIT_S, open_request, org_invite
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
@@ -21,6 +19,7 @@ from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
+from hive.api.hosts.rights import can_grant, extend_agents
 from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
@@ -41,21 +40,14 @@ from hive.node.hosts.privacy import exposure_warnings
 from hive.node.hosts.project_table import Entry
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.node.trust import signing
 from hive.policy.table import overlaps
 from hive.trust.capability import (
-    ALL_ACTIONS,
-    CAPABILITY_COUNT_MAX,
-    ISSUE_AGENT,
     RECALL,
     REMEMBER,
     covers_namespace,
 )
-from hive.trust.identity.issuing import renew_agent
-from hive.trust.links import issuable_of
 from hive.trust.roles import FRESHNESS_SIGNER
 
-_AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
 _POLL_S: Final = 0.1
 
 Founder = Annotated[str, "The person whose organisation is called `home`."]
@@ -270,7 +262,7 @@ async def project_bind(
             ends_with=[] if namespace == previous else _partners(node, previous),
             preview=await preview_of(call, layout, with_present=False),
         )
-    await _extend_agents(call, before.personal, namespace)
+    await _grant_to_agents(call, before.personal, namespace)
     return await _relocate(call, entry)
 
 
@@ -425,36 +417,15 @@ async def _require_bindable(call: Call, project: Project, namespace: str) -> Non
         )
 
 
-async def _extend_agents(call: Call, personal: str, namespace: str) -> None:
-    """Gives a new namespace to the agents that have every right in the personal one."""
-    node, wanted = call.node, REMEMBER | RECALL
+async def _grant_to_agents(call: Call, personal: str, namespace: str) -> None:
+    node = call.node
+    wanted = REMEMBER | RECALL
     await node.renewer.renew_what_is_due()  # the issuer gains the namespace first
-    parent = node.identity.issuer_service.agent_parent()
-    issuable = issuable_of(parent[0].record) if parent else ()
-    if not (parent and any(covers_namespace(each.prefix, namespace) for each in issuable)):
+    if not can_grant(node, namespace):
         if call.allows(wanted, namespace):
             return
         hint = "run this on your first machine; a machine that it invites afterwards has the right"
         raise NotPermitted(f"this node cannot let its agents write in {namespace}", hint=hint)
     if has_other_nodes(call) and not call.allows(wanted, namespace):
         call.warnings.append(f"Your other machines need a new invite to use {namespace}.")
-    for agent in await all_agents(node):
-        if agent["revoked"] or agent["origin"] or not (signed := node.agents.signed(agent["name"])):
-            continue
-        held = signed.record.capabilities
-        full = [each for each in held if each.actions & _AGENT_ACTIONS == _AGENT_ACTIONS]
-        model = next((each for each in full if covers_namespace(each.prefix, personal)), None)
-        if model is None or any(covers_namespace(each.prefix, namespace) for each in held):
-            continue
-        if len(held) >= CAPABILITY_COUNT_MAX:
-            call.warnings.append(f"{agent['name']} has too many capabilities to gain {namespace}.")
-            continue
-        wider = replace(signed.record, capabilities=(*held, replace(model, prefix=namespace)))
-        renewed = await signing.run(
-            renew_agent,
-            *parent,
-            replace(signed, record=wider),
-            not_before_ms=max(signing.now_ms(), wider.not_before_ms + 1),
-            life_ms=wider.not_after_ms - wider.not_before_ms,
-        )
-        await admit_own(node, [renewed.to_bytes()])
+    await extend_agents(call, personal, namespace)

@@ -283,6 +283,11 @@ class Call:
             self._chain = found
         return self._chain
 
+    def reload_agent(self) -> None:
+        """Makes the rest of the call use a record that it has just renewed."""
+        self._chain = None
+        self._now = clocks.read()
+
     def allows(self, action: int, namespace: str) -> bool:
         """Whether a capability of the acting agent covers the action here and now."""
         return self.chain.allows(action, namespace, self.node.own.region, self.now_ms)

@@ -1,4 +1,8 @@
-"""Finds cut-off deltas for a caller. Only those of the node's own organisation are ever found."""
+"""Finds cut-off deltas for a caller.
+
+They are those of the node's own organisation. Only the operator's list and restore also find those
+of expelled organisations, which can no longer restore their own.
+"""
 
 from __future__ import annotations
 
@@ -19,7 +23,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.node.presentation import views
-from hive.protocol.persistence.cut_off import predecessors
+from hive.protocol.persistence.cut_off import is_by_expelled, predecessors
 from hive.protocol.ports import CutOff, Position
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId, RecordId
@@ -33,6 +37,20 @@ def is_visible(call: Call, header: Header) -> bool:
     return is_own and not is_read_log(header) and call.may_read(header.namespace)
 
 
+def is_adoptable(call: Call, delta: Delta) -> bool:
+    """Whether another, expelled organisation wrote a cut-off delta that no policy holds back."""
+    header = delta.header
+    node = call.node
+    if node.trust.org_of(RecordId(header.leaf)) == node.own.org or node.store.has(delta.id):
+        return False
+    is_readable = not is_read_log(header) and call.may_read(header.namespace)
+    return is_readable and is_by_expelled(node.trust, header)
+
+
+def is_found(call: Call, delta: Delta, *, with_expelled: bool) -> bool:
+    return is_visible(call, delta.header) or (with_expelled and is_adoptable(call, delta))
+
+
 def as_held(kept: CutOff) -> Held:
     """A cut-off delta in the form that views and forgets take."""
     return Held(kept.row, kept.delta, State.LIVE if kept.delta.body else State.FORGOTTEN)
@@ -44,6 +62,8 @@ async def restorable(
     is_wanted: Callable[[Delta], bool],
     count_max: int = sys.maxsize,
     after: Position | None = None,
+    *,
+    with_expelled: bool = False,
 ) -> list[CutOff]:
     """The wanted cut-off deltas at or below a namespace that have their text, oldest first."""
     keeper, found = call.node.history, list[CutOff]()
@@ -53,19 +73,22 @@ async def restorable(
             kept
             for kept in page
             if covers_namespace(prefix, kept.delta.header.namespace)
-            if is_visible(call, kept.delta.header) and keeper.is_restorable(kept)
+            if is_found(call, kept.delta, with_expelled=with_expelled)
+            and keeper.is_restorable(kept)
             if is_wanted(kept.delta)
         ]
         await trio.lowlevel.checkpoint()
     return found[:count_max]
 
 
-def find_cut_off(call: Call, prefix: str) -> CutOff:
+def find_cut_off(call: Call, prefix: str, *, with_expelled: bool = False) -> CutOff:
     """The one cut-off delta whose id starts with these hex digits; raises `NotFound`."""
     prefix, store = digits_of(prefix), call.node.store
     ids = store.cut_off_ids(_octets(prefix), PREFIX_MATCH_COUNT_MAX)
     named = (store.cut_off(id) for id in ids if id.hex().startswith(prefix))
-    found = [kept for kept in named if kept and is_visible(call, kept.delta.header)]
+    found = [
+        kept for kept in named if kept and is_found(call, kept.delta, with_expelled=with_expelled)
+    ]
     if not found:
         raise NotFound(
             f"this node keeps no cut-off delta of its organisation with id {prefix}",

@@ -26,9 +26,10 @@ from hive.api.calls.drafts import forgetting, require_forgettable
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
-from hive.api.cut_off.lookup import as_held, find_cut_off, restorable
+from hive.api.cut_off.lookup import as_held, find_cut_off, is_adoptable, restorable
 from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
 from hive.api.durability import recent_writes
+from hive.api.hosts.rights import can_grant, extend_agents
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of
@@ -41,7 +42,7 @@ from hive.wire.ids import RecordId
 LIST_COUNT_MAX: Final = 1_000
 
 Ids = Annotated[Sequence[Id], Range(0, ITEM_COUNT_MAX), "Ids from `cut_off_list`."]
-Author = Annotated[str, "Only those of agents with this name or hex inception."]
+Author = Annotated[str, "An agent's name or hex inception, or an expelled organisation's name."]
 Everything = Annotated[bool, "All of them; needed if there is no id or filter."]
 Agent = Annotated[str, "The agent of this node that signs. Default: the home's agent."]
 
@@ -55,6 +56,7 @@ class CutOffEntry(TypedDict):
     sequence: int
     author: str
     author_name: str
+    expelled_org: Annotated[str, "Its organisation, if that is not this node's."]
     hlc_ms: int
     text: str
     body: dict[str, Any]
@@ -80,11 +82,13 @@ async def cut_off_list(
     count: Annotated[int, Range(1, LIST_COUNT_MAX)] = 100,
     cursor: Cursor = "",
 ) -> CutOffPage:
-    """List what a fork, a seal or a policy cut off this organisation's logs, as kept here."""
+    """List what a fork, a seal or a policy cut off our or an expelled organisation's logs."""
     key = partial(call.shared.cursors.key, call.node, "cut_off_list")  # may write to the store
     opened = open_cursor(await key(), cursor) if cursor else b""
     after = (int.from_bytes(opened[:8]), opened[8:]) if opened else None
-    found = await _matching(call, prefix, author, count + 1, after, with_restored=restored)
+    found = await _matching(
+        call, prefix, author, count + 1, after, with_restored=restored, with_expelled=True
+    )
     page, cursor = found[:count], ""
     if len(found) > count:
         hlc, id = page[-1].position
@@ -110,8 +114,10 @@ async def cut_off_restore(
     run = Restoration(call)
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
-        selected, more = await _select(call, ids, prefix, author, all, with_restored=False)
+        selected, more = await _select(call, ids, prefix, author, all, is_restore=True)
         selected = with_targets(call, selected)
+        if not (agent or dry_run):
+            await _extend_default_agent(call, selected)
         try:
             await run.check(() if dry_run else selected)
             for kept in () if dry_run else selected:
@@ -137,6 +143,19 @@ async def cut_off_restore(
     }
 
 
+async def _extend_default_agent(call: Call, selected: Sequence[CutOff]) -> None:
+    """A team's server holds projects in which its agent has never needed a right."""
+    settings = call.node.settings
+    names = {kept.delta.header.namespace for kept in selected if is_adoptable(call, kept.delta)}
+    for namespace in sorted(filter(partial(can_grant, call.node), names)):
+        if settings.agent and await extend_agents(
+            call, settings.namespace, namespace, settings.agent
+        ):
+            call.warnings.append(
+                f"the agent {settings.agent} now has its rights in {namespace} too"
+            )
+
+
 @operation(destructive=True)
 async def cut_off_drop(
     call: Call,
@@ -150,7 +169,7 @@ async def cut_off_drop(
 ) -> View:
     """Erase cut-off deltas on every node now, up to 4,096 a call. Their re-issues stay."""
     async with call.shared.editing:
-        selected, more = await _select(call, ids, prefix, author, all, with_restored=True)
+        selected, more = await _select(call, ids, prefix, author, all, is_restore=False)
         entries = await paced_map(lambda kept: _entry(call, kept), selected)
         if selected and not local:
             call.agent = find_agent(call.node, agent)
@@ -184,18 +203,29 @@ async def _drop_everywhere(call: Call, selected: Sequence[CutOff], dry_run: bool
 
 
 async def _select(
-    call: Call, ids: Sequence[str], prefix: str, author: str, is_all: bool, *, with_restored: bool
+    call: Call, ids: Sequence[str], prefix: str, author: str, is_all: bool, *, is_restore: bool
 ) -> tuple[list[CutOff], bool]:
-    """The deltas that a request names, and whether more match."""
+    """The deltas that a request names, and whether more match.
+
+    A restore takes an expelled organisation's only by id or name, as they may be a thief's.
+    """
     if bool(ids) == bool(prefix or author or is_all):
         raise ConfigError(
             "ids and filters are mixed" if ids else "no cut-off deltas were selected",
             hint="give either ids, or --author, --prefix or --all; see `hive cut-off list`",
         )
     if ids:
-        named = await paced_map(lambda id: _require_text(call, find_cut_off(call, id)), ids)
+        find = partial(find_cut_off, call, with_expelled=is_restore)
+        named = await paced_map(lambda id: _require_text(call, find(id)), ids)
         return list({kept.delta.id: kept for kept in named}.values()), False
-    found = await _matching(call, prefix, author, ITEM_COUNT_MAX + 1, with_restored=with_restored)
+    found = await _matching(
+        call,
+        prefix,
+        author,
+        ITEM_COUNT_MAX + 1,
+        with_restored=not is_restore,
+        with_expelled=is_restore and bool(author),
+    )
     return found[:ITEM_COUNT_MAX], len(found) > ITEM_COUNT_MAX
 
 
@@ -216,15 +246,17 @@ async def _matching(
     after: Position | None = None,
     *,
     with_restored: bool,
+    with_expelled: bool,
 ) -> list[CutOff]:
     def is_wanted(delta: Delta) -> bool:
         leaf = call.node.trust.chain_of(RecordId(delta.header.leaf))
-        is_author = author in ("", delta.header.author.hex(), leaf.name if leaf else "")
+        name = (leaf.name if leaf.org == call.node.own.org else leaf.org_name) if leaf else ""
+        is_author = author in ("", delta.header.author.hex(), name)
         return is_author and (with_restored or not restored_as(call, delta))
 
     if prefix:
         require_namespace(prefix)
-    return await restorable(call, prefix, is_wanted, count_max, after)
+    return await restorable(call, prefix, is_wanted, count_max, after, with_expelled=with_expelled)
 
 
 def _entry(call: Call, kept: CutOff) -> CutOffEntry:
@@ -237,6 +269,7 @@ def _entry(call: Call, kept: CutOff) -> CutOffEntry:
         "sequence": header.sequence,
         "author": header.author.hex(),
         "author_name": leaf.name if leaf else "",
+        "expelled_org": leaf.org_name if leaf and leaf.org != call.node.own.org else "",
         "hlc_ms": header.hlc >> 16,
         "text": views.text_of(delta),
         "body": views.body_view(views.body_of(delta)),

@@ -31,16 +31,23 @@ from typing import Final
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import UNCONFIRMED_KEYS
-from hive.api.cut_off.lookup import is_visible
+from hive.api.cut_off.lookup import is_adoptable, is_found, is_visible
 from hive.api.lookup import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, QuorumNotMet, Refused, StateError
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, body_for, content_of
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
-from hive.memory.deltas.expiry import markers_of
+from hive.memory.deltas.expiry import expires_at_ms, expiry_marker, markers_of
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import with_hints
-from hive.memory.reissue import first_signed_ms, origins_of, references, reissue_draft
+from hive.memory.reissue import (
+    first_signed_ms,
+    origin_parents,
+    origins_in,
+    origins_of,
+    references,
+    reissue_draft,
+)
 from hive.node import clocks
 from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
@@ -71,8 +78,9 @@ def with_targets(call: Call, selected: Iterable[CutOff]) -> list[CutOff]:
         found[kept.delta.id] = kept
         id = _target_of(kept.delta)
         target = call.node.store.cut_off(id) if id and id not in found else None
-        if target and is_visible(call, target.delta.header) and not restored_as(call, target.delta):
-            pending += [target] if call.node.history.is_restorable(target) else []
+        if target and is_found(call, target.delta, with_expelled=is_adoptable(call, kept.delta)):
+            is_due = call.node.history.is_restorable(target) and not restored_as(call, target.delta)
+            pending += [target] if is_due else []
     return sorted(found.values(), key=lambda kept: kept.position)
 
 
@@ -123,12 +131,52 @@ class Restoration:
             return
         self._namespace = header.namespace
         draft = reissue_draft(delta, partial(call.node.history.current_id, like=header))
-        if isinstance(draft.body, ForgetBody):
+        if is_adoptable(call, delta):
+            await self._adopt(delta, draft)
+        elif isinstance(draft.body, ForgetBody):
             self._queue_forget(delta, draft, draft.body)
         elif newer := await self._newer_version(delta, draft):
             await self._insert_below(newer, delta, draft)
         else:
             self._batch[delta.id] = draft
+
+    async def _adopt(self, delta: Delta, draft: Draft) -> None:
+        """Queues an expelled organisation's delta, so that it changes nothing else of ours."""
+        call = self._call
+        body = draft.body
+        content = content_of(body)
+        target = body.target if isinstance(body, InvalidateBody) else content and content.supersedes
+        held = call.get(target) if target else None
+        is_target_adopted = bool(held and self._is_adopted(held))
+        only_ends = isinstance(body, ForgetBody | InvalidateBody) or (
+            content and content.is_removal
+        )
+        if only_ends and not is_target_adopted:
+            self.unrestorable[delta.id] = "it ends an entry that was not restored here"
+        elif content and content.key is not None and await self._has_own_value(content.key):
+            self.unrestorable[delta.id] = "your organisation has its own value for this key"
+        elif content and target and not is_target_adopted:
+            first = body_for(replace(content, supersedes=None), clocks.entropy(SALT_BYTES))
+            ends_ms = expires_at_ms(delta.header)
+            markers = [expiry_marker(ends_ms, 0)] if ends_ms else []
+            parents = (*markers, *origin_parents(origins_in(draft.parents)))
+            self._batch[delta.id] = Draft(Kind.MEMORY, first, parents)
+        elif newer := await self._newer_version(delta, draft):
+            await self._insert_below(newer, delta, draft)
+        else:
+            self._batch[delta.id] = draft
+
+    def _is_adopted(self, held: Held) -> bool:
+        """Whether it is this organisation's reissue of an expelled one's delta."""
+        call = self._call
+        originals = (call.node.store.cut_off(origin.id) for origin in origins_of(held.delta.header))
+        is_reissue = any(kept and is_adoptable(call, kept.delta) for kept in originals)
+        return is_reissue and is_visible(call, held.delta.header)
+
+    async def _has_own_value(self, key: str) -> bool:
+        (life,) = await lives_by_key(self._call, self._namespace, [key])
+        current = current_in(self._call, life)
+        return current is not None and not self._is_adopted(current)
 
     async def flush(self) -> None:
         """Writes what is queued."""

@@ -63,8 +63,8 @@ def alias_notice(name: str, private: str) -> tuple[str, str]:
     """The cause and the remedy."""
     return (
         f"On this node, {name} means your own {private}, and not the shared namespace {name}.",
-        f"To use the shared one, {_alias_change(name)} `namespace_aliases` in config.toml and restart "
-        f"the node. For your own, write {private}.",
+        f"For your own, write {private}. For the shared one, {_alias_change(name)} "
+        "`namespace_aliases` in config.toml, restart the node, and use an agent with rights there.",
     )
 
 

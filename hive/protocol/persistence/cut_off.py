@@ -41,6 +41,8 @@ from hive.protocol.ports import (
     Truncate,
     Write,
 )
+from hive.trust.identity.departures import departures
+from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.ids import DeltaId, RecordId
 
@@ -66,14 +68,31 @@ def restored_reissues(core: Core, origin: DeltaId, like: Header | None = None) -
 
     Any delta can claim to be a reissue, so only reissues in the namespace and by the organisation
     of `like` count. It defaults to the original's header; if that is unknown, the caller must check
-    them.
+    them. An expelled organisation can restore nothing, so any writer in the namespace does it.
     """
     if not (ids := core.reader.reissues_of(origin)):
         return []
     like = like or header_of(core, origin)
     found = [held for id in ids if (held := core.pending.held(id)) and held.state is not State.VOID]
-    found = [each for each in found if like is None or _are_peers(core, each.delta.header, like)]
+    if like and _is_orphaned(core, origin, like):
+        found = [held for held in found if held.delta.header.namespace == like.namespace]
+    elif like:
+        found = [held for held in found if _are_peers(core, held.delta.header, like)]
     return sorted(found, key=lambda held: (held.delta.header.hlc, held.delta.id))
+
+
+def _is_orphaned(core: Core, id: DeltaId, like: Header) -> bool:
+    """Whether a delta in the namespace of `like` is cut off, and its organisation was expelled."""
+    kept = core.reader.cut_off(id)
+    if kept is None or core.reader.has(id) or kept.delta.header.namespace != like.namespace:
+        return False
+    return is_by_expelled(core.trust, kept.delta.header)
+
+
+def is_by_expelled(trust: TrustState, header: Header) -> bool:
+    org = trust.org_of(RecordId(header.leaf))
+    departure = departures(trust).get(org) if org else None
+    return departure is not None and departure.is_expelled
 
 
 def current_id(core: Core, id: DeltaId, like: Header | None = None) -> DeltaId:

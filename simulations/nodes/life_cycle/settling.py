@@ -147,7 +147,8 @@ class Settler:
 
     async def _repeat_cut_off_forgets(self, node: str) -> bool:
         session = self._session
-        own = (await session.call(node, "cut_off_list", count=1_000))["entries"]
+        listed = (await session.call(node, "cut_off_list", count=1_000))["entries"]
+        own = [entry for entry in listed if not entry["expelled_org"]]
         if ids := [x["id"] for x in own if x["kind"] == "forget" and x["cause"] == "compromised"]:
             session.report.counts["cut-off forgets repeated"] += len(ids)
             await session.call(node, "cut_off_restore", ids=ids)

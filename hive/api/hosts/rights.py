@@ -1,0 +1,56 @@
+"""Gives agents a namespace that their organisation gained after they were issued."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from hive.api.admin.agents import admit_own
+from hive.api.admin.moving import all_agents
+from hive.api.calls.call import Call
+from hive.node.node import Node
+from hive.node.trust import signing
+from hive.trust.capability import ALL_ACTIONS, CAPABILITY_COUNT_MAX, ISSUE_AGENT, covers_namespace
+from hive.trust.identity.issuing import renew_agent
+from hive.trust.links import issuable_of
+
+_AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
+
+
+def can_grant(node: Node, namespace: str) -> bool:
+    """Whether this node can give its agents a right in a namespace."""
+    parent = node.identity.issuer_service.agent_parent()
+    issuable = issuable_of(parent[0].record) if parent else ()
+    return any(covers_namespace(right.prefix, namespace) for right in issuable)
+
+
+async def extend_agents(call: Call, personal: str, namespace: str, only: str = "") -> list[str]:
+    """Extends those that have every right in the personal namespace, and returns their names."""
+    node = call.node
+    parent = node.identity.issuer_service.require_agent_parent()
+    extended = []
+    for agent in await all_agents(node):
+        if only not in ("", agent["name"]):
+            continue
+        if agent["revoked"] or agent["origin"] or not (signed := node.agents.signed(agent["name"])):
+            continue
+        held = signed.record.capabilities
+        full = [right for right in held if right.actions & _AGENT_ACTIONS == _AGENT_ACTIONS]
+        model = next((right for right in full if covers_namespace(right.prefix, personal)), None)
+        if model is None or any(covers_namespace(right.prefix, namespace) for right in held):
+            continue
+        if len(held) >= CAPABILITY_COUNT_MAX:
+            call.warnings.append(f"{agent['name']} has too many capabilities to gain {namespace}.")
+            continue
+        wider = replace(signed.record, capabilities=(*held, replace(model, prefix=namespace)))
+        renewed = await signing.run(
+            renew_agent,
+            *parent,
+            replace(signed, record=wider),
+            not_before_ms=max(signing.now_ms(), wider.not_before_ms + 1),
+            life_ms=wider.not_after_ms - wider.not_before_ms,
+        )
+        await admit_own(node, [renewed.to_bytes()])
+        extended.append(agent["name"])
+    call.reload_agent()
+    return extended
