@@ -130,8 +130,11 @@ async def to_change(call: Call, held: Held) -> Held:
     A caller that names the shared namespace, or may not read the private one, changes it there.
     """
     relocator = call.node.relocator
-    namespace = held.delta.header.namespace
+    known = relocator.layouts
     await relocator.follow_bindings()
+    if relocator.layouts != known:  # another machine has just started or stopped sharing
+        held = await follow(call, held)
+    namespace = held.delta.header.namespace
     for layout in relocator.layouts:
         if _writes_privately(call, layout, namespace):
             if not await relocator.make_private(held, layout):

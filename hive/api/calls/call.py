@@ -287,6 +287,7 @@ class Call:
         """Makes the rest of the call use a record that it has just renewed."""
         self._chain = None
         self._now = clocks.read()
+        self.now_ms = self._now.wall_us // 1_000
 
     def allows(self, action: int, namespace: str) -> bool:
         """Whether a capability of the acting agent covers the action here and now."""
