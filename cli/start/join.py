@@ -163,6 +163,8 @@ def join(
     if server := server_of(text):
         refuse_flags("with a server's invite, which needs a new home", "--move")
         listen = listen if typed_flags("--listen") else server_listen(server)
+    elif not typed_flags("--listen"):
+        listen = _own_machine_listen(text) or listen
     node = _NewNode(name, agent, region, zone, cell, listen, advertise, custody, proxy, no_wait)
     if move:
         from .moving import MoveOptions, move_home
@@ -214,6 +216,23 @@ def server_of(invite: str) -> str:
     kind, body = read_token(invite)
     server = server_in(OrgInvite.from_body_untrusted(body).assertions) if kind == ORG else None
     return format_address(server) if server else ""
+
+
+def _own_machine_listen(text: str) -> str:
+    """Where a person's further machine can reach their first one; empty for any other invite."""
+    from hive.federation.invites import WRITER, read_token
+    from hive.node.issuer.own_machines import personal_namespace
+    from hive.transport.addresses import format_address
+    from hive.trust.identity.invite import Invite
+
+    from .sharing.reachability import free_port
+
+    kind, body = read_token(text)
+    invite = Invite.from_body_untrusted(body) if kind == WRITER else None
+    if invite is None or not personal_namespace(invite.capabilities):
+        return ""
+    host = default_host(invite.addresses)
+    return format_address((host, free_port(host)))
 
 
 def server_listen(server: str) -> str:

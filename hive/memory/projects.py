@@ -20,6 +20,11 @@ UNNAMED_ORG: Final = "home"
 """The organisation of a home that was created without a name."""
 
 
+def is_whole_org(personal: str) -> bool:
+    """Whether the organisation's other nodes are this person's, and not their colleagues'."""
+    return personal.partition("/")[2] in ("", UNNAMED_ORG)
+
+
 class Project(NamedTuple):
     """`name` is one segment, or empty for work outside any project."""
 

@@ -340,6 +340,13 @@ def stop(sharing: Sharing, facts: Facts, unused: str, now_ms: int) -> Sharing:
     return _decide(sharing, facts, namespace, Decision.PRIVATE, now_ms, leaves=True)
 
 
+def follow_stop(sharing: Sharing, facts: Facts, stopped_ms: int) -> Sharing:
+    """`STOP` by another machine, whose own record is dated later and replaces this on arrival."""
+    stopped = _decide(sharing, facts, _fallback(sharing, facts), Decision.PRIVATE, 0, leaves=True)
+    changed_ms = max(stopped_ms - 1, sharing.changed_ms + 1)
+    return stopped._replace(changed_ms=changed_ms, is_decided_here=False)
+
+
 def finish_copying(sharing: Sharing) -> Sharing:
     """`COPIED`. Release 0.6 approved no copies, so its records wait for the next command."""
     return sharing._replace(uncopied=()) if sharing.decision else sharing

@@ -16,7 +16,7 @@ from hive.wire.randomness import Stream
 THEIRS = ("ann/shop", "cy/shop")
 STEPS = (
     *("store", "store", "dispute", "accept", "invite", "grant", "stop", "stop", "copy", "withdraw"),
-    *("transfer", "transfer_in_release_7", "restore", "catch_up", "use_new_machine"),
+    *("transfer", "transfer_in_release_7", "restore", "catch_up", "use_new_machine", "follow_stop"),
 )
 
 
@@ -108,6 +108,14 @@ class History:
         self.offered.clear()
         unused = self.unused(self.sharing)
         self.sharing = machine.stop(self.sharing, self.facts, unused, next(self.clock))
+        self.consented = None
+        self.relocate(is_stop=True)
+        return Event.STOP
+
+    def follow_stop(self):
+        if self.state is not State.SHARED:
+            return None
+        self.sharing = machine.follow_stop(self.sharing, self.facts, next(self.clock))
         self.consented = None
         self.relocate(is_stop=True)
         return Event.STOP

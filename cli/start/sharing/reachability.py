@@ -32,9 +32,14 @@ def listen_address(session: Session, given: str | None, peers: Sequence[str] = (
         return given
     if is_loopback(host) and not (peers and all(map(is_loopback, peers))):
         host = "::" if peers and all(each.startswith("[") for each in peers) else "0.0.0.0"
-    if not (port := port or next((x for x in PORTS if not bind_failure((host, x))), 0)):
-        raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
-    return format_address((host, port))
+    return format_address((host, port or free_port(host)))
+
+
+def free_port(host: str) -> int:
+    for port in PORTS:
+        if not bind_failure((host, port)):
+            return port
+    raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
 
 
 def require_route_to(settings: config.NodeConfig, listen: str, server: str) -> None:

@@ -141,7 +141,8 @@ class Sharing:
                 "Your node still receives their memories, but your hosts no longer get them.",
             ]
         if status["is_shared"] and status["has_other_nodes"]:
-            lines.append("Your other machines stop when they next reach this one.")
+            server = " or the server" if set(status["servers"]) & set(status["partners"]) else ""
+            lines.append(f"Your other machines stop when they next reach this one{server}.")
         if self.is_dry_run:
             self.agrees(lines, "")
             return

@@ -28,6 +28,7 @@ from hive.node.identity.rotation import (
     signed_by_issuer,
 )
 from hive.node.issuer.cosigning import end_of
+from hive.node.issuer.own_machines import marked
 from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.presentation.views import View
@@ -59,6 +60,7 @@ async def invite(
     *,
     writer: bool = False,
     uses: int = 1,
+    personal: str = "",
 ) -> View:
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
@@ -81,6 +83,7 @@ async def invite(
         if writer:
             wanted = wanted or without_assertions(issuer[0].record.capabilities)
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
+            wanted = marked(wanted, personal) if personal else wanted
     reachable = node.identity.relays.for_invite()
     text, ledger = node.identity.issuer_service.invite(
         kind=kind,

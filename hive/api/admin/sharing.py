@@ -38,6 +38,7 @@ from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.continuation import continued, continued_by_binding
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.hosts.project_table import Entry
+from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.policy.table import overlaps
@@ -47,6 +48,7 @@ from hive.trust.capability import (
     covers_namespace,
 )
 from hive.trust.roles import FRESHNESS_SIGNER
+from hive.wire.ids import Inception
 
 _POLL_S: Final = 0.1
 
@@ -426,6 +428,19 @@ async def _grant_to_agents(call: Call, personal: str, namespace: str) -> None:
             return
         hint = "run this on your first machine; a machine that it invites afterwards has the right"
         raise NotPermitted(f"this node cannot let its agents write in {namespace}", hint=hint)
-    if has_other_nodes(call) and not call.allows(wanted, namespace):
+    if _has_node_with_fixed_rights(node) and not call.allows(wanted, namespace):
         call.warnings.append(f"Your other machines need a new invite to use {namespace}.")
     await extend_agents(call, personal, namespace)
+
+
+def _has_node_with_fixed_rights(node: Node) -> bool:
+    """Whether another node of the organisation does not gain new namespaces by itself."""
+    own = node.own
+    others = (member for member in node.roster.members() if member.org == own.org)
+    chains = (
+        node.trust.node_chain(Inception(member.node))
+        for member in others
+        if member.node != own.inception
+    )
+    is_fixed = (not (chain and personal_namespace(chain.capabilities)) for chain in chains)
+    return node.identity.issuer_service.is_open and any(is_fixed)

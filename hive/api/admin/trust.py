@@ -18,7 +18,7 @@ from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Pattern, Range
 from hive.api.governance import require_listed_key
-from hive.api.hosts.invites import warn_of_personal_memories
+from hive.api.hosts.invites import is_one_persons_laptop, warn_of_personal_memories
 from hive.api.hosts.projects import announce
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
@@ -81,11 +81,24 @@ async def invite(
     uses: Annotated[int, Range(1, USES_MAX), "How many nodes may join with it."] = 1,
 ) -> View:
     """Create an invite for a new node or agent."""
+    is_own = writer and uses == 1 and not capabilities and is_one_persons_laptop(call)
     made = await identities.invite(
-        call.node, kind, name, region, zone, cell, capabilities, hours, writer=writer, uses=uses
+        call.node,
+        kind,
+        name,
+        region,
+        zone,
+        cell,
+        capabilities,
+        hours,
+        writer=writer,
+        uses=uses,
+        personal=call.node.settings.namespace if is_own else "",
     )
     readable = [each.get("prefix", "") for each in capabilities if "recall" in each["actions"]]
-    warn_of_personal_memories(call, name, [""] if kind == "node" else readable)
+    warn_of_personal_memories(
+        call, name, [""] if kind == "node" else readable, is_own_machine=is_own
+    )
     if kind == "node" and (failure := await announce(call, is_inviting=True)):
         call.warnings.append(f"{name} will not know where your projects are: {failure}")
     return made

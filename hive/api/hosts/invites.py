@@ -9,7 +9,9 @@ from hive.memory.projects import CONVERSATIONS, UNNAMED_ORG
 from hive.trust.capability import covers_namespace
 
 
-def warn_of_personal_memories(call: Call, name: str, prefixes: Iterable[str]) -> None:
+def warn_of_personal_memories(
+    call: Call, name: str, prefixes: Iterable[str], *, is_own_machine: bool = False
+) -> None:
     """`prefixes` are what the invitee may store or read; "" for a node, which stores everything."""
     personal = call.node.settings.namespace
     if personal and any(covers_namespace(x, personal) for x in prefixes) and _is_personal(call):
@@ -18,10 +20,18 @@ def warn_of_personal_memories(call: Call, name: str, prefixes: Iterable[str]) ->
             "conversations and every project. Use it only for yourself, as for a second machine. "
             "To share one project with a colleague, run `hive mcp share`."
         )
-        if "/" in personal:
+        if "/" in personal and not is_own_machine:
             call.warnings.append(
                 f'For the same projects on a new machine, set namespace = "{personal}" there.'
             )
+
+
+def is_one_persons_laptop(call: Call) -> bool:
+    """Whether the home is as `hive mcp install` made it, and is still a whole organisation."""
+    node = call.node
+    is_whole_org = node.settings.namespace.split("/", 1)[-1] == UNNAMED_ORG
+    has_served_hosts = bool(node.projects.entries) or (node.home.path / "mcp").exists()
+    return is_whole_org and node.settings.outbox and has_served_hosts
 
 
 def _is_personal(call: Call) -> bool:

@@ -11,6 +11,7 @@ from hive.api.calls.call import OPERATOR, Call
 from hive.api.calls.operation import operation
 from hive.api.calls.queueing import OutboxUse
 from hive.api.calls.schema import Range
+from hive.api.hosts.rights import follow_first_machine
 from hive.api.hosts.stalls import org_names, stall_notice
 from hive.api.memories.scoping import project_named
 from hive.api.memories.writing import remember_many
@@ -140,7 +141,9 @@ async def open_entry(call: Call, repository: RepositoryId) -> Entry:
         raise ConfigError("the repository is invalid", hint="each field is one namespace segment")
     if not all(digest.isalnum() for digest in (given.origin, *given.former_origins) if digest):
         raise ConfigError("the repository's origin is invalid", hint="give a digest in hex")
+    await call.node.relocator.stop_markers.follow()
     entry = await call.node.projects.open(given, call.namespace(None))
+    await follow_first_machine(call, entry.sharing)
     await call.node.relocator.follow_bindings()
     await call.node.relocator.follow_arrivals()
     return entry

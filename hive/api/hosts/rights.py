@@ -8,9 +8,18 @@ from typing import Final
 from hive.api.admin.agents import admit_own
 from hive.api.admin.moving import all_agents
 from hive.api.calls.call import Call
+from hive.errors import HiveError
+from hive.memory.sharing import Decision, Sharing
+from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.trust import signing
-from hive.trust.capability import ALL_ACTIONS, CAPABILITY_COUNT_MAX, ISSUE_AGENT, covers_namespace
+from hive.trust.capability import (
+    ALL_ACTIONS,
+    CAPABILITY_COUNT_MAX,
+    ISSUE_AGENT,
+    RECALL,
+    covers_namespace,
+)
 from hive.trust.identity.issuing import renew_agent
 from hive.trust.links import issuable_of
 
@@ -54,3 +63,19 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
         extended.append(agent["name"])
     call.reload_agent()
     return extended
+
+
+async def follow_first_machine(call: Call, sharing: Sharing) -> None:
+    """Lets a further machine's hosts use a project that the person accepted after it joined."""
+    node = call.node
+    if sharing.decision != Decision.SHARED or sharing.is_decided_here or not sharing.bound:
+        return
+    own = node.trust.chain_of(node.own.record)
+    personal = personal_namespace(own.capabilities) if own else ""
+    if not personal or node.store.is_read_only or not can_grant(node, sharing.bound):
+        return
+    try:
+        if call.allows(RECALL, personal) and not call.allows(RECALL, sharing.bound):
+            await extend_agents(call, personal, sharing.bound)
+    except HiveError as error:  # hosts write privately, and their next call tries again
+        node.log.write("warning", "agents_not_extended", reason=str(error))

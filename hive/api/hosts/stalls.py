@@ -6,6 +6,7 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
 from hive.memory.projects import UNNAMED_ORG, Project
+from hive.memory.sharing import PRIVATE_SUFFIX
 from hive.node.hosts.continuation import predecessors
 from hive.node.node import Node
 from hive.transport.addresses import format_address
@@ -69,8 +70,24 @@ def stall_notice(call: Call, project: Project) -> str:
     """Empty if nothing is wrong."""
     return project.name and (
         earlier_project(call, project, unless_read=True)
+        or _stopped_elsewhere(call, project)
         or _missed_binding(call, project)
         or _old_writes(call, project)
+    )
+
+
+def _stopped_elsewhere(call: Call, project: Project) -> str:
+    """A server carries a stop, but not a later start."""
+    node = call.node
+    if not (project.bound.endswith(PRIVATE_SUFFIX) and node.networking.servers.by_name()):
+        return ""
+    sharing = node.projects.named(project.name).sharing
+    if sharing.is_decided_here or not (sharing.stopped and _may_read(call, sharing.stopped)):
+        return ""
+    return (
+        "Another of your machines has stopped sharing this project. In the repository, "
+        f"`hive mcp share --namespace {sharing.stopped}` shares it again, and "
+        "`hive mcp share --undo` keeps it private."
     )
 
 

@@ -29,6 +29,7 @@ from hive.node.identity.records import (
 from hive.node.identity.rotation import Rotating, end_former_generations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import FIND_AGENT, RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.node.issuer.own_machines import gains_by_renewal
 from hive.node.network.peer_cache import PeerCache
 from hive.node.trust import signing
 from hive.protocol.core import OwnNode
@@ -96,6 +97,7 @@ class Renewer:
             service.vouching and service.vouching.is_own_tag_outdated() and service.is_open
         )
         is_due = lacks_certificate or lacks_tag or (is_online and self._tries_new_key())
+        is_due = is_due or (is_online and gains_by_renewal(node.trust, former))
         for letter in await node.identity.renewal.due_letters(is_leaf_missing=is_due):
             await self.renew(letter)
         if node.own.record != former:  # the agents that this node issued may now last longer

@@ -42,6 +42,7 @@ from hive.node.home import (
 )
 from hive.node.issuer.inviter import ask_inviter
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
+from hive.node.issuer.own_machines import personal_namespace
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.relay.routes import invite_routes
 from hive.protocol.consensus.history.checkpoint import start_from
@@ -119,12 +120,14 @@ def join(
         agent = _first_agent(keyring, node, agent_name)
         records += (agent.to_bytes(),)
         prefixes = tuple(dict.fromkeys(each.prefix for each in agent.record.capabilities))
+    personal = personal_namespace(invite.capabilities)
     settings = replace(
         settings,
         name=made.name,
         agent=agent_name,
         federation=federation.hex(),
-        namespace=next(iter(prefixes), ""),
+        namespace=personal or next(iter(prefixes), ""),
+        outbox=settings.outbox or bool(personal),
     )
     write_private(home.leaf, leaf)
     settle(home, settings, records, meta)

@@ -38,6 +38,7 @@ from hive.node.issuer.messages import (
     RenewalLetter,
     RenewalReply,
 )
+from hive.node.issuer.own_machines import renewed_rights
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
 from hive.node.issuer.use_tags import is_exposed, last_use, with_use
 from hive.node.placement import ZONE, cell_for, require_place
@@ -645,7 +646,13 @@ class IssuerService:
         if letter.kind == RENEW_NODE and isinstance(record, NodeRecord):
             key, backends = letter.datagram_key, self._tagged(record.storage_backends, now_ms)
             return renew_node(
-                issuer, held, old, datagram_key=key, not_before_ms=now_ms, backends=backends
+                issuer,
+                held,
+                old,
+                datagram_key=key,
+                not_before_ms=now_ms,
+                backends=backends,
+                capabilities=renewed_rights(record, issuer.record),
             )
         if letter.kind == REBIRTH and isinstance(record, NodeRecord):
             backends = self._tagged(backends_of_clone(record), now_ms)

@@ -18,7 +18,7 @@ from hive.memory.deltas.log import Head, Held
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.moved import with_new_ends
 from hive.memory.namespaces import is_namespace
-from hive.memory.projects import UNNAMED_ORG
+from hive.memory.projects import is_whole_org
 from hive.memory.reissue import first_signed_ms, is_relocated
 from hive.node.concurrency.pacing import paced_map
 from hive.node.memories.screening import refuses_credentials
@@ -106,8 +106,8 @@ async def plan_relocation(
 def is_by_person(node: Finding, finder: CopyFinder, header: Header) -> bool:
     """In a company, the organisation's other nodes are colleagues' and not the person's own."""
     personal = node.settings.namespace
-    is_whole_org = personal.partition("/")[2] in ("", UNNAMED_ORG)
-    return is_whole_org or covers_namespace(personal, header.namespace) or finder.is_local(header)
+    is_personal = is_whole_org(personal) or covers_namespace(personal, header.namespace)
+    return is_personal or finder.is_local(header)
 
 
 def _is_the_projects(layout: Layout, copies: Copies) -> bool:

@@ -34,6 +34,7 @@ from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
 from hive.node.relocation.layouts import Layout, layout_of
 from hive.node.relocation.state import Hidden, RelocationState, connect, placeholder
+from hive.node.relocation.stop_markers import StopMarkers
 from hive.node.relocation.unbound import concerned_ids, possibly_ended
 from hive.node.relocation.writer import Relocating, RelocationWriter
 from hive.protocol.policy.queued_writes import Queued
@@ -60,6 +61,7 @@ class Relocator:
         self._own_reissues: set[bytes] = set()
         """Those that were reviewed when they were written, and whose logs are not read yet."""
         self._retry_at_ms = 0
+        self.stop_markers = StopMarkers(node)
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
         self.failure: HiveError | None = None
@@ -119,7 +121,7 @@ class Relocator:
     def holds_back(self, queued: Queued) -> bool:
         """Whether a write was queued after another machine had stopped sharing its namespace."""
         for entry in () if queued.is_forget else self._node.projects.current:
-            sharing = entry.sharing
+            sharing = self.stop_markers.applied_to(entry.sharing)
             if sharing.stopped and covers_namespace(sharing.stopped, queued.write.namespace):
                 changed_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
                 was_unaware = changed_ms != sharing.changed_ms or queued.at_ms <= learnt_ms
@@ -197,10 +199,12 @@ class Relocator:
 
     async def catch_up(self, *, retries_now: bool = False) -> None:
         """Reviews all that has changed or is due."""
+        await self.stop_markers.follow()
         if not (self._state.conditions or self._current_layouts() or self._may_lack_bindings()):
             return
         async with self._lock:
             self.layouts = self._current_layouts()
+            await self.stop_markers.publish()
             has_changed = await self._review_changes()
             has_changed |= await self._review_unbound()
             has_changed |= await self._review_due(retries_now)
