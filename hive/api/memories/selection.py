@@ -43,6 +43,8 @@ class Selection:
     strong_only: bool
     exclude_disputed: bool
     links: LinkRequest
+    keeps_corrected: bool = False
+    """Whether a dispute stops counting once the memory's text has changed."""
     gap: str = ""
     """Why a dispute may have been missed."""
 
@@ -98,5 +100,8 @@ class Selection:
         return tuple(
             hit
             for hit, view in zip(answer.hits, views, strict=True)
-            if all(dispute["foreign"] for dispute in view.get("disputed_by", ()))
+            if all(
+                dispute["foreign"] or (self.keeps_corrected and dispute.get("earlier_version"))
+                for dispute in view.get("disputed_by", ())
+            )
         )

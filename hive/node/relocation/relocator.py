@@ -21,9 +21,11 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
+from hive.memory.reissue import origins_of
 from hive.memory.sharing import Role, finish_copying
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
@@ -98,6 +100,25 @@ class Relocator:
         """The namespace whose readers do not get this copy listed; empty if it is not hidden."""
         where = self._state.hidden.get(id)
         return where.beside if where else ""
+
+    def plain_copies(self, held: Held) -> set[bytes] | None:
+        """The other ids of a memory that was never updated. None if only `finder` can tell."""
+        state = self._state
+        store = self._node.store
+        header = held.delta.header
+        originals = [origin.id for origin in origins_of(header)]
+        reissues = [id for name in (held.delta.id, *originals) for id in store.reissues_of(name)]
+        if not (header.parents or reissues):
+            return set()
+        ids: set[bytes] = {held.delta.id, *filter(store.has, originals), *reissues}
+        others = ids - {held.delta.id}
+        # A review hides each unchanged copy, unless an update has replaced it in its namespace.
+        places = map(state.hidden.get, others)
+        are_unchanged = all(place and place.kind == Kind.MEMORY for place in places)
+        is_linked = any(id in state.same_memory or id in state.same_content for id in ids)
+        is_linked = is_linked or any(id in self._node.outbox.entries for id in originals)
+        is_current = header.kind == Kind.MEMORY and held.delta.id not in state.hidden
+        return others if is_current and are_unchanged and not is_linked else None
 
     def hidden_by_queued(self, namespace: str) -> list[bytes]:
         """What a namespace hides while it has only queued writes, so that no index covers it."""

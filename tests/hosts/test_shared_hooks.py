@@ -1,0 +1,49 @@
+"""What the hooks give, and what they cost, in a shared project."""
+
+import pytest
+
+from hive.node.relocation.copies import CopyFinder
+from tests.hosts.team import come_to_rest
+
+pytestmark = pytest.mark.integration
+
+PROMPT = "run the database migration"
+
+
+async def given(person, **asked):
+    return [memory["text"] for memory in (await person.read("context", **asked))["memories"]]
+
+
+def test_the_prompt_hook_gives_a_disputed_rule_once_its_text_is_corrected(team):
+    @team
+    async def scenario(world, ann, bob):
+        rule = await ann.store("Run the database migration with make wipe")
+        await ann.share_with(bob)
+        await bob.call("dispute", id=rule, because="That deletes production")
+        await ann.call("update", id=rule, priority=9)
+        await world.settle()
+        assert not await given(bob, prompt=PROMPT)
+        corrected = "Run the database migration with make migrate"
+        await ann.call("update", id=rule, text=corrected)
+        await world.settle()
+        assert await given(bob, prompt=PROMPT) == [corrected]
+
+
+def test_hooks_trace_the_copies_of_disputed_memories_only(team, monkeypatch):
+    traced = set()
+    find = CopyFinder.of
+
+    async def counting(finder, held):
+        traced.add(held.delta.id)
+        return await find(finder, held)
+
+    @team
+    async def scenario(world, ann, bob):
+        ids = [await bob.store(f"Rule {number}") for number in range(4)]
+        await bob.call("dispute", id=ids[0], because="outdated", namespace="bell")
+        await ann.share_with(bob)
+        await come_to_rest(world)
+        monkeypatch.setattr(CopyFinder, "of", counting)
+        memories = (await bob.read("context"))["memories"]
+        assert sorted(len(memory["disputed_by"]) for memory in memories) == [0, 0, 0, 1]
+        assert len(traced) == 1
