@@ -452,7 +452,11 @@ def merge(old: Sharing, new: Sharing, personal: str) -> Sharing:
         for name in (*old.borrowed, *new.borrowed)
         if name not in own and name.rpartition(".")[0] not in own
     )
-    starts_ms = [one.borrowed_ms for one in (old, new) if set(one.borrowed) & set(borrowed)]
+    starts_ms = [
+        record.borrowed_ms
+        for record in (old, new)
+        if any(name in borrowed for name in record.borrowed)
+    ]
     stopped = latest.stopped or earlier.stopped
     return latest.reading(*earlier.read_names)._replace(
         name=old.name,
