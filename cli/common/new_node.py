@@ -25,6 +25,7 @@ if TYPE_CHECKING:
 
 PRIVATE_WAIT_S: Final = 12
 """How long to wait for the other issuers once private writes work: over one statement interval."""
+PORTS: Final = range(7440, 7460)
 READY_WAIT_S: Final = 45
 COMPARE_WAIT_S: Final = 2
 OLD_FORMATS_COST: Final = (
@@ -86,6 +87,15 @@ def default_host(peers: Sequence[str]) -> str:
     if all(map(is_loopback, peers)):
         return "::1" if is_ipv6 else "127.0.0.1"
     return "::" if is_ipv6 else "0.0.0.0"
+
+
+def free_port(host: str) -> int:
+    from hive.node.network.reachability import bind_failure
+
+    for port in PORTS:
+        if not bind_failure((host, port)):
+            return port
+    raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
 
 
 def check_listen(

@@ -29,6 +29,7 @@ from ..common.new_node import (
     check_listen,
     default_host,
     finish,
+    free_port,
     keyring_passphrase,
     warn_of_foreign_home,
 )
@@ -224,8 +225,6 @@ def _own_machine_listen(text: str) -> str:
     from hive.node.issuer.own_machines import personal_namespace
     from hive.transport.addresses import format_address
     from hive.trust.identity.invite import Invite
-
-    from .sharing.reachability import free_port
 
     kind, body = read_token(text)
     invite = Invite.from_body_untrusted(body) if kind == WRITER else None

@@ -358,7 +358,7 @@ def _decide(
     """The previous namespace becomes `LEFT` if the project `leaves` it, and else `EARLIER`."""
     personal = facts.personal
     previous = sharing.chosen(personal)
-    borrowed = {name for name in (previous, namespace) if _is_borrowed(sharing, facts, name)}
+    borrowed = [name for name in (previous, namespace) if _is_borrowed(sharing, facts, name)]
     if namespace in borrowed and previous not in borrowed and not sharing.borrowed:
         sharing = sharing._replace(borrowed_ms=now_ms)
     left = sharing.left

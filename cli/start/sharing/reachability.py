@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import closing
-from typing import Any, Final
+from typing import Any
 
 from hive.errors import ConfigError
 from hive.node import config
@@ -13,11 +13,9 @@ from hive.node.network.reachability import bind_failure, isolation
 from hive.transport.addresses import format_address, parse_address, parse_seed
 
 from ...common.detached import stop_node
-from ...common.new_node import is_loopback
+from ...common.new_node import free_port, is_loopback
 from ...common.session import Session
 from ...mcp.connection import STOP_S, LocalNode
-
-PORTS: Final = range(7440, 7460)
 
 
 def listen_address(session: Session, given: str | None, peers: Sequence[str] = ()) -> str:
@@ -33,13 +31,6 @@ def listen_address(session: Session, given: str | None, peers: Sequence[str] = (
     if is_loopback(host) and not (peers and all(map(is_loopback, peers))):
         host = "::" if peers and all(each.startswith("[") for each in peers) else "0.0.0.0"
     return format_address((host, port or free_port(host)))
-
-
-def free_port(host: str) -> int:
-    for port in PORTS:
-        if not bind_failure((host, port)):
-            return port
-    raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
 
 
 def require_route_to(settings: config.NodeConfig, listen: str, server: str) -> None:

@@ -14,12 +14,12 @@ from typing import Annotated, Final, NotRequired, TypedDict
 from hive.api.admin.orgs import GOSSIP_WAIT_S, open_request, org_invite
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
+from hive.api.calls.later_rights import can_grant, extend_agents
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
 from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
-from hive.api.hosts.rights import can_grant, extend_agents
 from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding

@@ -23,13 +23,13 @@ from hive.api.calls.arguments import (
 from hive.api.calls.call import Call, find_agent
 from hive.api.calls.cursors import open_cursor, seal_cursor
 from hive.api.calls.drafts import forgetting, require_forgettable
+from hive.api.calls.later_rights import can_grant, extend_agents
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.cut_off.lookup import as_held, find_cut_off, is_adoptable, restorable
 from hive.api.cut_off.restoring import Restoration, restored_as, with_targets
 from hive.api.durability import recent_writes
-from hive.api.hosts.rights import can_grant, extend_agents
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of

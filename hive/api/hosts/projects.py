@@ -8,10 +8,10 @@ from typing import Annotated, Final, Required, TypedDict
 import trio
 
 from hive.api.calls.call import OPERATOR, Call
+from hive.api.calls.later_rights import follow_first_machine
 from hive.api.calls.operation import operation
 from hive.api.calls.queueing import OutboxUse
 from hive.api.calls.schema import Range
-from hive.api.hosts.rights import follow_first_machine
 from hive.api.hosts.stalls import org_names, stall_notice
 from hive.api.memories.scoping import project_named
 from hive.api.memories.writing import remember_many

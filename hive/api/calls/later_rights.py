@@ -5,11 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Final
 
-from hive.api.admin.agents import admit_own
-from hive.api.admin.moving import all_agents
 from hive.api.calls.call import Call
-from hive.errors import HiveError
+from hive.errors import HiveError, StateError
 from hive.memory.sharing import Decision, Sharing
+from hive.node.identity.agent_table import AgentFilter
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.trust import signing
@@ -20,10 +19,13 @@ from hive.trust.capability import (
     RECALL,
     covers_namespace,
 )
+from hive.trust.envelope import Signed
 from hive.trust.identity.issuing import renew_agent
 from hive.trust.links import issuable_of
+from hive.trust.records import AgentRecord
 
 _AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
+_PAGE_COUNT: Final = 256
 
 
 def can_grant(node: Node, namespace: str) -> bool:
@@ -38,18 +40,14 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
     node = call.node
     parent = node.identity.issuer_service.require_agent_parent()
     extended = []
-    for agent in await all_agents(node):
-        if only not in ("", agent["name"]):
-            continue
-        if agent["revoked"] or agent["origin"] or not (signed := node.agents.signed(agent["name"])):
-            continue
+    for name, signed in await _local_agents(node, only):
         held = signed.record.capabilities
         full = [right for right in held if right.actions & _AGENT_ACTIONS == _AGENT_ACTIONS]
         model = next((right for right in full if covers_namespace(right.prefix, personal)), None)
         if model is None or any(covers_namespace(right.prefix, namespace) for right in held):
             continue
         if len(held) >= CAPABILITY_COUNT_MAX:
-            call.warnings.append(f"{agent['name']} has too many capabilities to gain {namespace}.")
+            call.warnings.append(f"{name} has too many capabilities to gain {namespace}.")
             continue
         wider = replace(signed.record, capabilities=(*held, replace(model, prefix=namespace)))
         renewed = await signing.run(
@@ -59,10 +57,28 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
             not_before_ms=max(signing.now_ms(), wider.not_before_ms + 1),
             life_ms=wider.not_after_ms - wider.not_before_ms,
         )
-        await admit_own(node, [renewed.to_bytes()])
-        extended.append(agent["name"])
+        (outcome,) = await node.admit([renewed.to_bytes()])
+        if outcome != "admitted":
+            raise StateError(
+                f"the record of {name} was refused: {outcome}", hint="see `hive doctor`"
+            )
+        extended.append(name)
     call.reload_agent()
     return extended
+
+
+async def _local_agents(node: Node, only: str) -> list[tuple[str, Signed[AgentRecord]]]:
+    """The unrevoked agents that were issued on this node."""
+    found = []
+    after = ""
+    while True:
+        page, after = await node.agents.page(AgentFilter(after=after, prefix=only), _PAGE_COUNT)
+        for row, signed, _ in page:
+            node.trust.load(signed.id, signing.now_ms())
+            if only in ("", row.name) and not (row.origin or node.records.is_revoked(signed.id)):
+                found.append((row.name, signed))
+        if not after:
+            return found
 
 
 async def follow_first_machine(call: Call, sharing: Sharing) -> None:
