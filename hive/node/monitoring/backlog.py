@@ -15,8 +15,8 @@ from hive.node.presentation.views import View
 from hive.wire.clock import MILLISECOND_US
 
 WAIT_MS_MAX: Final = 5_000
-UNFETCHED_COUNT_MAX: Final = 1_000
-"""A shorter catch-up is over within a few seconds."""
+UNFETCHED_COUNT_MAX: Final = 100
+"""A shorter catch-up is over within a second."""
 
 
 class Backlog(NamedTuple):

@@ -4,6 +4,7 @@ import pytest
 import trio
 
 from cli.operate.status import status_text
+from hive.node.monitoring.backlog import Backlog
 from hive.node.runtime.driver import VERIFYING_CHECKS_MAX
 from hive.node.runtime.group_verify import GATHER_US_MAX, VerifyGroup
 from hive.protocol import events as ev
@@ -125,6 +126,11 @@ def test_a_node_with_a_backlog_says_so_writes_privately_and_recovers(
         assert await reports_of_backlog(world, READER) == {False}
 
     in_world(scenario, names=NAMES)
+
+
+def test_only_a_long_catch_up_counts_as_behind():
+    assert Backlog(wait_ms=0, held_count=0, unfetched_count=500).is_behind
+    assert not Backlog(wait_ms=0, held_count=0, unfetched_count=5).is_behind
 
 
 def group_with(payload, check_count=2):
