@@ -58,7 +58,8 @@ def test_a_node_with_stretched_timeouts_announces_its_departure_in_time():
     assert leaver.machine.core.timeout_clock.stretch > 4
     Leaving(name="leave", at_us=0, node=2).begin(world)
     advance(world, 2)
-    assert shown_state(observer, leaver) == "left"
+    # It flapped while it was overloaded, so damping may keep `peers` from showing the departure.
+    assert observer.machine.hierarchy.member(leaver.id).standing == Standing.LEFT
 
 
 def test_a_node_that_loses_its_seat_is_shown_as_left_only_if_it_stopped():

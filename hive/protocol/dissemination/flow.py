@@ -15,6 +15,7 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.load import SPACING_US_MAX
 from hive.protocol.dissemination.messages import Credit, Sent
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import MESSAGE_BYTES, SLOWEST_BYTES_PER_S
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
@@ -25,6 +26,9 @@ BATCH_BYTES: Final = MESSAGE_BYTES // 2
 """A batch of this size gains nothing by waiting, and its receiver answers with a `Credit`."""
 FRAME_BYTES_MIN: Final = 12 * 1_024
 """Deltas are merged up to this size even for the slowest receiver."""
+BURST_SPACING_US: Final = 16 * MILLISECOND_US
+FRAME_RATE: Final = Rate.of(1, burst=6, per_us=BURST_SPACING_US)
+"""Above this rate a link has at least `BURST_SPACING_US`, before either end has measured load."""
 RESERVE_BYTES: Final = 8 * 1_024
 """What an organisation with a short queue may send beyond the window, between two credits."""
 REPORT_US: Final = 2 * SECOND_US
@@ -69,6 +73,7 @@ class Outflow:
     """The ids that the receiver gets from another peer."""
     cancel_number: int = 0
     sent_bytes: int = 0
+    frames: TokenBucket = field(default_factory=lambda: TokenBucket(FRAME_RATE))
     next_batch_us: int = 0
     next_report_us: int = 0
     reported_count: int = 0

@@ -2,9 +2,10 @@
 
 There is one rule: a link sends all that it has once its *spacing* has passed, as far as its
 *window* has room. The receiver sets both with `Credit`. The spacing is zero unless one end is busy
-(`load`), and the window holds a second or two of what the receiver takes (`flow`). So nothing waits
-in a quiet network. Otherwise the backlog stays at the sender, whether a CPU, a disk or the line is
-slow. There it merges into large frames, organisations take turns, and `pulls` can still cancel it.
+(`load`) or frames come in a burst, and the window holds a second or two of what the receiver takes
+(`flow`). So nothing waits in a quiet network. Otherwise the backlog stays at the sender, whether a
+CPU, a disk or the line is slow. There it merges into large frames, organisations take turns, and
+`pulls` can still cancel it.
 
 A frame holds the deltas of one organisation, by any authors and in any namespaces. Their new trust
 records go in one frame before it.
@@ -25,7 +26,7 @@ from typing import Final, Protocol
 from hive.lazy_dataclass import dataclass
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
-from hive.protocol.dissemination.flow import BATCH_BYTES, REPORT_US, RESERVE_BYTES
+from hive.protocol.dissemination.flow import BATCH_BYTES, BURST_SPACING_US, REPORT_US, RESERVE_BYTES
 from hive.protocol.dissemination.load import SPACING_US_MIN, LoadMeter
 from hive.protocol.dissemination.messages import HOPS_MAX, CancelPushes, Credit, Sent, ids_in
 from hive.protocol.dissemination.payloads import Payload, Payloads
@@ -112,6 +113,9 @@ class Pacer:
         load = self._ports.load
         outflow.sent_bytes += size
         spacing_us = max(outflow.spacing_us(now_us), load.spacing_us // SENDER_DIVISOR)
+        outflow.frames.take(now_us)
+        if not outflow.frames.has(1) and self._ports.is_paced(link.peer):
+            spacing_us = max(spacing_us, BURST_SPACING_US)
         if spacing_us := spacing_us // load.stretch:
             outflow.next_batch_us = now_us + spacing_us - (now_us + self._phase_us) % spacing_us
         if size >= BATCH_BYTES and now_us >= outflow.next_report_us:

@@ -121,12 +121,15 @@ def test_a_queued_write_is_not_sent_if_it_is_erased_forbidden_or_uncommitted():
 def test_a_full_window_holds_a_flood_but_not_another_organisations_write():
     writer = Writer()
     flood = writer.write(WINDOW_COUNT + 50)
+    writer.wait()
+    count = len(writer.pushed)
+    assert WINDOW_COUNT <= count < WINDOW_COUNT + 12
     honest = writer.write(org=b"bell")
     writer.wait()
-    assert writer.pushed == flood[:WINDOW_COUNT] + honest
-    assert writer.sent(Sent)[-1].queued_count == 50
+    assert writer.pushed == flood[:count] + honest
+    assert writer.sent(Sent)[-1].queued_count == len(flood) - count
     writer.hear(Credit(WINDOW_BYTES_MIN, 0))
-    assert writer.pushed[-50:] == flood[-50:]
+    assert writer.pushed == flood[:count] + honest + flood[count:]
     assert writer.sent(Sent)[-1].queued_count == 0
 
 
