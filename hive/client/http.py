@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import socket
 import ssl
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
@@ -62,7 +63,8 @@ class HttpLink:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._http = httpx2.Client(**options)
-        self._streams: set[PageParser] = set()
+        self._streams: dict[PageParser, socket.socket | None] = {}
+        """Each stream's socket, once its response has begun."""
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
@@ -81,7 +83,7 @@ class HttpLink:
 
     def _pages(self, path: str) -> Pages:
         parser = PageParser()
-        self._streams.add(parser)
+        self._streams[parser] = None
         try:
             with _transport_errors(self._http):
                 response = self._http.send(_stream_request(self._http, path), stream=True)
@@ -89,13 +91,19 @@ class HttpLink:
                     if not response.is_success:
                         response.read()
                         _result(response)
+                    if network := response.extensions.get("network_stream"):
+                        self._streams[parser] = network.get_extra_info("socket")
                     for chunk in response.iter_bytes():
                         yield from parser.feed(chunk)
         finally:
-            self._streams.remove(parser)
+            del self._streams[parser]
 
     def close(self) -> None:
-        """Closes the connections."""
+        """Closes the connections. Only a shutdown wakes a thread that waits for a stream."""
+        for connection in filter(None, list(self._streams.values())):
+            with suppress(OSError):  # the node was first
+                # `SSLSocket.shutdown` would drop the TLS state that the other thread is using.
+                socket.socket.shutdown(connection, socket.SHUT_RDWR)
         self._http.close()
 
 

@@ -6,7 +6,8 @@ node whose slots are all taken still reads new requests. It serves those of prob
 operator, and tells the others why it refuses them.
 
 An agent gets another slot only while it has fewer than are free. So one agent takes at most half,
-and an agent without a connection may take the last one.
+and an agent without a connection may take the last one. With few open files, half is too little for
+one ordinary program, so the rule spares an agent's first connections until few slots are left.
 """
 
 from __future__ import annotations
@@ -30,6 +31,10 @@ OWN_FILE_COUNT: Final = 32
 RESERVED_COUNT_MAX: Final = 2_048
 """For the store, the indexes and the streams of peers."""
 PENDING_COUNT_MAX: Final = 1_024
+ALLOWANCE_COUNT: Final = 256
+SPARE_SHARE: Final = 1 / 8
+"""Unless `connections_max` sets the limit, an agent may have `ALLOWANCE_COUNT` slots while more
+than `SPARE_SHARE` of them are free."""
 
 
 class Use(Enum):
@@ -71,6 +76,7 @@ class ConnectionSlots:
         self.pending_limit = max(2, min(PENDING_COUNT_MAX, for_clients // 8))
         allowed = max(2, for_clients - 2 * self.pending_limit)
         self.limit = min(allowed, count_max or allowed)
+        self._allowance = ALLOWANCE_COUNT if self.limit == allowed else 0
         self.refused_count = 0
         self._agents: dict[Hashable, Hashable] = {}
         """The agent of each connection's latest request. A proxy's connection serves many."""
@@ -90,7 +96,9 @@ class ConnectionSlots:
         """Whether the agent may use a slot in this way. The connection's own counts as free."""
         has_slot = connection in self._agents
         own_count = self._counts[agent] - (has_slot and self._agents[connection] == agent)
-        return own_count < use.value * self.limit - (self.count - has_slot)
+        usable = use.value * self.limit
+        free = usable - (self.count - has_slot)
+        return own_count < free or (own_count < self._allowance and free > SPARE_SHARE * usable)
 
     def take(self, connection: Hashable, agent: Hashable) -> None:
         """Counts the connection for this agent until `release`. Check `has_room` first."""

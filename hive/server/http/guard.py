@@ -30,7 +30,7 @@ from hive.errors import (
 from hive.node.concurrency.turns import Overloaded
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
-from hive.server.http.direct import BODY_BUFFERED
+from hive.server.http.direct import BODY_BUFFERED, STREAM_PATH
 from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
 from hive.server.http.shedding import LoadShedder
@@ -40,7 +40,8 @@ LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
 BUCKET_COUNT_MAX: Final = 4_096
 CONCURRENT_COUNT_MAX: Final = 64
-"""Requests and streams of one agent, or of one address on routes without a token."""
+"""Requests of one agent, or of one address on routes without a token. An agent may have as many
+streams besides, because a worker's stream stays open while it makes calls about an event."""
 FAILURE_BURST_COUNT: Final = 100
 FAILURE_REFILL_US: Final = 100_000
 FAILURE_DELAY_S: Final = 1
@@ -68,7 +69,7 @@ class Guard:
         self._rate = api.node.settings.http_requests_per_s
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
         self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
-        self._running = Counter[str]()
+        self._running = Counter[tuple[str, str]]()
         self._shedder = LoadShedder(api.node.connections, api.node.calls.overload)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
@@ -92,7 +93,8 @@ class Guard:
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
             is_exempt = "auth" not in scope or scope["path"] == "/metrics"
             load = nullcontext() if is_exempt else self._shedder.admitted(account, scope)
-            with self._admitted(account, is_call=not is_exempt), load:
+            is_stream = scope["path"] == STREAM_PATH
+            with self._admitted(account, is_call=not is_exempt, is_stream=is_stream), load:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
@@ -128,22 +130,23 @@ class Guard:
             raise Rejected(429, Unauthenticated(message, hint=error.hint)) from None
 
     @contextmanager
-    def _admitted(self, account: str, *, is_call: bool) -> Iterator[None]:
-        if self._running[account] >= CONCURRENT_COUNT_MAX:
-            if is_call:
+    def _admitted(self, account: str, *, is_call: bool, is_stream: bool) -> Iterator[None]:
+        kind = "streams" if is_stream else "requests"
+        if self._running[account, kind] >= CONCURRENT_COUNT_MAX:
+            if is_call and not is_stream:
                 self._api.node.calls.overload.note_lost()
-            message = f"more than {CONCURRENT_COUNT_MAX} requests at once, counting open streams"
+            message = f"more than {CONCURRENT_COUNT_MAX} {kind} at once"
             raise Overloaded(message, is_over_share=True)
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):
             hint = "retry in a second; the operator can raise http_requests_per_s"
             raise Rejected(429, ResourceError(f"more than {self._rate} requests/s", hint=hint))
-        self._running[account] += 1
+        self._running[account, kind] += 1
         try:
             yield
         finally:
-            self._running[account] -= 1
-            if not self._running[account]:
-                del self._running[account]
+            self._running[account, kind] -= 1
+            if not self._running[account, kind]:
+                del self._running[account, kind]
 
 
 def _checked_headers(scope: Scope) -> dict[str, str]:

@@ -23,7 +23,8 @@ from hive.node.concurrency.turns import Overloaded
 from hive.server.http.connection import Connection
 
 CALL_COUNT_MAX: Final = 1_024
-"""Calls in progress, unless the node has fewer connection slots."""
+CALL_COUNT_MIN: Final = 256
+"""Between these bounds, the limit of calls in progress is the number of connection slots."""
 _START_WAITING: Final = "hive.start_waiting"
 
 
@@ -33,7 +34,7 @@ class LoadShedder:
     def __init__(self, slots: ConnectionSlots, overload: OverloadDetector) -> None:
         self._slots = slots
         self._overload = overload
-        self._count_max = min(CALL_COUNT_MAX, slots.limit)
+        self._count_max = min(CALL_COUNT_MAX, max(CALL_COUNT_MIN, slots.limit))
         self._counts = Counter[str]()
         self._total = 0
 

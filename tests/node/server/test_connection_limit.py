@@ -5,6 +5,7 @@ import socket
 from collections import Counter
 from contextlib import ExitStack
 from http.client import HTTPResponse
+from unittest.mock import Mock
 
 import pytest
 from node_world import eventually
@@ -14,9 +15,11 @@ from cli.operate.status import status_text
 from hive import StateError, connect
 from hive.node.concurrency import connections
 from hive.node.concurrency.connections import ConnectionSlots, Use
+from hive.node.concurrency.overload import OverloadDetector
 from hive.server import control
 from hive.server.http import connection as http_connection
 from hive.server.http import guard
+from hive.server.http.shedding import LoadShedder
 from hive.transport.stream_config import StreamConfig
 
 LIMIT = 16
@@ -111,6 +114,23 @@ def test_clients_leave_descriptors_that_the_transport_gives_to_peers(file_count)
 
 def test_the_limit_of_macos_allows_five_thousand_watchers():
     assert ConnectionSlots(connections.MACOS_FILE_COUNT_MAX).limit * Use.WAIT.value >= 5_000
+
+
+@pytest.mark.parametrize(("file_count", "expected"), [(256, 37), (1_024, 256), (10_240, 2_562)])
+def test_one_agent_gets_over_half_of_few_slots_but_never_all(file_count, expected):
+    slots = ConnectionSlots(file_count)
+    while slots.has_room(slots.count, "greedy", Use.WAIT):
+        slots.take(slots.count, "greedy")
+    assert slots.count == expected
+    assert slots.has_room("new", "other", Use.WAIT)
+
+
+def test_a_pool_of_32_callers_is_admitted_with_256_open_files(held):
+    slots = ConnectionSlots(256)
+    shedder = LoadShedder(slots, OverloadDetector())
+    for _ in range(32):
+        held(shedder.admitted("pool", {"state": {"connection": Mock(is_authenticated=False)}}))
+    assert slots.count == 32
 
 
 def test_watchers_leave_slots_for_calls(watched):

@@ -11,9 +11,11 @@ from node_world import address, eventually
 from server_world import serving
 
 from hive import AsyncClient, ConfigError, TransportError, Unauthenticated, connect
+from hive.api import change_stream
 from hive.client import watching
 from hive.client.event_stream import PageParser, stream_path
 from hive.errors import ResourceError, StateError
+from hive.server.http import guard
 
 
 def await_waiters(served, count):
@@ -82,13 +84,49 @@ def test_a_watch_uses_one_stream_until_its_token_is_revoked(served, way, monkeyp
             next(watch)
 
 
-def test_closing_the_client_ends_a_waiting_watch_and_frees_its_place(served):
+@pytest.mark.parametrize("way", ["url", "home"])
+def test_closing_the_client_ends_a_waiting_watch_and_frees_its_place(served, way, monkeypatch):
+    monkeypatch.setattr(change_stream, "HEARTBEAT_S", 600)
     with ThreadPoolExecutor(1) as pool:
-        with connect(served.home) as hive:
-            waiting = pool.submit(next, hive.watch())
+        with connect(getattr(served, way), token=served.token) as hive:
+            watch = hive.watch()
+            served.operator.remember("opens the stream")
+            next(watch)
+            waiting = pool.submit(next, watch)
             await_waiters(served, 1)
+            assert hive.call("destination")
         with pytest.raises(TransportError, match="closed"):
-            waiting.result(60)
+            waiting.result(watching.STREAM_SILENCE_S - 10)
+    await_waiters(served, 0)
+
+
+@pytest.mark.parametrize("backend", ["asyncio", "trio"])
+@pytest.mark.parametrize("way", ["url", "home"])
+def test_closing_the_async_client_ends_a_waiting_watch(served, way, backend, monkeypatch):
+    monkeypatch.setattr(change_stream, "HEARTBEAT_S", 600)
+
+    async def wait(hive):
+        with pytest.raises(TransportError, match="closed"):
+            await anext(hive.watch())
+
+    async def main():
+        with anyio.fail_after(watching.STREAM_SILENCE_S - 10):
+            hive = AsyncClient(getattr(served, way), token=served.token)
+            async with anyio.create_task_group() as tasks, hive:
+                tasks.start_soon(wait, hive)
+                await anyio.to_thread.run_sync(await_waiters, served, 1)
+                assert await hive.call("destination")
+
+    anyio.run(main, backend=backend)
+    await_waiters(served, 0)
+
+
+def test_an_agent_with_the_most_streams_can_still_make_calls(served, monkeypatch):
+    monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
+    with served.http.stream("GET", "/v1/changes/stream") as first:
+        with served.http.stream("GET", "/v1/changes/stream") as second:
+            assert (first.status_code, second.status_code) == (200, 429)
+        assert served.http.post("/v1/destination").is_success
     await_waiters(served, 0)
 
 
