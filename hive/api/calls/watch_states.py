@@ -28,6 +28,17 @@ class WatchState:
         self.last_seen_us = 0
         self.blind_until_row = 0
         """Forgets up to this row came before the state, so any of them may be relevant."""
+        self.has_overflowed = False
+        """A filter has matched too many ids to keep, so any forget may be relevant."""
+
+    def add_filter_match(self, id: bytes) -> None:
+        """Keeps all of a filter's ids or none, because a part cannot rule out a forget."""
+        if self.has_overflowed:
+            return
+        self.matched.put(id, "")
+        if len(self.matched) >= WATCHED_COUNT_MAX:
+            self.has_overflowed = True
+            self.matched.clear()
 
     @property
     def size(self) -> int:

@@ -51,7 +51,7 @@ class FeedFilter:
         if known is None or not is_resumed:
             namespaces = call.namespaces(prefix)
             for id in await call.node.indexer.select(namespaces, wanted, WATCHED_COUNT_MAX):
-                state.matched.put(id, "")
+                state.add_filter_match(id)
         if known is None:
             state.blind_until_row = call.node.store.last_row()
         call.shared.watches.put(state)
@@ -66,8 +66,7 @@ class FeedFilter:
 
     def is_blind_to(self, forget: Held) -> bool:
         """Whether the state may lack ids that this forget names."""
-        is_full = len(self.state.matched) >= WATCHED_COUNT_MAX
-        return is_full or forget.row <= self.state.blind_until_row
+        return self.state.has_overflowed or forget.row <= self.state.blind_until_row
 
     def passes(self, held: Held, targets: Sequence[bytes], about: Held | None) -> bool:
         """`about` is a target that may be stored only on another node."""
@@ -79,7 +78,7 @@ class FeedFilter:
             return any(id in matched for id in (*targets, *removed))
         for version in versions_of(self._call, held, targets, about):
             if self.accepts(version):
-                matched.put(version.delta.id, version.delta.header.namespace)
+                self.state.add_filter_match(version.delta.id)
                 return True
         return False
 

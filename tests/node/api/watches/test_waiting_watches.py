@@ -381,6 +381,22 @@ def test_watches_read_for_themselves_if_the_dispatcher_fails(on_site, monkeypatc
         assert watcher.texts == [TEXTS[0]]
 
 
+def test_a_filter_with_too_many_matches_reports_the_forget_of_its_oldest(on_site, monkeypatch):
+    monkeypatch.setattr(watch_states, "WATCHED_COUNT_MAX", 65)
+    monkeypatch.setattr("hive.api.watches.feed_filter.WATCHED_COUNT_MAX", 65)
+
+    @on_site
+    async def _(site):
+        watcher = await site.watch(await site.token("reader", "home"), key_prefix="task/")
+        oldest = await site.write("First", key="task/first")
+        items = [{"text": "Next", "key": f"task/{number}"} for number in range(65)]
+        await site.call("remember_many", items=items)
+        await trio.sleep(1)
+        await site.call("forget", ids=[oldest])
+        await trio.sleep(1)
+        assert watcher.changes[-1]["targets"] == [oldest]
+
+
 def test_the_least_recently_used_states_go_when_all_have_too_many_ids(monkeypatch):
     monkeypatch.setattr(watch_states, "ID_COUNT_MAX", 3 * watch_states.EMPTY_STATE_IDS)
     states = watch_states.WatchStates()
