@@ -15,7 +15,7 @@ from typing import Final
 
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
-from hive.protocol.dissemination.flow import REPORT_LIFE_US, SlowestLine
+from hive.protocol.dissemination.flow import QUEUE_COUNT_MAX, REPORT_LIFE_US, SlowestLine
 from hive.protocol.dissemination.load import TRUSTED_SPACING_US
 from hive.protocol.dissemination.pacing import FlowPorts
 from hive.protocol.limits.bounded import BoundedMap
@@ -43,20 +43,22 @@ class Congestion:
         self._delivering_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
         self._catching_up_until: BoundedMap[str, int] = BoundedMap(config.tree_max)
 
-    def pushed(self, link: Link, size: int, new_count: int, count: int, now_us: int) -> None:
-        """Counts a push of `count` envelopes, of which `new_count` are no duplicates."""
+    def pushed(self, link: Link, size: int, new_count: int, now_us: int) -> None:
+        """Counts a push, of whose envelopes `new_count` are not known duplicates."""
         link.inflow.received_bytes += size
         link.inflow.received_at_us = now_us
-        link.inflow.line.carried(size * new_count // count, now_us)
-        self._line.carried(size * new_count // count, now_us)
         self._ports.load.payload_count += new_count
         self._quiet.refill(now_us)
-        fast_until_us = self._line.busy_until_us
         if new_count > self._quiet.tokens:
-            fast_until_us = max(fast_until_us, now_us)
-        if fast_until_us >= now_us:
-            self._fast_until_us = fast_until_us + LINGER_US
+            self._fast_until_us = max(self._fast_until_us, now_us + LINGER_US)
         self._quiet.spend(min(new_count, self._quiet.tokens))
+
+    def admitted(self, link: Link, size: int, now_us: int) -> None:
+        """Pushed bytes have passed ingress. Replayed or invalid ones earn a link no patience."""
+        link.inflow.line.carried(size, now_us)
+        self._line.carried(size, now_us)
+        if self._line.busy_until_us > now_us:
+            self._fast_until_us = self._line.busy_until_us + LINGER_US
 
     def stored(self, namespace: str, now_us: int) -> None:
         """A pushed payload has passed ingress."""
@@ -104,5 +106,12 @@ class Congestion:
         return self.backlog_count(now_us) > 0 or self._line.busy_until_us > now_us + LINGER_US
 
     def backlog_count(self, now_us: int) -> int:
-        """The payloads that neighbours say they hold until this node has taken earlier ones."""
-        return sum(link.inflow.backlog_count(now_us) for link in self._links.values())
+        """The payloads that neighbours say they hold until this node has taken earlier ones.
+
+        A neighbour is believed only while its pushes fill the line or wait in the inbox.
+        """
+        return sum(
+            min(link.inflow.backlog_count(now_us), QUEUE_COUNT_MAX)
+            for peer, link in self._links.items()
+            if now_us < link.inflow.line.busy_until_us or self._ports.has_queued_pushes(peer)
+        )

@@ -152,7 +152,7 @@ class Missing:
     def give_up(self, id: bytes) -> None:
         """Leaves an id to reconciliation."""
         if (lack := self.remove(id)) is not None:
-            self.to_reconcile[lack.told_by] = None
+            self.to_reconcile[next(iter(lack.announcers), lack.told_by)] = None
 
     def postpone(self, id: bytes, due_us: int) -> None:
         """Sets the timer of a missing id."""

@@ -111,12 +111,15 @@ class Pulls:
         is_bottleneck = any(map(self._ports.has_queued_pushes, backlogged))
         for id, lack in self._missing.take_due(now_us):
             self._next_us = now_us + ROUND_SPACING_US
-            arriving = self._arriving(id)
+            is_refused = self._drop_refused(id, lack)
             is_expired = now_us > lack.announced_at + self._config.cache_us
             is_coming = lack.last_asked in backlogged
-            if is_expired or (arriving is not None and arriving.is_in_vain):
+            # Under load, ingress has most likely deferred the copy until its predecessor arrives.
+            if is_expired or (
+                is_refused and self._congestion.is_delivering(lack.namespace, now_us)
+            ):
                 self._missing.give_up(id)
-            elif arriving is not None or is_bottleneck or is_coming:
+            elif self._is_in_ingress(id) or is_bottleneck or is_coming:
                 self._missing.postpone(id, now_us + self._patience_us)
             else:
                 self._overdue[id] = lack
@@ -124,6 +127,19 @@ class Pulls:
             self._began_us = now_us
             for link in links.values():
                 self._cancel(link, now_us)
+
+    def _is_in_ingress(self, id: bytes) -> bool:
+        arriving = self._arriving(id)
+        return arriving is not None and not arriving.is_in_vain
+
+    def _drop_refused(self, id: bytes, lack: MissingId) -> bool:
+        """Whether ingress did not take a copy. If so, its senders are not asked again."""
+        arriving = self._arriving(id)
+        if arriving is None or not arriving.is_in_vain:
+            return False
+        for peer in arriving.ways:
+            lack.announcers.pop(peer, None)
+        return True
 
     def _cancel(self, link: Link, now_us: int) -> None:
         namespaces = dict.fromkeys(lack.namespace for lack in self._overdue.values())
@@ -192,7 +208,7 @@ class Pulls:
         wanted: dict[PeerId, list[bytes]] = {}
         for id, lack in lacks.items():
             self._missing.postpone(id, now_us + self._patience_us)
-            if self._arriving(id) is not None:
+            if self._is_in_ingress(id):
                 continue
             announcer = next((peer for peer in ranked if peer in lack.announcers), None)
             if announcer is None:

@@ -10,6 +10,7 @@ from hive.protocol.dissemination.messages import (
     ID_BYTES,
     CancelPushes,
     Credit,
+    IHave,
     Push,
     Sent,
     WantPushes,
@@ -144,6 +145,25 @@ def test_a_cancelled_write_is_sent_only_on_request():
     assert writer.pushed == []
     writer.hear(WantPushes(later))
     assert writer.pushed == [later]
+
+
+def test_a_relay_gains_no_time_by_replays_refused_copies_or_a_claimed_backlog():
+    node = Writer()
+    honest = b"h" * 20
+    id = b"w" * ID_BYTES
+    place = events.Place(b"bell", "eu", CELL)
+    node.tell(events.MemberKnown(honest, place))
+    node.tell(events.LinkOpened(honest, place))
+    node.hear(Credit(0, 1))
+    node.tell(events.Pushed(PEER, 1, False, b"", (id,), SIZE))
+    node.machine.tree.not_taken(id)
+    node.tell(Received(honest, IHave("commons", id, b"\1").to_body()))
+    for _ in range(3):
+        node.tell(events.Pushed(PEER, 1, False, b"", (b"o" * ID_BYTES,), 64 * SIZE))
+        node.hear(Sent(0, 10**9, 10**9))
+        node.wait()
+    assert node.sent(WantPushes) == [WantPushes(id)]
+    assert node.machine.tree.congestion.backlog_count(node.now_us) == 0
 
 
 def test_dropped_frames_and_credits_do_not_close_the_window_for_ever():
