@@ -48,6 +48,13 @@ def test_the_audit_finds_lost_events_and_missing_or_double_results(
     assert audit([task], [{"task": ["a"]}, {"task": list(second_listing)}]) == Audit(1, 2, *faults)
 
 
+def test_one_disturbed_step_does_not_end_the_search():
+    steps = [step(next_rate([]), calls=SLOW)]
+    for _ in range(8):
+        steps.append(step(next_rate(steps)))
+    assert highest_sustained(steps).actions_per_s > 4 * steps[0].actions_per_s
+
+
 def test_more_agents_than_open_files_are_refused_before_anything_is_written(tmp_path):
     with pytest.raises(ConfigError, match="100,000 connected agents"):
         fleet.measure(working_s=600, keep=tmp_path / "fleet")

@@ -12,7 +12,7 @@ from typing import Final
 import numpy as np
 import trio
 
-from hive.errors import ConfigError, HiveError, StateError
+from hive.errors import ConfigError, StateError
 from hive.node.concurrency.connections import file_limit, raise_file_limit
 from hive.node.concurrency.waiting import until
 from hive.node.home import Home
@@ -75,12 +75,17 @@ def _library_count(member: Member) -> int:
 
 
 def next_rate(steps: Sequence[Step]) -> float:
-    """Doubles the rate until a step fails, and then bisects."""
+    """Doubles the rate until a step fails, and then bisects.
+
+    A failure bounds only the next two steps, because a passing disturbance may have caused it.
+    """
     best = highest_sustained(steps)
     if best is None:
         return steps[-1].actions_per_s / 2 if steps else FIRST_PER_S
-    failed = [step.actions_per_s for step in steps if step.actions_per_s > best.actions_per_s]
-    return math.sqrt(best.actions_per_s * min(failed)) if failed else 2 * best.actions_per_s
+    rate = best.actions_per_s
+    if failed := [step.actions_per_s for step in steps[-2:] if step.actions_per_s > rate]:
+        return math.sqrt(rate * min(failed))
+    return rate * (2 if all(step.is_sustained for step in steps) else math.sqrt(2))
 
 
 def audit(tasks: Collection[Task], listings: Sequence[Results]) -> Audit:
@@ -130,7 +135,7 @@ class Work:
     def measure(self, working_s: int) -> WorkReport:
         try:
             return trio.run(self._measure, working_s)
-        except* (HiveError, KeyboardInterrupt) as group:
+        except BaseExceptionGroup as group:
             first: BaseException = group
             while isinstance(first, BaseExceptionGroup):
                 first = first.exceptions[0]
