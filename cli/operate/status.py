@@ -66,7 +66,8 @@ def _network(found: _Report) -> _Rows:
         yield "Peers", f"{peers['connected']} connected, {peers['known']} known"
     if (backlog := found.get("backlog")) and backlog["is_behind"]:
         here = f"messages wait {backlog['wait_ms'] / 1_000:.1f} s here"
-        yield "Behind", f"{backlog['at_peers']:,} writes wait at peers, {here}; see `hive doctor`"
+        at_peers = f"{backlog['at_peers']:,} writes or batches wait at peers"
+        yield "Behind", f"{at_peers}, {here}; see `hive doctor`"
     progress = found.get("catch_up", {})
     if remaining := progress.get("remaining"):
         share = f"{progress['fetched']:,} of {progress['fetched'] + remaining:,} entries fetched"

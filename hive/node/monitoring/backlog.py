@@ -67,7 +67,7 @@ def findings(node: Node) -> list[View]:
             "memories, and may return recently forgotten ones.",
             "remedy": "It catches up by itself once the load falls. If this lasts, check its CPU, "
             "disk and network, narrow its `interest`, or have writers use `remember_many`.",
-            "detail": f"{backlog.waiting_count:,} writes wait at peers; the oldest message here "
-            f"has waited {backlog.wait_ms / 1_000:.1f} s",
+            "detail": f"{backlog.waiting_count:,} writes or batches wait at peers; the oldest "
+            f"message here has waited {backlog.wait_ms / 1_000:.1f} s",
         }
     ]

@@ -397,7 +397,7 @@ def _backlog(node: Node) -> Iterator[MetricFamily]:
     yield one(
         "hive_backlog_writes",
         "gauge",
-        "Writes that wait at peers for this node.",
+        "Writes that wait at peers. A batch of up to 64 memories can count as one.",
         found.waiting_count,
     )
     yield one(
