@@ -16,7 +16,7 @@ from hive.graph.model import Direction, Link, Origin, Scope
 from hive.graph.queries import Graph
 from hive.graph.shapes import EntityCount, RelationCount, Summary
 from hive.graph.view import AFTER_POSITION, End, View, WorkLimitReached
-from hive.graph.words import ID, plain_spelling
+from hive.graph.words import ID, plain_spelling, relation_spelling
 
 K = TypeVar("K", bound=Hashable)
 
@@ -164,6 +164,9 @@ class Tally:
             examples.append((link, depth))
 
     def relations(self, count: int) -> list[RelationCount]:
+        spellings: dict[_Group, list[set[object]]] = defaultdict(list)
+        for (relation, direction, depth), facts in self._facts.items():
+            spellings[relation_spelling(relation), direction, depth].append(facts)
         found = []
         for group, total, origin in self._groups.top(count):
             relation, direction, depth = group
@@ -175,6 +178,9 @@ class Tally:
                 entry["depth"] = depth
             if group in self._facts:
                 entry["distinct"] = len(self._facts[group])
+                first, *others = spellings[relation_spelling(relation), direction, depth]
+                if others:
+                    entry["distinct_in_all_spellings"] = len(first.union(*others))
             if self._is_cut(relation, depth):
                 entry["at_least"] = True
             found.append(entry)
@@ -243,13 +249,17 @@ def count_graph(sample: Sample) -> tuple[Tally, list[EntityCount]]:
     names = _Ranking[str]()
     with suppress(WorkLimitReached):
         for link in sample.all_links():
-            tally.add(link)
+            tally.add(link, fact=None if sample.scope.relation is None else _ends(link))
             for name in _entity_names(link):
                 names.add(name, link.origin)
     return tally, [
         EntityCount(name=name, count=total, org=origin.org, org_name=origin.org_name)
         for name, total, origin in names.top(ENTITY_COUNT_MAX)
     ]
+
+
+def _ends(link: Link) -> tuple[str, str]:
+    return plain_spelling(link.subject), plain_spelling(link.object)
 
 
 def _entity_names(link: Link) -> Iterable[str]:

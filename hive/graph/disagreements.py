@@ -26,7 +26,7 @@ from hive.graph.queries import Graph
 from hive.graph.results import link_item
 from hive.graph.shapes import LinkView
 from hive.graph.view import WorkLimitReached
-from hive.graph.words import plain_spelling, spelling
+from hive.graph.words import plain_spelling, relation_spelling, spelling
 
 STARTS_PER_ORG: Final = 32
 """A topic is compared at the latest starts of each organisation's intervals."""
@@ -82,7 +82,8 @@ def _contested(graph: Graph, entity: str | None, now_ms: int) -> Iterator[list[L
             link,
             *(rival for topic in topics for rival in _disagreeing(graph, shared.pop(topic))),
         ]
-    for links in shared.values():
+    # Two single values are more likely to be a real conflict than two long lists.
+    for links in sorted(shared.values(), key=len):
         yield _disagreeing(graph, links)
 
 
@@ -137,10 +138,10 @@ def _links(graph: Graph, entity: str | None, *, with_incoming: bool) -> Iterator
         links = wider.view.links_by_subject()
     else:
         links = _links_about(wider, entity, with_incoming=with_incoming)
-    wanted = None if scope.relation is None else plain_spelling(scope.relation)
+    wanted = None if scope.relation is None else relation_spelling(scope.relation)
     for link in links:
         is_fact = stance_of(link.relation, link.object) is None
-        if is_fact and wanted in (None, plain_spelling(link.relation)):
+        if is_fact and wanted in (None, relation_spelling(link.relation)):
             yield link
 
 
@@ -155,10 +156,10 @@ def _links_about(graph: Graph, entity: str, *, with_incoming: bool) -> Iterable[
     found = {link.id: link for link in links_of(entity, "out")}
     relations_of: dict[str, set[str]] = defaultdict(set)
     for link in links_of(entity, "in") if with_incoming else ():
-        relations_of[link.subject].add(plain_spelling(link.relation))
+        relations_of[link.subject].add(relation_spelling(link.relation))
     for subject, relations in relations_of.items():
         for link in links_of(subject, "out"):
-            if plain_spelling(link.relation) in relations:
+            if relation_spelling(link.relation) in relations:
                 found.setdefault(link.id, link)
     return found.values()
 
@@ -173,7 +174,7 @@ def _names(graph: Graph, link: Link, name: str, *, follow: bool) -> list[str]:
 
 
 def _topics(graph: Graph, link: Link, *, follow: bool) -> Iterable[_Topic]:
-    relation = plain_spelling(link.relation)
+    relation = relation_spelling(link.relation)
     names = _names(graph, link, link.subject, follow=follow)
     return {(plain_spelling(name), relation): None for name in names}
 

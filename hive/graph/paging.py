@@ -156,7 +156,7 @@ def suggestions(graph: Graph, names: tuple[str, ...], *, is_empty: bool) -> tupl
     with suppress(WorkLimitReached):
         for name in names:
             unique = {variant.name: variant for variant in graph.variants(name)}
-            for variant in graph.similar(name, by_words=is_empty and not unique):
+            for variant in graph.similar(name, unique.values(), by_words=is_empty):
                 unique.setdefault(variant.name, variant)
             found += list(unique.values())[:SUGGESTION_COUNT_MAX]
     return tuple(found)

@@ -16,13 +16,14 @@ from hive.graph.entities import Entities
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
 from hive.graph.model import Direction, Link
 from hive.graph.view import SPELLINGS_PER_ORG, End, NameUse, View
-from hive.graph.words import key_of, likeness, spelling, split_name
+from hive.graph.words import corrected_terms, key_of, likeness, spelling, split_name
 
 T = TypeVar("T")
 
 SORT_COUNT: Final = 4_096
 NAMESAKES_PER_ORG: Final = 32
 """The names that are compared with an unknown one, for each of its words."""
+NAMES_PER_CORRECTION: Final = 8
 DISTANT_NAME_COUNT_MAX: Final = 6
 
 _NEAR_ENDS: Final[dict[Direction, tuple[End, ...]]] = {
@@ -85,32 +86,39 @@ class Graph:
             unique.setdefault(variant.name, variant)
         return [variant for variant in unique.values() if variant.name != name]
 
-    def similar(self, name: str, *, by_words: bool) -> list[Variant]:
-        """Names that `follow` does not join: with other accents, or with words in common."""
+    def similar(self, name: str, variants: Iterable[Variant], *, by_words: bool) -> list[Variant]:
+        """Names that `follow` does not join: with other accents, or with words in common.
+
+        A closer name, such as one of the `variants`, displaces only its own organisation's names.
+        """
         uses = self.view.accented(name)
-        if by_words and not uses:
-            uses = self._sharing_words(name)
+        if by_words:
+            answered = {variant.org for variant in variants} | {origin.org for *_, origin in uses}
+            uses += self._sharing_words(name, answered)
         found = [
             Variant(other, "similar", origin.org, origin.org_name) for other, _, origin in uses
         ]
         return in_turns(found, lambda variant: variant.org)
 
-    def _sharing_words(self, name: str) -> list[NameUse]:
-        """The names with all of its words or, if it is unknown, with one. The closest are first."""
+    def _sharing_words(self, name: str, answered: set[str]) -> list[NameUse]:
+        """The names with all of its words or, if it is unknown, with one that may be misspelt.
 
-        def closest(terms: Iterable[Sequence[int]]) -> list[NameUse]:
-            uses = {
-                use for keys in terms for use in self.view.names_with_terms(keys, NAMESAKES_PER_ORG)
-            }
-            others = (use for use in uses if use[0] != name)
+        The closest are first. Those of the `answered` organisations are left out.
+        """
+
+        def closest(uses: Iterable[NameUse], skipped: set[str]) -> list[NameUse]:
+            others = {use for use in uses if use[0] != name and use[2].org not in skipped}
             return sorted(others, key=lambda use: (-likeness(use[0], name), use))
 
-        keys = [key_of(word.stem) for word in split_name(name)]
-        with_all = closest([keys]) if keys else []
-        if len(keys) < 2 or self.view.is_used(name):
+        view = self.view
+        if not (keys := [key_of(word.stem) for word in split_name(name)]):
+            return []
+        with_all = closest(view.names_with_terms(keys, NAMESAKES_PER_ORG), answered)
+        if view.is_used(name):
             return with_all
-        answered = {origin.org for _, _, origin in with_all}
-        with_one = [use for use in closest([key] for key in keys) if use[2].org not in answered]
+        distant = view.names_with_any_term(keys, NAMESAKES_PER_ORG)
+        distant += view.names_with_any_term(corrected_terms(name), NAMES_PER_CORRECTION)
+        with_one = closest(distant, answered | {origin.org for *_, origin in with_all})
         return with_all + in_turns(with_one, lambda use: use[2].org)[:DISTANT_NAME_COUNT_MAX]
 
     def followed(self, name: str) -> dict[str, str]:

@@ -111,7 +111,8 @@ class RelationCount(TypedDict):
     org_name: str
     direction: NotRequired[Annotated[str, "out, or in if they were followed backwards."]]
     depth: NotRequired[int]
-    distinct: NotRequired[Annotated[int, "The entities that they lead to, or the disagreements."]]
+    distinct: NotRequired[Annotated[int, "The entities reached, pairs linked, or disagreements."]]
+    distinct_in_all_spellings: NotRequired[Annotated[int, "With the relation's other spellings."]]
     at_least: NotRequired[Annotated[bool, "Counting stopped at a limit."]]
 
 

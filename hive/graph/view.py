@@ -380,6 +380,13 @@ class View:
             found += islice(self._used(filter(is_wanted, others), org), SPELLINGS_PER_ORG)
         return sorted(found)
 
+    def names_with_any_term(self, keys: Sequence[int], count: int) -> list[NameUse]:
+        """`names_with_terms` for each of many terms, of which few exist."""
+        sql = """SELECT value FROM json_each(:keys) j
+            WHERE EXISTS (SELECT 1 FROM terms t WHERE t.key = j.value)"""
+        present = self._execute(sql, {"keys": json.dumps(keys)}).fetchall()
+        return [use for (key,) in present for use in self.names_with_terms([key], count)]
+
     def names_with_terms(self, keys: Sequence[int], count: int) -> list[NameUse]:
         """The `count` shortest names of each organisation that have all of these terms."""
         numbers = f"{skip_scan('terms', 'key', 'lane')} SELECT number FROM lanes"

@@ -11,18 +11,22 @@ import unicodedata
 from collections.abc import Iterable
 from difflib import SequenceMatcher
 from functools import lru_cache
+from string import ascii_lowercase
 from typing import Final, NamedTuple
 
 NAME_WORD_COUNT_MAX: Final = 8
 RELATION_WORD_COUNT_MAX: Final = 8
 COMPARED_LENGTH: Final = 64
 STEM_LENGTH: Final = 7
+TYPO_LENGTHS: Final = range(4, 21)
+"""The lengths of the words in which a typing error is corrected."""
 
 ID: Final = re.compile("[0-9a-f]{64}")
 """A name of this form is the id of a memory or link."""
 
 _SPACING: Final = re.compile(r"[\s_-]+")
 _CAMEL_CASE: Final = re.compile("(?<=[a-z])(?=[A-Z])")
+_AUXILIARY: Final = re.compile(r"^(?:is|are|was|were|has|have|had)[\s_-]+(?=\w)", re.IGNORECASE)
 _ACCENT: Final = re.compile("[\u0300-\u036f]")
 _PLAIN_LETTERS: Final = str.maketrans(
     {"ø": "o", "ł": "l", "đ": "d", "ð": "d", "\u0131": "i", "æ": "ae", "œ": "oe", "\u2019": "'"}
@@ -48,6 +52,26 @@ def plain_spelling(name: str) -> str:
     if name.isascii():
         return spelling(name)
     return _ACCENT.sub("", unicodedata.normalize("NFKD", spelling(name))).translate(_PLAIN_LETTERS)
+
+
+@lru_cache(maxsize=1_024)
+def relation_spelling(relation: str) -> str:
+    """`plain_spelling` without a leading auxiliary verb: `wasBornIn` equals `born_in`."""
+    return plain_spelling(_AUXILIARY.sub("", _CAMEL_CASE.sub(" ", relation)))
+
+
+def corrections(word: str) -> set[str]:
+    """The words with one letter added, removed or replaced, or with two neighbours swapped."""
+    if len(word) not in TYPO_LENGTHS or not word.isalpha():
+        return set()
+    found: set[str] = set()
+    for position in range(len(word) + 1):
+        head = word[:position]
+        tail = word[position:]
+        found.update((head + tail[1:], head + tail[1:2] + tail[:1] + tail[2:]))
+        for rest in (tail, tail[1:]):
+            found.update([head + letter + rest for letter in ascii_lowercase])
+    return found - {word}
 
 
 def likeness(first: str, second: str) -> float:
@@ -79,6 +103,8 @@ def tokens(text: str) -> list[str]:
 def split(text: str) -> list[Word]:
     """The words of a text in order. Stop words count only if it has nothing else."""
     found = [token.casefold() for token in tokens(text)]
+    if not text.isascii():
+        found = [token.translate(_PLAIN_LETTERS) for token in found]
     stemmed = [Word(token, stem) for token in found if (stem := _stem(token))]
     return stemmed or [Word(token, token) for token in found]
 
@@ -112,6 +138,19 @@ def name_terms(name: str) -> tuple[int, ...]:
     """The keys of the whole name and of each stem."""
     words = split_name(name)
     return (phrase_key(words), *(key_of(word.stem) for word in words)) if words else ()
+
+
+def corrected_terms(name: str) -> list[int]:
+    """The keys of the other stems that a name may have meant."""
+    words = split_name(name)
+    stems = {_stem(other) for word in words for other in corrections(word.text)}
+    return sorted(map(key_of, stems - {word.stem for word in words}))
+
+
+def clear_caches() -> None:
+    """Drops the cached names and relations, of which some may have been erased."""
+    for cached in (plain_spelling, relation_spelling, split_name, split_relation, name_terms):
+        cached.cache_clear()
 
 
 def phrase_key(words: Iterable[Word]) -> int:

@@ -80,6 +80,22 @@ def test_the_chain_is_found_among_newer_links(graph, question, chain, org):
     assert {WORKS, *chain} <= {*graph.recall(question)}
 
 
+def test_a_misspelt_name_ranks_above_namesakes_and_below_an_exact_name(graph):
+    meant = "Ada Michelle Brook,born_in,Leeds"
+    exact = "Ada Michele Brock,born_in,Hull"
+    graph.link(meant, "Ada Stone,born_in,York")
+    assert graph.recall("Where was Ada Michele Brock born?")[0] == meant
+    assert not graph.recall("Where was Ada Michele Brock born?", is_strict=True)
+    graph.link(exact)
+    assert graph.recall("Where was Ada Michele Brock born?")[0] == exact
+
+
+def test_two_spellings_of_a_relation_state_one_fact(graph):
+    graph.link(WORKS)
+    graph.link("Odile,worksAt,Kestrel", org="bell")
+    assert [len(links) for links in graph.choose("Where does Odile work?").facts] == [2]
+
+
 def test_two_hubs_meet_in_their_common_neighbour(graph):
     chain = ["Ann,position,Defender", "Ann,plays_for,Ghent"]
     graph.link(*chain, *many("d{},position,Defender", 600), *many("g{},plays_for,Ghent"))

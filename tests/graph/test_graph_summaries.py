@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from hive.graph import counts, results, summaries, view
+from hive.graph import counts, results, summaries, view, words
 from hive.graph.disagreements import Disagreements
 from hive.graph.index import GraphIndex
 from hive.graph.model import Scope
@@ -91,6 +91,36 @@ def test_an_entity_that_two_organisations_name_is_counted_once(index):
     assert columns(relations, "direction", "count", "distinct") == [("in", 3, 2)]
 
 
+def test_distinct_counts_join_repeated_facts_and_spellings_of_a_relation(index):
+    theirs = ("ADA|born_in|York", "Ada|wasBornIn|York", "Cy|wasBornIn|York")
+    feed(index, [fact("Ada|born_in|York"), fact("Bo|born_in|York")])
+    feed(index, [fact(text, "bell") for text in theirs])
+    relations = ask(index, around("York")).summary["relations"]
+    assert columns(relations, "distinct", "distinct_in_all_spellings") == [(2, 3), (2, 3)]
+    relations = ask(index, OVERVIEW, relation="born_in").summary["relations"]
+    assert columns(relations, "count", "distinct") == [(3, 2)]
+
+
+@pytest.mark.parametrize("closer", ["BROOK", "Bröok"])
+def test_a_closer_name_hides_no_suggestion_of_another_organisation(index, closer):
+    feed(index, [fact("Ada Brook|in|Leeds"), fact(f"{closer}|in|York", "bell")])
+    assert [name for name, *_ in ask(index, around("Brook")).suggestions] == [closer, "Ada Brook"]
+
+
+def test_an_erased_name_stays_in_no_table_or_name_cache(index):
+    rows = feed(index, [fact("Ilse|has|asthma"), alias("Ilse", "Ilse Roe", "acme")])
+    index.erase(list(rows.values()))
+    assert not [line for line in index.db.iterdump() if "Ilse" in line or "asthma" in line]
+    caches = [value for value in vars(words).values() if hasattr(value, "cache_info")]
+    assert {cache.cache_info().currsize for cache in caches} == {0}
+
+
+def test_conflicting_single_values_come_before_differing_lists(index):
+    feed(index, [*map(fact, ("Ada|knows|Bo", "Ada|knows|Cy", "Zoe|born_in|Leeds"))])
+    feed(index, [fact("Ada|knows|Di", "bell"), fact("Zoe|wasBornIn|York", "bell")])
+    assert objects(ask(index, disagreements(), 2)) == ["Leeds", "York"]
+
+
 def test_a_deep_query_counts_two_levels_and_says_where_it_stopped(index):
     feed(index, [fact("A|r|B"), fact("B|r|C"), *(fact(f"C|r|{number}") for number in range(9))])
     relations = ask(index, around("A", 3), 1).summary["relations"]
@@ -119,6 +149,12 @@ def test_an_overview_names_the_main_entities_and_lists_one_relation(index):
         ("Roldán, Inés", "Inés Roldán"),
         ("Inez Roldan", "Inés Roldán"),
         ("Lukasz Sorensen", "Łukasz Sørensen"),
+        ("Inez Rolden", "Inés Roldán"),
+        ("Ketsrel", "Kestrel"),
+        ("Kestel", "Kestrel"),
+        ("Kesttrel", "Kestrel"),
+        ("Walesa", "Lech Wałęsa"),
+        ("Bodo Saeter", "Bodø Sæter AS"),
         ("Kestrel Ltd", "Kestrel"),
     ],
 )
@@ -155,6 +191,8 @@ def test_an_answer_names_other_relations_directions_and_times(index):
         ("AB|born_in|York", {"Ada Brook", "AB"}, False),
         ("Adá Brook|born_in|York", {"Ada Brook", "Adá Brook"}, True),
         ("Ada Brook|bornIn|York", {"born_in", "bornIn"}, True),
+        ("Ada Brook|wasBornIn|York", {"born_in", "wasBornIn"}, True),
+        ("Ada Brook|born_on|Monday", set(), False),
         ("Ada BROOK|born_in|Leeds", set(), False),
         ("Ada Brook|born_in|York", set(), False),
     ],
@@ -192,7 +230,7 @@ def test_no_count_or_lead_depends_on_what_is_out_of_scope(index, where, monkeypa
     monkeypatch.setattr(counts, "ENTITY_QUOTA", counts.Quota(3, 5))
     known = fact("Ada Brook|born_in|Leeds", at_ms=5)
     feed(index, [known, fact("Ada Brook|knows|Bo", "bell", 5)])
-    names = ("Ada Brook", "Brook", "Ada Brock", "Zed")
+    names = ("Ada Brook", "Brook", "Ada Brock", "Brok", "Yorc", "Zed")
     queries = [*map(around, names), OVERVIEW, disagreements(), contradictions()]
 
     def answers():

@@ -18,6 +18,7 @@ from hive.graph.index import Lane
 from hive.graph.marks import MarkKind
 from hive.graph.model import OPEN_END, Link
 from hive.graph.view import End, View, WorkLimitReached, skip_scan
+from hive.graph.words import plain_spelling
 
 SCAN_COUNT_MAX: Final = 512
 """Rows examined among a group's open links, those that end later, and those that have ended."""
@@ -37,8 +38,9 @@ FactKey = tuple[str, str, str, int, int]
 
 
 def fact_key(link: Link) -> FactKey:
-    """Links with the same key state the same fact."""
-    return link.subject, link.relation, link.object, link.valid_from_ms, link.valid_until_ms
+    """Links with the same key state the same fact, even as `works_at` and `worksAt`."""
+    relation = plain_spelling(link.relation)
+    return link.subject, relation, link.object, link.valid_from_ms, link.valid_until_ms
 
 
 class LinkFilter(NamedTuple):

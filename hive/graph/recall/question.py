@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Hashable, Iterator
 from enum import IntEnum
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from itertools import chain
 from math import fsum
 from typing import Final, NamedTuple, Protocol
@@ -13,6 +13,7 @@ from typing import Final, NamedTuple, Protocol
 from hive.graph.words import (
     NAME_WORD_COUNT_MAX,
     Word,
+    corrections,
     key_of,
     phrase_key,
     split,
@@ -29,7 +30,7 @@ SYNONYM_COSINE: Final = 0.6
 SYNONYM_MATCH: Final = 0.9
 """The same word matches with 1."""
 INFLECTED_MATCH: Final = 0.6
-"""For a word of a name that only has the same stem."""
+"""For a word of a name that only has the same stem, or that the question misspells."""
 VERBATIM_BONUS: Final = 0.3
 PROPER_NOUN_BONUS: Final = 0.5
 
@@ -129,11 +130,14 @@ class Question:
         """Half of a name is enough, but not `Pump 8` for "pump 7"."""
         words = split_name(name)
         missing = [word for word in words if word.stem not in self._stem_set]
-        if not words or 2 * len(missing) > len(words):
+        misspelt = {
+            self._corrections[word.text] for word in missing if word.text in self._corrections
+        }
+        if not words or 2 * (len(missing) - len(misspelt)) > len(words):
             return None
         if any(word.stem.isdigit() for word in missing) and any(map(str.isdigit, self.stems)):
             return None
-        matches = self._align(words)
+        matches = dict.fromkeys(sorted(misspelt), INFLECTED_MATCH) | self._align(words)
         share = len(matches) / len(words)
         score = fsum(matches.values()) * share * share
         name_tokens = tokens(name)
@@ -152,6 +156,16 @@ class Question:
             elif (has_same_case or is_distinctive) and not name.isdigit():
                 clarity = Clarity.PLAUSIBLE
         return Mention(score, name, frozenset(matches), share == 1, clarity)
+
+    @cached_property
+    def _corrections(self) -> dict[str, int]:
+        """The words that a proper noun may have meant, each with the noun's position."""
+        nouns = {noun.casefold() for noun in self._proper_nouns}
+        found: dict[str, int] = {}
+        for position, word in enumerate(self._written):
+            if word.text in nouns:
+                found |= dict.fromkeys(corrections(word.text), position)
+        return found
 
     def _align(self, words: tuple[Word, ...]) -> dict[int, float]:
         """The position in the question of each word of a name, and how well it matches."""

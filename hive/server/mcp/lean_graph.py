@@ -18,7 +18,9 @@ def graph_answer(
     view: LeanView, result: Result, arguments: Mapping[str, Any], links: list[Result]
 ) -> Result:
     """`links` are the result's, in their lean form."""
-    distinct_key = "disagreements" if arguments.get("disagreements") else "distinct_entities"
+    distinct_key = "distinct_entities" if arguments.get("entity") else "distinct_pairs"
+    if arguments.get("disagreements"):
+        distinct_key = "disagreements"
 
     def relations(key: str) -> list[Result]:
         return [
@@ -57,6 +59,7 @@ def _relation(entry: Result, distinct_key: str) -> Result:
         "depth": entry["depth"] if entry.get("depth", 1) > 1 else None,
         "links_at_least" if entry.get("at_least") else "links": entry["count"],
         distinct_key: None if distinct == entry["count"] else distinct,
+        "distinct_in_all_spellings": entry.get("distinct_in_all_spellings"),
     }
 
 
@@ -74,7 +77,8 @@ def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
     if is_search and not arguments.get("cursor"):
         yield (
             "Listed are disputed links, and those where two organisations give a subject and "
-            "relation different objects. Both may be true if the relation allows several."
+            "relation different objects. Both may be true if the relation allows several. "
+            "Synonyms of a relation are not compared."
         )
         if not arguments.get("follow"):
             yield "Spellings were joined; follow=true also joins other organisations' aliases."
@@ -83,8 +87,8 @@ def _notes(result: Result, arguments: Mapping[str, Any]) -> Iterator[str]:
     if count := result.get("at_other_times"):
         how = "omit valid_at and add" if result["valid_at"] else "give valid_at, or add"
         yield f"At least {count} more links hold at other times: {how} include_invalidated=true."
-    if result.get("entities"):
-        yield "A fact stated twice is two links. Give an entity to count distinct things."
+    if result.get("entities") and not arguments.get("relation"):
+        yield "A fact stated twice is two links. For distinct counts, give an entity or relation."
     if result.get("more_relations"):
         yield "Only the most frequent relations are listed."
     if result["cursor"] and "relations" in result:
