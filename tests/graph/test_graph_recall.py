@@ -102,6 +102,18 @@ def test_two_hubs_meet_in_their_common_neighbour(graph):
     assert {*graph.recall("Which defenders play for Ghent?")[:2]} == {*chain}
 
 
+def test_a_question_may_omit_the_initials_of_names(graph):
+    chain = ["Ann,plays_for,Leeds F.C.", "Ann,plays_for,K.R.C. Genk"]
+    graph.link(*chain, *many("l{},plays_for,Leeds F.C."), *many("g{},plays_for,K.R.C. Genk"))
+    assert {*graph.recall("Who played for Leeds and Genk?")[:2]} == {*chain}
+
+
+def test_a_prompt_gets_the_members_of_a_category_only_if_it_asks(graph):
+    graph.link(WORKS, *many("film {},in_language,English"))
+    assert graph.recall("Write to Kestrel in plain English", is_strict=True) == [WORKS]
+    assert graph.recall("Whose language is English?", is_strict=True)
+
+
 def test_a_list_is_complete_before_paths_go_further(graph):
     wanted = many("app {},depends_on,Redis", 9)
     graph.link(*wanted, *many("app {0},depends_on,lib {0}"), *many("app {},colour,red"))
@@ -218,6 +230,9 @@ def test_the_work_at_a_hub_does_not_grow_with_its_links(graph, kind):
         ("Restart the billing service", ["billing service"]),
         ("Send the draft to Odile today", ["Odile"]),
         ("where does odile work?", ["Odile"]),
+        ("tell me where odile works", ["Odile"]),
+        ("Test: who wrote it?", ["Test"]),
+        ("Test the parser after each write", []),
         ("Write a test for the parser", []),
         ("It fails. Test the parser again", []),
         ("Which service does this depend on?", []),

@@ -276,13 +276,20 @@ class PathSearch:
     def _may_start(self, path: Path, group: Group) -> bool:
         """One word of a longer name needs a matching relation, unless the question is short."""
         start = path.start
-        is_asked = self._match(path, group.relation).fit >= ASKED_FIT
+        fit = self._match(path, group.relation).fit
+        is_asked = fit >= ASKED_FIT
         if self._is_strict:
+            # A statement or an instruction often has one word of a relation by chance.
+            is_asked &= self._question.is_interrogative or fit == 1
             # Many objects are ordinary phrases, such as the tag "real time".
             needed = Clarity.PHRASE if group.end == "subject" else Clarity.PROPER_NOUN
-            return is_asked or start.clarity >= needed
+            return is_asked or (start.clarity >= needed and not self._is_category(group))
         is_short = len(self._question.stems) <= 2
         return start.is_whole or len(start.positions) > 1 or is_asked or is_short
+
+    def _is_category(self, group: Group) -> bool:
+        """Whether more subjects share this object than can be shown, as with "English"."""
+        return group.end == "object" and len(self._read(group)) > self._count
 
     # The score.
 

@@ -36,6 +36,8 @@ PROPER_NOUN_BONUS: Final = 0.5
 
 _ANSWER_TYPES: Final = {"where": "location", "when": "date"}
 _REPETITION: Final = re.compile(r" (?:also|another|co|common|else|others?|same|shar\w+|too|with) ")
+_INTERROGATIVE: Final = re.compile(r" (?:how|what|when|where|which|who|whom|whose) ")
+_INITIAL: Final = re.compile(r"(?<![^\W_])([A-Z])\.")
 _SENTENCE_END: Final = re.compile(r"\n|[.?!:]\s")
 
 Unexplained = tuple[float, ...]
@@ -111,6 +113,7 @@ class Question:
         self._folded = self._text.casefold()
         self.may_repeat_relation = bool(_REPETITION.search(self._folded))
         """Whether one word may stand for two steps, as in "who else works where Ann does?"."""
+        self.is_interrogative = "?" in text or bool(_INTERROGATIVE.match(self._folded))
         implied = [noun for word, noun in _ANSWER_TYPES.items() if f" {word} " in self._folded]
         self.words = self._written + split(" ".join(implied))
         self.stems = [word.stem for word in self._written]
@@ -128,7 +131,7 @@ class Question:
 
     def mention(self, name: str) -> Mention | None:
         """Half of a name is enough, but not `Pump 8` for "pump 7"."""
-        words = split_name(name)
+        words = self._without_omitted_initials(name)
         missing = [word for word in words if word.stem not in self._stem_set]
         misspelt = {
             self._corrections[word.text] for word in missing if word.text in self._corrections
@@ -156,6 +159,12 @@ class Question:
             elif (has_same_case or is_distinctive) and not name.isdigit():
                 clarity = Clarity.PLAUSIBLE
         return Mention(score, name, frozenset(matches), share == 1, clarity)
+
+    def _without_omitted_initials(self, name: str) -> tuple[Word, ...]:
+        """The question's "Arsenal" is the whole name of `Arsenal F.C.`."""
+        words = split_name(name)
+        omitted = {letter.lower() for letter in _INITIAL.findall(name)} - self._stem_set
+        return tuple(word for word in words if word.text not in omitted) if omitted else words
 
     @cached_property
     def _corrections(self) -> dict[str, int]:
