@@ -40,6 +40,7 @@ KEPT: Final = (
     "http_hosts",
     "http_requests_per_s",
     "http_idle_s",
+    "connections_max",
     "http_metrics_agent",
     "log_level",
 )

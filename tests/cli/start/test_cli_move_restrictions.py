@@ -16,6 +16,7 @@ CHANGED = {
     "agent": "ann",
     "namespace": "home/notes",
     "namespace_aliases": ("short=home/notes",),
+    "connections_max": 500,
     "listen": "127.0.0.2",
     "also_listen": ("::1",),
     "advertise": "127.0.0.2",
