@@ -2,17 +2,54 @@
 
 from __future__ import annotations
 
+import math
+from array import array
 from collections import OrderedDict
-from collections.abc import Hashable
+from collections.abc import Hashable, Iterator
 from typing import Final
 
 from hive.protocol.limits.bounded import BoundedMap
+from hive.store.lmdb.store import LmdbStore
 
 WATCHED_COUNT_MAX: Final = 2_048
 ID_COUNT_MAX: Final = 2**20
 """The ids that all states have together, about 100 bytes each."""
 ID_BYTES: Final = 100
 EMPTY_STATE_IDS: Final = 16
+SHORT_ID_BYTES: Final = 8
+
+
+def short_id(id: bytes) -> int:
+    return int.from_bytes(id[:SHORT_ID_BYTES])
+
+
+class RecentIds:
+    """The newest `WATCHED_COUNT_MAX` ids, by their first 64 bits, so that they fit in 16 kB.
+
+    A collision would only add an event that the watch may read anyway.
+    """
+
+    def __init__(self) -> None:
+        self._short_ids = array("Q")
+
+    def __len__(self) -> int:
+        return len(self._short_ids)
+
+    def __contains__(self, id: bytes) -> bool:
+        return short_id(id) in self._short_ids
+
+    def add(self, id: bytes) -> None:
+        if id not in self:
+            self._short_ids.append(short_id(id))
+            del self._short_ids[:-WATCHED_COUNT_MAX]
+
+    def has_any(self, short_ids: frozenset[int]) -> bool:
+        return not short_ids.isdisjoint(self._short_ids)
+
+    def stored_in(self, store: LmdbStore) -> Iterator[bytes]:
+        """The full ids of those that the store has."""
+        for short in self._short_ids:
+            yield from store.ids_with_prefix(short.to_bytes(SHORT_ID_BYTES), 2)
 
 
 class WatchState:
@@ -21,8 +58,9 @@ class WatchState:
     def __init__(self, key: Hashable = None, key_bytes: int = 0) -> None:
         self.key = key
         self._key_bytes = key_bytes
-        self.matched: BoundedMap[bytes, str] = BoundedMap(WATCHED_COUNT_MAX)
-        """The relevant ids, with their namespaces."""
+        self.matched = RecentIds()
+        self.remote_matches: BoundedMap[bytes, str] = BoundedMap(WATCHED_COUNT_MAX)
+        """The matched ids that came from other holders, with their namespaces."""
         self.seen_us: BoundedMap[bytes, int] = BoundedMap(WATCHED_COUNT_MAX)
         """When each event from another holder was first fetched."""
         self.last_seen_us = 0
@@ -35,20 +73,16 @@ class WatchState:
         """Keeps all of a filter's ids or none, because a part cannot rule out a forget."""
         if self.has_overflowed:
             return
-        self.matched.put(id, "")
+        self.matched.add(id)
         if len(self.matched) >= WATCHED_COUNT_MAX:
             self.has_overflowed = True
-            self.matched.clear()
+            self.matched = RecentIds()
 
     @property
     def size(self) -> int:
         """Its memory, counted in ids."""
-        return EMPTY_STATE_IDS + self._key_bytes // ID_BYTES + len(self.matched) + len(self.seen_us)
-
-    def has_any(self, ids: frozenset[bytes]) -> bool:
-        if len(ids) <= len(self.matched):
-            return any(self.matched.have(ids))
-        return any(id in ids for id, _ in self.matched.items())
+        packed_count = math.ceil((self._key_bytes + SHORT_ID_BYTES * len(self.matched)) / ID_BYTES)
+        return EMPTY_STATE_IDS + packed_count + len(self.remote_matches) + len(self.seen_us)
 
 
 class WatchStates:

@@ -65,7 +65,7 @@ class EventReader:
         match body if held.state is State.LIVE else None:
             case ForgetBody(targets=targets, reason=reason):
                 erased = [id for id in targets if self._erased(held, id)]
-                watched = (id for id, _ in self.state.matched.items())
+                watched = self.state.matched.stored_in(self._call.node.store)
                 erased += self._call.node.key_order.removed_by(held, watched)
                 return Event(held, "retraction", "", erased, reason)
             case InvalidateBody(target=target, reason=reason) if self._may_amend(held, target):
@@ -101,7 +101,7 @@ class EventReader:
             binding = binding_forgets(self._call.node.store, target.delta)
             return any(each.forgetting == forget.delta.id for each in binding)
         is_remote = not forget.row and id not in self._remote
-        return is_remote and self.state.matched.get(id) == forget.delta.header.namespace
+        return is_remote and self.state.remote_matches.get(id) == forget.delta.header.namespace
 
     def text(self, id: bytes, hops: int = 1) -> str:
         """A target's words. Those of a dispute or confirmation are its own target's."""

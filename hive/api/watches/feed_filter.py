@@ -74,7 +74,9 @@ class FeedFilter:
         if held.delta.header.kind == Kind.FORGET:
             if self.is_blind_to(held):
                 return True
-            removed = self._call.node.key_order.removed_by(held, (id for id, _ in matched.items()))
+            removed = self._call.node.key_order.removed_by(
+                held, matched.stored_in(self._call.node.store)
+            )
             return any(id in matched for id in (*targets, *removed))
         for version in versions_of(self._call, held, targets, about):
             if self.accepts(version):

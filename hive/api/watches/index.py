@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, TypeVar
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.watch_states import WatchState
+from hive.api.calls.watch_states import WatchState, short_id
 from hive.api.watches.events import Event, EventReader, plain_event
 from hive.api.watches.feed_filter import anchors_of, versions_of
 from hive.api.watches.waiter import Examined, Verdicts, Waiter
@@ -164,18 +164,18 @@ class WatchIndex:
                 for text in arrival.texts:
                     for matcher in verdicts[group.prefix][text]:
                         yield from group.by_matcher[matcher]
-                if targets := frozenset(arrival.event.targets):
+                if targets := frozenset(map(short_id, arrival.event.targets)):
                     for waiter in group.all:
-                        if waiter.topic and waiter.topic.state.has_any(targets):
+                        if waiter.topic and waiter.topic.state.matched.has_any(targets):
                             yield waiter
 
     def _filtered(self, group: _Group, held: Held) -> Iterator[Waiter]:
         targets = plain_event(self._call, held).targets
         if held.delta.header.kind == Kind.FORGET:
-            ids = frozenset(targets)
+            ids = frozenset(map(short_id, targets))
             for waiter in group.all:
                 only = None if waiter.topic else waiter.only
-                if only and (only.is_blind_to(held) or only.state.has_any(ids)):
+                if only and (only.is_blind_to(held) or only.state.matched.has_any(ids)):
                     yield waiter
             return
         for version in versions_of(self._call, held, targets, None):

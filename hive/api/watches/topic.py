@@ -98,7 +98,10 @@ class Topic(EventReader):
                 target = next((self.find(id) for id in targets if about[id]), None)
                 found.append(each._replace(targets=targets or each.targets, about=target))
                 if each.name != "retraction":
-                    matched.put(each.held.delta.id, each.held.delta.header.namespace)
+                    delta = each.held.delta
+                    matched.add(delta.id)
+                    if not each.held.row:
+                        self.state.remote_matches.put(delta.id, delta.header.namespace)
         return found
 
     async def _strong_among(self, texts: Sequence[str]) -> set[str]:
@@ -122,7 +125,9 @@ class Topic(EventReader):
         hits = {bytes(delta.id): delta for each in findings for delta in each.deltas}
         self._remote = hits
         matches = await self.relevant([Held(0, each, State.LIVE) for each in hits.values()])
-        earlier = {id: at for id, at in self.state.matched.items() if not store.has(DeltaId(id))}
+        earlier = {
+            id: at for id, at in self.state.remote_matches.items() if not store.has(DeltaId(id))
+        }
 
         def read(reader: EvidenceReader) -> None:
             for each in matches:

@@ -402,6 +402,6 @@ def test_the_least_recently_used_states_go_when_all_have_too_many_ids(monkeypatc
     states = watch_states.WatchStates()
     for key in "abc":
         states.put(watch_states.WatchState(key))
-    states.get("a").matched.put(b"id", "home")
+    states.get("a").matched.add(b"id")
     states.put(states.get("a"))
     assert [key for key in "abc" if states.get(key)] == ["a", "c"]
