@@ -102,7 +102,10 @@ class Congestion:
         return from_us <= now_us < (self._delivering_until.get(namespace) or 0)
 
     def is_behind(self, now_us: int) -> bool:
-        """Whether a link has a backlog, or has delivered a frame that may take it seconds."""
+        """Whether the inbox or a link has a backlog, or the next frame may take seconds."""
+        load = self._ports.load
+        if load.has_queued and load.spacing_us:
+            return True
         return self.backlog_count(now_us) > 0 or self._line.busy_until_us > now_us + LINGER_US
 
     def backlog_count(self, now_us: int) -> int:

@@ -143,6 +143,8 @@ class Inflow:
     reported_at_us: int = 0
     cancelled_at_bytes: int = 0
     """What the sender had sent when it handled the last `CancelPushes`."""
+    late_until_us: int = 0
+    """When `line` stops being busy with the last push that came after its announcement."""
     is_silent: bool = False
     """The sender has not answered its last `CancelPushes` in time, so no pull waits for it."""
     _credit: Credit = field(default_factory=lambda: Credit(0, 0))

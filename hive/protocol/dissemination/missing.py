@@ -69,10 +69,15 @@ class Missing:
     def __contains__(self, id: bytes) -> bool:
         return id in self._lacks
 
-    def has_old(self, now_us: int) -> bool:
-        """Whether an id has been missing for longer than any first wait."""
+    def has_old(self, now_us: int, *, is_busy: bool = False) -> bool:
+        """Whether the oldest id is overdue.
+
+        One peer can invent ids, so a node that is not busy itself needs two announcers.
+        """
         oldest = next(iter(self._lacks.values()), None)
-        return oldest is not None and now_us > oldest.announced_at + self._config.graft_longest_us
+        if oldest is None or len(oldest.announcers | oldest.asked) < (1 if is_busy else 2):
+            return False
+        return now_us > oldest.announced_at + self._config.graft_longest_us
 
     def is_pulled(self, id: bytes) -> bool:
         return id in self._lacks and self._lacks[id].is_pulled

@@ -12,9 +12,9 @@ The tree does not change. A pulled payload is only announced to others, because 
 still reach them. One such *round* runs at a time, so a backlog makes rounds larger, not more. If
 rounds go on although no node nearby is busy, the tree lacks an edge, and one is grafted after all.
 
-A neighbour can prolong a round beyond `SILENCE_US` only by delivering. So a relay that is slow, or
-that pretends to be, is bypassed. An older release cannot cancel, and is waited for while it
-delivers.
+A neighbour can prolong a round beyond `SILENCE_US` only by delivering payloads that were missing.
+So a relay that is slow, or that pretends to be, is bypassed. An older release cannot cancel, and is
+waited for while it delivers.
 """
 
 from __future__ import annotations
@@ -156,7 +156,7 @@ class Pulls:
                 self._sender.send(link, CancelPushes(self._number, page))
 
     def _is_delivering(self, link: Link, now_us: int) -> bool:
-        return now_us < link.inflow.line.busy_until_us or self._ports.has_queued_pushes(link.peer)
+        return now_us < link.inflow.late_until_us or self._ports.has_queued_pushes(link.peer)
 
     def advance(self, now_us: MonotonicUs) -> None:
         """Ends the running round if nothing that it cancelled can still arrive."""

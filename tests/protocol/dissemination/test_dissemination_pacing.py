@@ -166,6 +166,19 @@ def test_a_relay_gains_no_time_by_replays_refused_copies_or_a_claimed_backlog():
     assert node.machine.tree.congestion.backlog_count(node.now_us) == 0
 
 
+def test_a_relay_gains_no_time_by_its_own_large_writes_or_by_invented_ids():
+    node = Writer()
+    own = events.StoredDelta(b"o" * ID_BYTES, "commons", (), 0, bytes(64 * SIZE))
+    withheld = b"w" * ID_BYTES
+    node.tell(events.Pushed(PEER, 1, False, b"", (own.id,), 64 * SIZE))
+    node.tell(events.DeltasStored((own,), PEER))
+    node.hear(IHave("commons", withheld, b"\1"))
+    node.wait()
+    node.wait()
+    assert node.sent(WantPushes) == [WantPushes(withheld)]
+    assert not node.machine.tree.missing.has_old(node.now_us)
+
+
 def test_dropped_frames_and_credits_do_not_close_the_window_for_ever():
     inflow = Inflow()
     credits = []
