@@ -11,9 +11,10 @@ marks a message that starts with a line number of the submitted policy.
 The verb `changes_stream` takes the arguments of `changes`, and gets one response for each page and
 heartbeat. Its last response is an error.
 
-A session takes a connection slot with its first request. If there is none, only the operator is
-served, and the session may be evicted between requests. The node then sends an error before it
-closes the connection, so a request that crosses it is known to have had no effect.
+A session takes a connection slot with its first request. If only the slots for calls are left, it
+borrows one for each call. If there is none, only the operator is served. A session without a slot
+may be evicted between requests. The node then sends an error before it closes the connection, so a
+request that crosses it is known to have had no effect.
 """
 
 from __future__ import annotations
@@ -120,6 +121,7 @@ class _Session:
         """When it began to wait for the client's next bytes; None while it has work."""
         self._is_refused = False
         """Whether its latest request was malformed, had an invalid token or found no slot."""
+        self._has_borrowed_slot = False
 
     def is_stalled(self) -> bool:
         """Whether the node has been waiting for the client."""
@@ -148,6 +150,12 @@ class _Session:
                         await self._send(await self._answer(line))
                     finally:
                         answering.remove(scope)
+                if self._has_borrowed_slot:
+                    self._has_borrowed_slot = False
+                    self._slots.release(self)
+                    if not self._pending.readmit(self):
+                        self.evict()
+                        return
                 if self._is_refused and self in self._pending and self._pending.is_crowded:
                     self.evict()  # a client that retries in a loop would never count as stalled
                     return
@@ -231,12 +239,15 @@ class _Session:
 
     def _admit(self, request: _Request) -> None:
         agent = request.caller.agent.hex() if request.caller.agent else "operator"
-        if self._slots.has_room(self, agent, Use.WAIT):
-            self._slots.take(self, agent)
-            self._pending.discard(self)
-        elif not self._needs_no_slot(request):
-            refusal = self._slots.refuse()
-            raise StateError(str(refusal), hint=refusal.hint)
+        if not self._slots.has_room(self, agent, Use.WAIT):
+            if self._needs_no_slot(request):
+                return
+            if request.is_long_poll or not self._slots.has_room(self, agent, Use.CALL):
+                refusal = self._slots.refuse()
+                raise StateError(str(refusal), hint=refusal.hint)
+            self._has_borrowed_slot = True
+        self._slots.take(self, agent)
+        self._pending.discard(self)
 
     def _needs_no_slot(self, request: _Request) -> bool:
         if not request.caller.is_operator or request.is_long_poll:

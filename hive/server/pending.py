@@ -51,6 +51,13 @@ class PendingClients:
         self._clients.pop(client, None)
         self._removed.set()
 
+    def readmit(self, client: PendingClient) -> bool:
+        """Takes back a connection that has returned its slot. False if there is no room."""
+        has_room = len(self._clients) < self._limit or self._evict_stalled()
+        if has_room:
+            self._clients[client] = None
+        return has_room
+
     async def accept(
         self, listening: socket.socket, start: Callable[[trio.SocketStream], PendingClient]
     ) -> None:
@@ -73,11 +80,16 @@ class PendingClients:
 
     async def _make_room(self) -> None:
         while len(self._clients) >= self._limit:
-            if stalled := next((client for client in self._clients if client.is_stalled()), None):
-                self._log.write("warning", f"{self._name}_connection_limit", count=self._limit)
-                self.discard(stalled)
-                stalled.evict()
-            else:
+            if not self._evict_stalled():
                 self._removed = trio.Event()
                 with trio.move_on_after(RETRY_S):
                     await self._removed.wait()
+
+    def _evict_stalled(self) -> bool:
+        stalled = next((client for client in self._clients if client.is_stalled()), None)
+        if stalled is None:
+            return False
+        self._log.write("warning", f"{self._name}_connection_limit", count=self._limit)
+        self.discard(stalled)
+        stalled.evict()
+        return True

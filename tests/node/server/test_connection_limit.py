@@ -20,6 +20,7 @@ from hive.server import control
 from hive.server.http import connection as http_connection
 from hive.server.http import guard
 from hive.server.http.shedding import LoadShedder
+from hive.server.pending import PendingClients
 from hive.transport.stream_config import StreamConfig
 
 LIMIT = 16
@@ -141,6 +142,25 @@ def test_watchers_leave_slots_for_calls(watched):
     assert outcome(post(watched, watched.tokens[0], "destination")) == (200, None)
 
 
+def test_watchers_leave_slots_for_their_own_calls_on_the_control_socket(watched, held):
+    for token in watched.tokens[2 : 2 + 2 * PENDING_COUNT]:
+        client = held(connect(watched.home, token=token))
+        assert client.call("destination")
+        await_slots(watched, WAITING_COUNT)
+    with pytest.raises(StateError, match="connected clients"):
+        client.call("changes", wait_s=1)
+
+
+@pytest.mark.parametrize("is_stalled", [False, True])
+def test_a_client_that_returns_its_slot_displaces_only_a_stalled_one(is_stalled):
+    pending = PendingClients(1, Mock(), "control")
+    first = Mock(is_stalled=lambda: is_stalled)
+    second = Mock()
+    assert pending.readmit(first)
+    assert pending.readmit(second) == is_stalled
+    assert (second in pending) == first.evict.called == is_stalled
+
+
 def test_every_caller_of_a_full_node_is_told_to_retry(full):
     before = full.rows
     callers = [post(full, full.tokens[0], "remember", b'{"text": "x"}') for _ in range(40)]
@@ -193,7 +213,7 @@ def test_one_agent_cannot_take_the_slots_of_others(small, held):
         await_slots(small, count)
     assert outcome(poll(small, greedy)) == (503, "1")
     with pytest.raises(StateError, match="connected clients"):
-        held(connect(small.home, token=greedy)).call("destination")
+        held(connect(small.home, token=greedy)).call("changes", wait_s=1)
     assert held(connect(small.home, token=other)).call("destination")
 
 
