@@ -106,8 +106,8 @@ class Graph:
         The closest are first. Those of the `answered` organisations are left out.
         """
 
-        def closest(uses: Iterable[NameUse], skipped: set[str]) -> list[NameUse]:
-            others = {use for use in uses if use[0] != name and use[2].org not in skipped}
+        def closest(uses: Iterable[NameUse], excluded_orgs: set[str]) -> list[NameUse]:
+            others = {use for use in uses if use[0] != name and use[2].org not in excluded_orgs}
             return sorted(others, key=lambda use: (-likeness(use[0], name), use))
 
         view = self.view
