@@ -15,6 +15,7 @@ from typing import Any
 import click
 from hive.cli.common.output import EXIT_CODES  # noqa: TID251 - a script sees the installed name
 from hive.cli.main import main  # noqa: TID251 - a script sees the installed name
+from hive.simulations.benchmarks.federation.load_report import chart_svg  # noqa: TID251 - likewise
 
 from hive.api.calls.schema import Schema
 from hive.api.registry import operations
@@ -296,5 +297,8 @@ if __name__ == "__main__":
     formats.write_text(with_inventory(formats.read_text(encoding="utf-8")), encoding="utf-8")
     readme = Path(__file__).parents[1] / "README.md"
     readme.write_text(with_figures(readme.read_text(encoding="utf-8")), encoding="utf-8")
+    curve = Path(__file__).parents[1] / "simulations/results/bench-replication-load.json"
+    chart = chart_svg(json.loads(curve.read_bytes()))
+    (Path(__file__).parent / "images/load-curve.svg").write_text(chart, encoding="utf-8")
     CLIENT_TABLE_FILE.write_text(client_table(), encoding="utf-8")
     catalogue.FILE.write_text(catalogue.render(), encoding="utf-8")

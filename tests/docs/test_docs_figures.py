@@ -7,6 +7,8 @@ import tomllib
 import pytest
 from docs_pages import ROOT
 
+from simulations.benchmarks.federation.load_report import chart_svg
+
 FIGURES = runpy.run_path(str(ROOT / "docs/figures.py"))
 SAVED = {"recall": {"p95: us": 10_400}, "peer": None, "origin": {"commit": "0123abcd4567"}}
 P95_MS = "recall['p95: us'] / 1000"
@@ -89,6 +91,12 @@ def test_every_saved_output_is_published():
     folder = FIGURES["RESULTS"]
     tables = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))["table"]
     assert {path.name for path in folder.glob("*.json*")} <= {x.get("source") for x in tables}
+
+
+def test_the_load_curve_is_drawn_from_its_saved_output():
+    saved = json.loads((FIGURES["RESULTS"] / "bench-replication-load.json").read_bytes())
+    drawn = (ROOT / "docs/images/load-curve.svg").read_text(encoding="utf-8")
+    assert drawn == chart_svg(saved), "run: python docs/generate.py"
 
 
 def test_the_readme_has_the_current_figures():
