@@ -155,6 +155,17 @@ async def test_callers_that_keep_giving_up_are_overload_although_the_queue_does_
     assert service.outcomes["in time"] >= 140
 
 
+@pytest.mark.parametrize(("queued_count", "is_overloaded"), [(150, True), (99, False)])
+def test_a_caller_that_gives_up_confirms_overload_only_if_demand_rises(queued_count, is_overloaded):
+    detector = overload.OverloadDetector()
+    detector.restart(0, 0)
+    detector.note_arrival(0, 10)
+    detector.note_arrival(1, 100)
+    detector.note_abandoned()
+    detector.note_arrival(1.1, queued_count)
+    assert detector.is_overloaded(1.1) == is_overloaded
+
+
 @virtual
 async def test_choosing_the_next_call_does_not_look_at_every_waiting_agent(monkeypatch):
     service = Service()
