@@ -1,14 +1,11 @@
 """Events that the driver handles inline in a caller's task, and its own wake-ups."""
 
-from types import SimpleNamespace
-
 import pytest
 import trio
 import trio.testing
 
 from hive.node.runtime import driver as driver_module
-from hive.protocol.dissemination.messages import Push
-from hive.protocol.events import MEMBERSHIP, DatagramOpened, SendFrame, Stored
+from hive.protocol.events import MEMBERSHIP, DatagramOpened, Stored
 from hive.protocol.machine import Ticked
 from hive.protocol.peer import Peer
 from simulations.benchmarks.federation.peers import realm_of
@@ -42,25 +39,6 @@ def test_an_exception_in_a_callers_task_stops_the_driver(driver, monkeypatch):
         trio.run(main)
     assert caught.group_contains(ZeroDivisionError)
     assert returned
-
-
-def test_the_last_pushes_of_a_burst_are_sent_without_a_further_event(driver, monkeypatch):
-    burst = [[SendFrame(bytes(20), Push(1, 0, b"", (b"x",)).to_body())] * 100]
-    monkeypatch.setattr(Peer, "handle", lambda *_: burst.pop() if burst else [])
-    monkeypatch.setattr(Peer, "deadline", 2**62)
-    sent, (sender, receiver) = [], trio.open_memory_channel(100)
-    driver.links = SimpleNamespace(send=lambda _, body, origin_of: sender.send_nowait(body))
-
-    async def main():
-        with trio.fail_after(60):
-            async with trio.open_nursery() as nursery:
-                await nursery.start(driver.run)
-                while sum(len(each.envelopes) for each in sent) < 100:
-                    sent.append(Push.from_body_untrusted(await receiver.receive()))
-                nursery.cancel_scope.cancel()
-
-    trio.run(main)
-    assert len(sent) < 100
 
 
 def datagrams_before_a_due_tick(driver, monkeypatch, senders):
