@@ -4,6 +4,7 @@ import base64
 import json
 from collections import Counter
 from contextlib import suppress
+from types import SimpleNamespace
 
 import pytest
 import trio
@@ -106,4 +107,5 @@ def test_slicing_changes_no_result(content, text, numbers):
         assert trio.run(pacing.from_base64, encoded) == content
         result = {"text": text, "groups": [{"links": numbers}] * 3, "inner": {"text": text}}
         assert json.loads(trio.run(pacing.encode_result, result)) == result
-        assert queries._sorted(numbers, abs) == sorted(numbers, key=abs)
+        graph = SimpleNamespace(view=SimpleNamespace(note_work=lambda: None))
+        assert queries.Graph._sorted(graph, numbers, abs) == sorted(numbers, key=abs)
