@@ -70,6 +70,8 @@ def test_every_component_of_a_node_exports_metrics(tmp_path: Path) -> None:
             families = read((await one.call("exposition"))["text"])
             told = {name.split("_")[1] for name in families if not name.startswith("process_")}
             assert told == MACHINES | {
+                "backlog",
+                "connections",
                 "calls",
                 "disk",
                 "index",
