@@ -182,12 +182,18 @@ def _benchmark(documents: Sequence[Document]) -> tuple[str, str]:
     return result, f"goal missed in {missed} of {runs}" if missed else ""
 
 
+def _watch_cost(documents: Sequence[Document]) -> tuple[str, str]:
+    streams = counted(documents[0]["stream_count"], "stream")
+    return f"The cost of {streams}. The figures are in the file.", ""
+
+
 _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[str, str]]], ...]] = (
     ({"scenario", "seed", "violations"}, "hive simulate run", _run),
     ({"rows", "findings"}, "hive simulate sweep", _sweep),
     ({"peer_count", "is_apart"}, "hive simulate fleet", _fleet),
     ({"real", "peers", "fleet"}, "pytest tests/network/test_network_levels.py", _levels),
     ({"goal_met"}, "hive bench", _benchmark),
+    ({"stream_count", "topic_count"}, "python tests/node/api/watches/watch_cost.py", _watch_cost),
     ({"runs"}, "hive simulate run", _runs),
 )
 """The keys that identify each command's output."""
