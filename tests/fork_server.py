@@ -24,7 +24,7 @@ LOADED_ON_DEMAND = (
     "hive.cli.memory.remember",
     "hive.client.client",
     "hive.search.index",
-    "hive.search.page",
+    "hive.search.ranking.page",
     "hnswlib",
     "lmdb",
     "pydantic_core",

@@ -16,9 +16,9 @@ from numpy.typing import NDArray
 
 from hive.errors import StoreError
 from hive.memory.queries.ranking import inverse_document_frequency
-from hive.search.analysis import query_terms, terms  # noqa: F401 (released names)
-from hive.search.columns import FORGOTTEN_TERM, Candidates
 from hive.search.index import FullTextConfig
+from hive.search.storage.columns import FORGOTTEN_TERM, Candidates
+from hive.search.text.analysis import query_terms, terms  # noqa: F401 (released names)
 from hive.store.errors import fault_of
 
 TERM_CHARACTERS_MAX = 40

@@ -6,9 +6,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import QueryTerms
-from hive.search.catalogue import Integers
-from hive.search.scoring import STRONG_SIMILARITY, Corpus, WordScores
+from hive.search.ranking.scoring import STRONG_SIMILARITY, Corpus, WordScores
+from hive.search.storage.catalogue import Integers
+from hive.search.text.analysis import QueryTerms
 
 Mask = NDArray[np.bool_]
 

@@ -10,9 +10,9 @@ from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
     from hive.node.runtime.followers.indexer import Indexer
-    from hive.search.catalogue import Catalogue, Mask
     from hive.search.index import SearchIndex
     from hive.search.postgres.index import PostgresIndex
+    from hive.search.storage.catalogue import Catalogue, Mask
 
 _VERSIONS: Final = f"""
     WITH RECURSIVE family AS (
@@ -33,7 +33,7 @@ def catalogue_versions(self: Catalogue, live: Mask, slot: int) -> list[int]:
     """The live slots connected to this one by updates, oldest first and current last."""
     import numpy as np
 
-    from hive.search.catalogue import _HLC, _ID, _ROLE, _TARGET, NONE
+    from hive.search.storage.catalogue import _HLC, _ID, _ROLE, _TARGET, NONE
 
     if keyed := self._keys.versions_at(slot):
         return list(keyed)

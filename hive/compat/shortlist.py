@@ -10,10 +10,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import inverse_document_frequency
-from hive.search.columns import Columns
 from hive.search.postgres.conditions import Condition
 from hive.search.postgres.shortlist import Shortlist
-from hive.search.scoring import B_PERCENT, K1, OCCURRENCE, Statistics
+from hive.search.ranking.scoring import B_PERCENT, K1, OCCURRENCE, Statistics
+from hive.search.storage.columns import Columns
 from hive.store.postgres.schema import Connection
 
 

@@ -10,7 +10,7 @@ import numpy as np
 from hive.policy.grants import MEMORY, Grant
 from hive.privacy.table import RecordTable, label_keys
 from hive.protocol.aggregates.messages import TAG, Query
-from hive.search.catalogue import Integers
+from hive.search.storage.catalogue import Integers
 
 _RANK_BITS: Final = 12
 _MIXER: Final = 0x5851F42D4C957F2D

@@ -28,9 +28,9 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.policy.grants import AUTHOR, MEMORY, SOURCE, TAG_UNIT
 from hive.protocol.aggregates.messages import END_MS, RELATION, TAG, TIME, Query
-from hive.search.analysis import analyse_query, terms
 from hive.search.backend import split_source
-from hive.search.catalogue import Integers, Mask, label_hash
+from hive.search.storage.catalogue import Integers, Mask, label_hash
+from hive.search.text.analysis import analyse_query, terms
 
 TERM_COUNT_MAX: Final = 32
 _NO_UNIT: Final = 0

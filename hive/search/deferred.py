@@ -10,7 +10,7 @@ from numpy.typing import NDArray
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.custom import CustomEmbedder
 from hive.search.embedders.static import Embedder
-from hive.search.question import Matcher, strong_matcher
+from hive.search.ranking.question import Matcher, strong_matcher
 
 
 class Deferred:

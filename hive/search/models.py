@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from hive.search.embedders.custom import Source
     from hive.search.embedders.static import Embedder
     from hive.search.index import SearchIndexConfig
-    from hive.search.reranking import Reranker
+    from hive.search.ranking.reranking import Reranker
 
 WORDLLAMA: Final = "wordllama"
 MINILM: Final = "minilm"

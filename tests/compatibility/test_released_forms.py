@@ -9,6 +9,8 @@ import numpy as np
 import pytest
 import trio
 from hive.memory.filters import NO_FILTER
+from hive.search.analysis import QueryTerms, analyse_query
+from hive.search.scoring import WordScores
 from node_world import living, run
 
 from hive.node.home import AGENT_PREFIX, NODE, Home, initialise
@@ -37,8 +39,6 @@ from hive.protocol.reach.routing import Routing
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
 from hive.protocol.state.holders import Holders
-from hive.search.analysis import QueryTerms, analyse_query
-from hive.search.scoring import WordScores
 from hive.store.memory_store import MemoryStore
 from hive.trust.capability import covers_namespace
 from tests.protocol.ingress.ingress_gate import EU, SENDER, Gate

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.search.relevance import SCORE_MIN, Candidate, matches
+from hive.search.ranking.relevance import SCORE_MIN, Candidate, matches
 
 SUMMARY = """Overview of the warehouse service, which reserves stock and prints shipping labels.
 - Added retry limits

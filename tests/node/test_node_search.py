@@ -7,8 +7,8 @@ from node_world import bytes_under, living
 from cli.main import main
 from hive import connect, initialise
 from hive.node.home import Home
-from hive.search.analysis import terms
 from hive.search.embedders.static import StaticEmbedder
+from hive.search.text.analysis import terms
 from hive.server.mcp.lean import lean_tools
 from hive.server.mcp.tools import tools
 from simulations.benchmarks.fixtures.homes import found_homes, running

@@ -10,7 +10,7 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.index import SearchIndex
-from hive.search.page import build_page
+from hive.search.ranking.page import build_page
 from tests.postgres.postgres_world import is_in_files, sql
 from tests.search.test_search_queries import EMBEDDER
 

@@ -11,8 +11,8 @@ from hive.search.answers import alignment, classifier, layers, lexicon, topics
 from hive.search.answers.asking import only_asks, question_in
 from hive.search.answers.features import LEXICON_PART, ONE, read_word, split
 from hive.search.answers.subjects import Subject
-from hive.search.languages import detect
-from hive.search.ordering import UPDATE_ODDS
+from hive.search.ranking.ordering import UPDATE_ODDS
+from hive.search.text.languages import detect
 from simulations.benchmarks.search.facts import facts
 
 

@@ -23,7 +23,7 @@ from hive.compat.fulltext import (
     terms,
 )
 from hive.errors import StoreError
-from hive.search.columns import Columns
+from hive.search.storage.columns import Columns
 
 CONFIG = FullTextConfig()
 TEXTS = {

@@ -17,9 +17,9 @@ from numpy.typing import NDArray
 
 from hive.errors import ConfigError, StateError
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.hnsw import VectorsConfig
 from hive.search.index import Entry, Hits, SearchIndex, SearchIndexConfig
-from hive.search.tombstones import TombstoneLog
+from hive.search.storage.hnsw import VectorsConfig
+from hive.search.storage.tombstones import TombstoneLog
 
 EMBEDDER = StaticEmbedder()
 APPROXIMATE = SearchIndexConfig(exact_rows_max=0, vectors=VectorsConfig(exact_items_max=30))

@@ -8,15 +8,15 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import analyse_query, terms, variant_terms
 from hive.search.backend import Entry, Query
 from hive.search.deferred import Deferred
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.hnsw import VectorsConfig
 from hive.search.index import SearchIndex, SearchIndexConfig
-from hive.search.languages import detect
-from hive.search.question import strong_matcher
-from hive.search.reranking import rerank
+from hive.search.ranking.question import strong_matcher
+from hive.search.ranking.reranking import rerank
+from hive.search.storage.hnsw import VectorsConfig
+from hive.search.text.analysis import analyse_query, terms, variant_terms
+from hive.search.text.languages import detect
 
 EMBEDDER = StaticEmbedder()
 # A memory, another form of one of its words, a question that it answers, and one that it does not.

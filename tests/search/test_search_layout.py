@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query, Role
-from hive.search.catalogue import Catalogue
-from hive.search.columns import Columns
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex
-from hive.search.layout import layout_key
-from hive.search.postings import Postings
+from hive.search.storage.catalogue import Catalogue
+from hive.search.storage.columns import Columns
+from hive.search.storage.layout import layout_key
+from hive.search.storage.postings import Postings
 
 EMBEDDER = StaticEmbedder()
 WORDS = ["pump", "valve", "leaks", "gate", "night", "crew", "paint", "ladder"]

@@ -15,12 +15,12 @@ from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.ranking import Candidate
 from hive.memory.queries.where import compile_where, flatten
 from hive.search import index as index_module
-from hive.search import postings, vectors
-from hive.search.analysis import terms
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.hnsw import VectorsConfig
 from hive.search.index import SearchIndex, SearchIndexConfig
+from hive.search.storage import postings, vectors
+from hive.search.storage.hnsw import VectorsConfig
+from hive.search.text.analysis import terms
 
 EMBEDDER = StaticEmbedder()
 GRAPHED = SearchIndexConfig(exact_rows_max=0, vectors=VectorsConfig(exact_items_max=0))

@@ -6,11 +6,11 @@ import pytest
 from hypothesis import assume, given
 from hypothesis import strategies as st
 
-from hive.search.dates import DAY_MS, Prefer, named_period, preference, read_dates
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.folding import fingerprint
-from hive.search.names import name_terms
-from hive.search.question import strong_matcher
+from hive.search.ranking.folding import fingerprint
+from hive.search.ranking.question import strong_matcher
+from hive.search.text.dates import DAY_MS, Prefer, named_period, preference, read_dates
+from hive.search.text.names import name_terms
 
 NOW_MS = int(datetime(2026, 3, 11, 15, tzinfo=UTC).timestamp()) * 1_000  # a Wednesday
 LONG = (

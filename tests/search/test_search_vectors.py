@@ -13,11 +13,11 @@ import pytest
 from numpy.typing import NDArray
 
 from hive import system
-from hive.search import vectors as vectors_module
-from hive.search.columns import Columns
-from hive.search.hnsw import VectorsConfig
-from hive.search.snapshots import SnapshotBroken, read_checked, write_checked
-from hive.search.vectors import MANIFEST, VectorIndex
+from hive.search.storage import vectors as vectors_module
+from hive.search.storage.columns import Columns
+from hive.search.storage.hnsw import VectorsConfig
+from hive.search.storage.snapshots import SnapshotBroken, read_checked, write_checked
+from hive.search.storage.vectors import MANIFEST, VectorIndex
 
 DIMENSIONS = 32
 TERMS = np.array([7, 8], dtype=np.uint32)

@@ -26,7 +26,11 @@ def run_steps(steps):
     [
         ("P20", FULL_DISK, "node.storage.space.SpaceMeter.measure", Space()),
         pytest.param(
-            "P20", FULL_INDEX, "search.shares.IndexShares._share_of", 0, marks=pytest.mark.release
+            "P20",
+            FULL_INDEX,
+            "search.storage.shares.IndexShares._share_of",
+            0,
+            marks=pytest.mark.release,
         ),
         pytest.param(
             "P11",

@@ -90,7 +90,7 @@ def make_query(
 
 def _require_terms(text: str) -> None:
     from hive.privacy.table import TERM_COUNT_MAX
-    from hive.search.analysis import analyse_query
+    from hive.search.text.analysis import analyse_query
 
     found = analyse_query(text, 4 * TERM_COUNT_MAX).terms
     if not found or found != analyse_query(text, TERM_COUNT_MAX).terms:

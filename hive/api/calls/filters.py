@@ -17,7 +17,7 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.where import compile_where
 from hive.node import clocks
 from hive.node.presentation import views
-from hive.search.dates import named_period
+from hive.search.text.dates import named_period
 from hive.trust.records import OrgRecord
 from hive.wire.ids import Inception
 

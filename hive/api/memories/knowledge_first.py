@@ -15,7 +15,7 @@ from hive.api.memories.selection import Rank, Remote, next_page
 from hive.memory.conversations import MESSAGE_KIND
 from hive.node.presentation.views import content_in
 from hive.protocol.commands import Hit, Recall, Recalled
-from hive.search import relevance
+from hive.search.ranking import relevance
 
 SCORE_MIN: Final = 0.15
 """Lower than for a prompt, because a wrong guess here only changes the order."""

@@ -28,8 +28,8 @@ from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.presentation import views
 
 if TYPE_CHECKING:
-    from hive.search.matcher_set import MatcherSet
-    from hive.search.question import Matcher
+    from hive.search.ranking.matcher_set import MatcherSet
+    from hive.search.ranking.question import Matcher
 
 YIELD_COUNT: Final = 8
 """The deltas that are matched with the watches in one pass of the event loop."""
@@ -52,7 +52,7 @@ class _Group:
     def add(self, waiter: Waiter) -> None:
         self.all[waiter] = None
         if matcher := waiter.matcher:
-            from hive.search.matcher_set import MatcherSet
+            from hive.search.ranking.matcher_set import MatcherSet
 
             self.matchers = self.matchers or MatcherSet(len(matcher.vector))
             if matcher not in self.by_matcher:
@@ -196,7 +196,7 @@ def _removes_key(held: Held) -> bool:
 
 def _compare(arrivals: Iterable[_Arrival]) -> dict[str, Verdicts]:
     """Runs in a worker thread."""
-    from hive.search.question import analyse_texts
+    from hive.search.ranking.question import analyse_texts
 
     pairs = dict.fromkeys(
         (group, text)

@@ -37,7 +37,7 @@ from hive.search.backend import Query
 from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
-    from hive.search.question import Matcher
+    from hive.search.ranking.question import Matcher
 
 SEED_COUNT: Final = 200
 """The best stored matches, whose forgetting a new watch reports."""

@@ -17,7 +17,7 @@ from hive.node.concurrency import turns
 from hive.trust.capability import RECALL, covers_namespace
 
 if TYPE_CHECKING:
-    from hive.search.question import Matcher
+    from hive.search.ranking.question import Matcher
 
 Verdicts = dict[str, dict["Matcher", None]]
 """For each text, the queries for which it is a strong hit."""

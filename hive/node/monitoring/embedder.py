@@ -70,7 +70,7 @@ async def embedder_advice(node: Node) -> list[str]:
 
 def _language_advice(node: Node) -> list[str]:
     from hive.search.embedders.coverage import covers
-    from hive.search.languages import detect
+    from hive.search.text.languages import detect
 
     last, codes = node.store.last_row(), dict[int, str]()
     for row in range(0, last, last // SAMPLE_COUNT + 1):

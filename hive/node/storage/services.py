@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from hive.node.runtime.queries.questions import Questions
     from hive.node.storage.row_epochs import RowEpochs
     from hive.node.storage.space import SpaceMeter
-    from hive.search.shares import IndexShares
+    from hive.search.storage.shares import IndexShares
 
 
 class StorageServices:

@@ -22,7 +22,7 @@ from hive.node.reporting.logs import Log
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
 from hive.protocol.limits.space import IndexUsage, Space
-from hive.search.shares import IndexShares
+from hive.search.storage.shares import IndexShares
 from hive.store.lmdb.erasure.rewrite import spare_bytes
 from hive.store.lmdb.store import LmdbStore
 

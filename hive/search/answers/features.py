@@ -17,12 +17,12 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.analysis import STOP_WORDS, stem_terms
 from hive.search.answers import lexicon
 from hive.search.answers.lexicon import word_hash
-from hive.search.dates import READ_CHARACTERS_MAX, is_calendar_name, is_count_word
 from hive.search.embedders import static
-from hive.search.languages import ENGLISH, VIETNAMESE, is_function_word, script_of
+from hive.search.text.analysis import STOP_WORDS, stem_terms
+from hive.search.text.dates import READ_CHARACTERS_MAX, is_calendar_name, is_count_word
+from hive.search.text.languages import ENGLISH, VIETNAMESE, is_function_word, script_of
 
 WORDS_MAX: Final = 48
 LETTERS_MAX: Final = 40

@@ -10,13 +10,13 @@ from functools import cached_property
 from typing import Final
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.analysis import is_question
 from hive.search.answers.asking import only_asks, question_in
 from hive.search.answers.classifier import Text, answer_scores
 from hive.search.answers.features import split
 from hive.search.answers.subjects import Subject
-from hive.search.dates import READ_CHARACTERS_MAX
-from hive.search.languages import detect
+from hive.search.text.analysis import is_question
+from hive.search.text.dates import READ_CHARACTERS_MAX
+from hive.search.text.languages import detect
 
 READ_WORDS_MAX: Final = 20
 """The classifier was trained on questions and statements of up to this length."""

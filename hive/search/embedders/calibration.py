@@ -19,7 +19,7 @@ from numpy.typing import NDArray
 from hive.search.embedders.errors import ModelUnavailable
 from hive.search.embedders.probes import PAIRS, TRANSLATED_COUNT, TRANSLATIONS
 from hive.search.embedders.static import COMPONENT_MAX, VECTOR_LENGTH
-from hive.search.languages import CODES, ENGLISH
+from hive.search.text.languages import CODES, ENGLISH
 
 Floats = NDArray[np.float32]
 

@@ -14,7 +14,7 @@ from numpy.typing import NDArray
 
 from hive.search.backend import Entry
 from hive.search.embedders.static import Embedder
-from hive.search.languages import detect
+from hive.search.text.languages import detect
 
 
 def covers(embedder: Embedder, code: str) -> bool:

@@ -28,8 +28,8 @@ from hive.search.embedders.calibration import (
     unit,
 )
 from hive.search.embedders.errors import InputRejected, ModelUnavailable, RateLimited
-from hive.search.languages import detect
-from hive.search.snapshots import SnapshotBroken, read_checked, write_checked
+from hive.search.storage.snapshots import SnapshotBroken, read_checked, write_checked
+from hive.search.text.languages import detect
 
 VERSION: Final = 1
 """Of the probes and the calibration."""

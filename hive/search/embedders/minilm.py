@@ -23,7 +23,7 @@ from hive.errors import ConfigError, StoreError
 from hive.search.embedders import minilm_onnx
 from hive.search.embedders.hub import ENGLISH_MODEL, RERANKING_MODEL, TOKENIZER, WEIGHTS, Model
 from hive.search.embedders.static import normalised
-from hive.search.snapshots import SnapshotBroken, file_digest, read_checked, sync_directory
+from hive.search.storage.snapshots import SnapshotBroken, file_digest, read_checked, sync_directory
 
 DIMENSIONS: Final = minilm_onnx.WIDTH
 FRACTION_BITS: Final = 20

@@ -8,7 +8,7 @@ from typing import Any, Final, NamedTuple
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import Clause, Group
 from hive.search.backend import Role
-from hive.search.catalogue import UNINDEXED, label_hash
+from hive.search.storage.catalogue import UNINDEXED, label_hash
 
 AMENDS: Final = (
     "r.target = e.id AND (r.namespace = e.namespace AND r.org = e.org AND r.org <> '') IS TRUE"

@@ -18,13 +18,16 @@ from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import RankingConfig, inverse_document_frequency
 from hive.search.backend import Query
-from hive.search.catalogue import Integers, Mask
-from hive.search.imputation import SIMILARITY_PERCENT
 from hive.search.postgres.sketch import Posting, Sketch, sign_words
-from hive.search.postings import run_bounds
-from hive.search.question import Question
-from hive.search.retrieval import DATE_PERCENT, NAME_MENTIONS_MAX, NAME_ROWS_MAX, SUBJECT_PERCENT
-from hive.search.scoring import (
+from hive.search.ranking.imputation import SIMILARITY_PERCENT
+from hive.search.ranking.question import Question
+from hive.search.ranking.retrieval import (
+    DATE_PERCENT,
+    NAME_MENTIONS_MAX,
+    NAME_ROWS_MAX,
+    SUBJECT_PERCENT,
+)
+from hive.search.ranking.scoring import (
     B_PERCENT,
     COMMON_COUNT_MIN,
     COMMON_PERCENT,
@@ -38,6 +41,8 @@ from hive.search.scoring import (
     most_frequent,
     term_weights,
 )
+from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.postings import run_bounds
 
 Scores = NDArray[np.float32]
 

@@ -50,7 +50,17 @@ from hive.search.backend import (
     key_order_end,
     split_source,
 )
-from hive.search.catalogue import (
+from hive.search.embedders.coverage import entry_vectors
+from hive.search.embedders.static import Embedder
+from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
+from hive.search.postgres.conditions import AMENDS, visible
+from hive.search.postgres.estimate import Estimate, mask_of
+from hive.search.postgres.shortlist import Shortlist, vector_text
+from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
+from hive.search.ranking.question import Matcher, Question, read_question, strong_matcher
+from hive.search.ranking.retrieval import Retrieval, rarity_vector, weighted_vector
+from hive.search.ranking.scoring import Corpus, Part, WordScores
+from hive.search.storage.catalogue import (
     FOREVER,
     GENERIC_SOURCES,
     NONE,
@@ -59,17 +69,7 @@ from hive.search.catalogue import (
     label_hash,
     labels_of,
 )
-from hive.search.columns import Columns
-from hive.search.embedders.coverage import entry_vectors
-from hive.search.embedders.static import Embedder
-from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
-from hive.search.postgres.conditions import AMENDS, visible
-from hive.search.postgres.estimate import Estimate, mask_of
-from hive.search.postgres.shortlist import Shortlist, vector_text
-from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
-from hive.search.question import Matcher, Question, read_question, strong_matcher
-from hive.search.retrieval import Retrieval, rarity_vector, weighted_vector
-from hive.search.scoring import Corpus, Part, WordScores
+from hive.search.storage.columns import Columns
 from hive.store.postgres.database import Database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection

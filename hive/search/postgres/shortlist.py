@@ -10,9 +10,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.search.backend import Role
-from hive.search.catalogue import NONE, Catalogue, Integers
-from hive.search.columns import Columns
 from hive.search.postgres.conditions import AMENDS, Condition
+from hive.search.storage.catalogue import NONE, Catalogue, Integers
+from hive.search.storage.columns import Columns
 from hive.store.postgres.schema import Connection
 
 NEIGHBOUR_COUNT: Final = 2

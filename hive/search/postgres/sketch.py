@@ -15,9 +15,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.filters import RecallFilter
-from hive.search.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
-from hive.search.postings import Postings, Segment
-from hive.search.scoring import TRAILER_TERMS
+from hive.search.ranking.scoring import TRAILER_TERMS
+from hive.search.storage.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
+from hive.search.storage.postings import Postings, Segment
 
 SEGMENT_TERMS: Final = 1 << 20
 """So many terms are sealed into one segment of postings, after which only the postings are kept."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from hive.search.analysis import STOP_WORDS
+from hive.search.text.analysis import STOP_WORDS
 from hive.wire.randomness import Stream
 
 from .question_answering import FLOOD_COUNT, Shared, hit_numbers

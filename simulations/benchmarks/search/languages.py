@@ -38,9 +38,9 @@ from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.coverage import is_multilingual
 from hive.search.embedders.static import Embedder
 from hive.search.index import SearchIndex, SearchIndexConfig
-from hive.search.languages import ENGLISH, STEMMERS
 from hive.search.models import make_embedder
-from hive.search.page import build_page
+from hive.search.ranking.page import build_page
+from hive.search.text.languages import ENGLISH, STEMMERS
 
 from .parallel_texts import Parallel, read_parallel
 from .question_answering import NAMESPACE, NOW_MS, PAGE_COUNT

@@ -20,12 +20,12 @@ from hive.search.backend import Query
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.entries import entry_of
 from hive.search.index import SearchIndexConfig, similarity_min
-from hive.search.page import build_page
 from hive.search.postgres.conditions import visible
 from hive.search.postgres.shortlist import Shortlist
-from hive.search.question import read_question
-from hive.search.retrieval import Retrieval, weighted_vector
-from hive.search.scoring import Corpus, Part
+from hive.search.ranking.page import build_page
+from hive.search.ranking.question import read_question
+from hive.search.ranking.retrieval import Retrieval, weighted_vector
+from hive.search.ranking.scoring import Corpus, Part
 from hive.store.postgres.database import Database
 from hive.wire.ids import DeltaId
 

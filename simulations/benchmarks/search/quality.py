@@ -38,9 +38,7 @@ from pathlib import Path
 
 from hive.errors import ConfigError
 from hive.node.config import cache_folder
-from hive.search.analysis import terms
 from hive.search.backend import Entry
-from hive.search.hnsw import VectorsConfig
 from hive.search.index import SearchIndex
 from hive.search.models import (
     MINILM,
@@ -50,6 +48,8 @@ from hive.search.models import (
     make_reranker,
     require_installed,
 )
+from hive.search.storage.hnsw import VectorsConfig
+from hive.search.text.analysis import terms
 from hive.testbed.docstrings import Docstring, docstrings
 
 from .graph_questions import GraphQuestionsReport, measure_graph_questions

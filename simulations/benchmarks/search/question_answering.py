@@ -17,8 +17,8 @@ from hive.memory.queries.ranking import Candidate, Page
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.embedders.static import Embedder, StaticEmbedder
 from hive.search.index import SearchIndex
-from hive.search.page import build_page
-from hive.search.reranking import Reranker
+from hive.search.ranking.page import build_page
+from hive.search.ranking.reranking import Reranker
 from hive.wire.ids import digest
 
 from .question_sets import Collection, Question, Text, read_hotpotqa, read_locomo

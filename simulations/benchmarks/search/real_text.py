@@ -10,7 +10,7 @@ from typing import Final
 
 from hive.memory.queries.ranking import Candidate
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.reranking import Reranker
+from hive.search.ranking.reranking import Reranker
 
 from .floods import FLOODS, survives
 from .question_answering import Shared, hit_numbers

@@ -19,9 +19,9 @@ from numpy.typing import NDArray
 
 from hive.search.backend import Entry
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.hnsw import VectorsConfig
 from hive.search.index import VECTORS_DIRECTORY, SearchIndex, SearchIndexConfig, index_version
-from hive.search.vectors import VectorIndex
+from hive.search.storage.hnsw import VectorsConfig
+from hive.search.storage.vectors import VectorIndex
 from hive.testbed.docstrings import docstrings
 from hive.wire.randomness import Stream
 

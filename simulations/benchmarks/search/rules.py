@@ -35,23 +35,23 @@ RECORDS_MIN: Final = 10
 LISTS_LOSS_GOAL: Final = 0.05
 
 RULES: Final[dict[str, tuple[str, object]]] = {
-    "subject bonus": ("retrieval.SUBJECT_PERCENT", 0),
-    "date bonus": ("retrieval.DATE_PERCENT", 0),
-    "second hop": ("retrieval.Retrieval._hop", lambda _: None),
-    "identifiers first": ("scoring.Corpus.reward_literal", lambda *_: None),
+    "subject bonus": ("ranking.retrieval.SUBJECT_PERCENT", 0),
+    "date bonus": ("ranking.retrieval.DATE_PERCENT", 0),
+    "second hop": ("ranking.retrieval.Retrieval._hop", lambda _: None),
+    "identifiers first": ("ranking.scoring.Corpus.reward_literal", lambda *_: None),
     "all-terms bonus": ("index.RankingConfig.all_terms_percent", 0),
     "context": ("index.RankingConfig.context_percent", 0),
-    "short turns": ("scoring.Corpus._brevity", property(lambda _: 0)),
-    "rarity vector": ("retrieval.rarity_vector", lambda question, *_: question.vector),
-    "doubtful dates": ("dates.Period.is_doubtful", False),
+    "short turns": ("ranking.scoring.Corpus._brevity", property(lambda _: 0)),
+    "rarity vector": ("ranking.retrieval.rarity_vector", lambda question, *_: question.vector),
+    "doubtful dates": ("text.dates.Period.is_doubtful", False),
     "classifier": ("answers.reader.Reader.has_facts", lambda *_: False),
-    "updates": ("ordering.UPDATE_COUNT_MAX", 0),
-    "ties by date": ("ordering._ties_by_date", lambda ranked, *_, **__: ranked),
-    "later hits are strong": ("ordering._with_later_strong", lambda ranked: ranked),
+    "updates": ("ranking.ordering.UPDATE_COUNT_MAX", 0),
+    "ties by date": ("ranking.ordering._ties_by_date", lambda ranked, *_, **__: ranked),
+    "later hits are strong": ("ranking.ordering._with_later_strong", lambda ranked: ranked),
     "another subject": ("answers.subjects.Subject.is_replaced_in", lambda *_: False),
     "questions answer nothing": ("answers.reader.only_asks", lambda *_: False),
-    "echoes": ("flooding._echoing", lambda *_: set()),
-    "crowding": ("page.crowd_of", lambda *_: set()),
+    "echoes": ("ranking.flooding._echoing", lambda *_: set()),
+    "crowding": ("ranking.page.crowd_of", lambda *_: set()),
 }
 """The attribute under `hive.search` that switches each rule off, and its value."""
 

@@ -11,7 +11,7 @@ from typing import Final, TypeVar
 from zlib import crc32
 
 from hive.search.embedders.static import Embedder
-from hive.search.languages import ENGLISH, detect
+from hive.search.text.languages import ENGLISH, detect
 
 from .facts import Fact, everyday, facts, histories, kinds, subjects
 from .question_answering import Shared

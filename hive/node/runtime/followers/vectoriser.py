@@ -55,7 +55,7 @@ from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
     from hive.search.deferred import Deferred
-    from hive.search.question import Matcher
+    from hive.search.ranking.question import Matcher
 
 BATCH_COUNT: Final = 32
 """Texts in one request. A failure halves the number, and each success adds one."""

@@ -6,7 +6,7 @@ from hive import ConfigError, connect, initialise
 from hive.api.calls import bounds
 from hive.api.registry import operations
 from hive.api.watches import feed
-from hive.search import question
+from hive.search.ranking import question
 
 
 @pytest.fixture(scope="module")

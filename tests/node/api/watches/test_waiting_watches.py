@@ -20,7 +20,7 @@ from hive.api.watches.waiter import Waiter
 from hive.errors import StoreError
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.home import Home
-from hive.search import question
+from hive.search.ranking import question
 
 pytestmark = pytest.mark.virtual_time
 

@@ -7,9 +7,9 @@ from hive.api.watches.feed_filter import FeedFilter, Version, anchors_of
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search.embedders.static import StaticEmbedder
-from hive.search.fields import FieldColumns
-from hive.search.matcher_set import MatcherSet
-from hive.search.question import analyse_texts, strong_matcher
+from hive.search.ranking.matcher_set import MatcherSet
+from hive.search.ranking.question import analyse_texts, strong_matcher
+from hive.search.storage.fields import FieldColumns
 
 TEXTS = [
     "Ann moved to Berlin",

@@ -15,8 +15,8 @@ from itertools import chain, zip_longest
 from typing import Final
 
 from hive.memory.queries.ranking import CROWDED_OUT_COUNT, FIRST_PAGE_COUNT, Candidate
-from hive.search.analysis import is_question, terms
-from hive.search.dates import READ_CHARACTERS_MAX
+from hive.search.text.analysis import is_question, terms
+from hive.search.text.dates import READ_CHARACTERS_MAX
 
 ECHO_COUNT: Final = 5
 """The echoes that show a flood. Two are enough if all organisations together have a page full."""

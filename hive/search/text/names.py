@@ -11,7 +11,7 @@ import re
 import zlib
 from typing import Final
 
-from hive.search.analysis import STOP_WORDS, without_plain_words
+from hive.search.text.analysis import STOP_WORDS, without_plain_words
 
 NAME_COUNT_MAX: Final = 64
 SUBJECT_WORDS_MAX: Final = 8

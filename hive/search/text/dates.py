@@ -184,7 +184,7 @@ def _hidden(text: str, start: int, end: int) -> str:
 
 def _is_quantity(text: str, end: int) -> bool:
     """Whether the number that ends here counts something, as in "after 2000 records"."""
-    from hive.search.analysis import STOP_WORDS  # imports numpy
+    from hive.search.text.analysis import STOP_WORDS  # imports numpy
 
     following = _NEXT_WORD.match(text, end)
     return following is not None and following[2] not in {*STOP_WORDS, "until"}

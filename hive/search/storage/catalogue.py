@@ -24,7 +24,7 @@ from numpy.typing import NDArray
 
 from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import Attributes, Role, split_source
-from hive.search.fields import FieldColumns, KeyTable
+from hive.search.storage.fields import FieldColumns, KeyTable
 
 Mask: TypeAlias = NDArray[np.bool_]
 Integers: TypeAlias = NDArray[np.int64]

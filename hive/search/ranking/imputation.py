@@ -13,11 +13,11 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.analysis import LANGUAGE_TERMS, NOT_ENGLISH_TERM
-from hive.search.catalogue import Mask
-from hive.search.languages import ENGLISH, detect
-from hive.search.question import Question
-from hive.search.scoring import UNIT, UNIT_BITS, Corpus, WordScores
+from hive.search.ranking.question import Question
+from hive.search.ranking.scoring import UNIT, UNIT_BITS, Corpus, WordScores
+from hive.search.storage.catalogue import Mask
+from hive.search.text.analysis import LANGUAGE_TERMS, NOT_ENGLISH_TERM
+from hive.search.text.languages import ENGLISH, detect
 
 SIMILARITY_PERCENT: Final = 60
 """The similarity assumed for the best word match, if it has every term."""

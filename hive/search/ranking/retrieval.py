@@ -21,11 +21,11 @@ from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import DUPLICATE_COUNT_MAX, Candidate, Duplicate
 from hive.search.backend import Query
-from hive.search.catalogue import FOREVER, Integers, Mask
 from hive.search.embedders.static import Embedder, StaticEmbedder
-from hive.search.imputation import impute
-from hive.search.question import STRONG_PERCENT, Question, reference_ms
-from hive.search.scoring import Corpus, WordScores, nth_highest
+from hive.search.ranking.imputation import impute
+from hive.search.ranking.question import STRONG_PERCENT, Question, reference_ms
+from hive.search.ranking.scoring import Corpus, WordScores, nth_highest
+from hive.search.storage.catalogue import FOREVER, Integers, Mask
 
 # Bonuses, in per cent of the best BM25 score.
 SUBJECT_PERCENT: Final = 45

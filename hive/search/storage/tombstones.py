@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from hive import system
-from hive.search.snapshots import sync_directory
+from hive.search.storage.snapshots import sync_directory
 
 RECORD_BYTES = 12
 

@@ -25,7 +25,7 @@ class Reranker(Protocol):
 
 def can_rerank(text: str) -> bool:
     """The model reads only English."""
-    from hive.search.languages import ENGLISH, detect  # imports tantivy
+    from hive.search.text.languages import ENGLISH, detect  # imports tantivy
 
     return detect(text).code == ENGLISH
 

@@ -21,10 +21,10 @@ from collections.abc import Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from hive.search.analysis import STOP_TERMS, stem_terms
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
-from hive.search.languages import detect
+from hive.search.text.analysis import STOP_TERMS, stem_terms
+from hive.search.text.languages import detect
 
 CANDIDATE_COUNT: Final = 30
 SCORE_MIN: Final = 0.25

@@ -16,8 +16,8 @@ from numpy.typing import NDArray
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
-from hive.search.columns import Columns
-from hive.search.snapshots import SnapshotBroken, sync_file
+from hive.search.storage.columns import Columns
+from hive.search.storage.snapshots import SnapshotBroken, sync_file
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -6,8 +6,8 @@ from typing import Final
 
 import numpy as np
 
-from hive.search.question import SIMILAR_PERCENT, AnalysedText, Matcher
-from hive.search.scoring import UNIT
+from hive.search.ranking.question import SIMILAR_PERCENT, AnalysedText, Matcher
+from hive.search.ranking.scoring import UNIT
 
 SIMILARITY_MIN: Final = SIMILAR_PERCENT * UNIT // 100
 

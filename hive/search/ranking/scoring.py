@@ -24,14 +24,14 @@ from numpy.typing import NDArray
 from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
-from hive.search.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
-from hive.search.catalogue import Integers, Mask
-from hive.search.columns import Columns, Scalar, inner_products
-from hive.search.folding import fingerprint
-from hive.search.languages import WITH_VARIANTS
-from hive.search.layout import Layout
-from hive.search.names import name_terms
-from hive.search.postings import Postings, run_bounds
+from hive.search.ranking.folding import fingerprint
+from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.columns import Columns, Scalar, inner_products
+from hive.search.storage.layout import Layout
+from hive.search.storage.postings import Postings, run_bounds
+from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
+from hive.search.text.languages import WITH_VARIANTS
+from hive.search.text.names import name_terms
 
 Scores: TypeAlias = NDArray[np.signedinteger[Any]]
 """A value for each row. It may have only 32 bits, so widen it before a large product."""

@@ -19,10 +19,10 @@ from numpy.typing import NDArray
 from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.catalogue import Catalogue, sole_org_in
-from hive.search.layout import Layout
-from hive.search.postings import Postings
-from hive.search.snapshots import Chunk, SnapshotBroken
+from hive.search.storage.catalogue import Catalogue, sole_org_in
+from hive.search.storage.layout import Layout
+from hive.search.storage.postings import Postings
+from hive.search.storage.snapshots import Chunk, SnapshotBroken
 
 DELTA_ID_BYTES = 32
 CAPACITY_MIN = 16

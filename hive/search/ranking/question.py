@@ -11,7 +11,13 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.analysis import (
+from hive.search.answers.reader import Reader
+from hive.search.backend import Query
+from hive.search.embedders.coverage import covers, embed_covered, is_multilingual
+from hive.search.embedders.static import Embedder, StaticEmbedder
+from hive.search.ranking.scoring import MASK_BITS, UNIT
+from hive.search.storage.catalogue import FOREVER
+from hive.search.text.analysis import (
     STOP_TERMS,
     QueryTerms,
     analyse_query,
@@ -23,15 +29,9 @@ from hive.search.analysis import (
     variant_terms,
     word_terms,
 )
-from hive.search.answers.reader import Reader
-from hive.search.backend import Query
-from hive.search.catalogue import FOREVER
-from hive.search.dates import Period, read_dates
-from hive.search.embedders.coverage import covers, embed_covered, is_multilingual
-from hive.search.embedders.static import Embedder, StaticEmbedder
-from hive.search.languages import ENGLISH, VIETNAMESE
-from hive.search.names import name_terms, subject_phrases
-from hive.search.scoring import MASK_BITS, UNIT
+from hive.search.text.dates import Period, read_dates
+from hive.search.text.languages import ENGLISH, VIETNAMESE
+from hive.search.text.names import name_terms, subject_phrases
 
 STRONG_PERCENT: Final = 78
 """The least `closeness` of a strong match."""

@@ -19,9 +19,9 @@ from typing import Final
 from hive.memory.queries.ranking import Candidate
 from hive.search.answers.reader import STRONG_ODDS, Reader
 from hive.search.backend import Query
-from hive.search.dates import Prefer, preference, read_dates
-from hive.search.question import reference_ms
-from hive.search.reranking import Reranker, can_rerank, rerank
+from hive.search.ranking.question import reference_ms
+from hive.search.ranking.reranking import Reranker, can_rerank, rerank
+from hive.search.text.dates import Prefer, preference, read_dates
 
 SORTED_COUNT: Final = 10
 """The best hits, which the classifier's score reorders."""

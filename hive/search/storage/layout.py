@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.filters import NO_CORRECTIONS, RecallFilter
-from hive.search.catalogue import FOREVER, Catalogue, Integers, Mask
+from hive.search.storage.catalogue import FOREVER, Catalogue, Integers, Mask
 
 
 class Rows(Protocol):

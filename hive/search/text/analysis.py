@@ -28,14 +28,14 @@ import tantivy
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.search.function_words import (
+from hive.search.text.function_words import (
     COMMON_WORDS,
     ENGLISH_WORDS,
     UNMARKED_QUESTION,
     UNSPACED_WORDS,
     WORDS,
 )
-from hive.search.languages import (
+from hive.search.text.languages import (
     ARABIC,
     CODES,
     ENGLISH,

@@ -34,9 +34,9 @@ from numpy.typing import NDArray
 from hive import system
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.columns import Candidates, Columns, EncodedColumns, Places
-from hive.search.hnsw import HnswGraph, VectorsConfig
-from hive.search.snapshots import (
+from hive.search.storage.columns import Candidates, Columns, EncodedColumns, Places
+from hive.search.storage.hnsw import HnswGraph, VectorsConfig
+from hive.search.storage.snapshots import (
     SnapshotBroken,
     file_digest,
     read_checked,

@@ -17,7 +17,7 @@ from hive.search.backend import Entry, Query
 
 if TYPE_CHECKING:
     from hive.search.index import SearchIndex
-    from hive.search.reranking import Reranker
+    from hive.search.ranking.reranking import Reranker
 
 ORDER_PERCENT: Final = 50
 DEPTH_FACTOR: Final = 2
@@ -51,7 +51,7 @@ def merged_page(
     ordered = sorted(entries.values(), key=lambda entry: (entry.attributes.hlc, entry.delta_id))
     empty.feed(replace(entry, row_id=row) for row, entry in enumerate(ordered, 1))
     namespaces = tuple(sorted({entry.namespace for entry in ordered}))
-    from hive.search.page import build_page  # imports numpy
+    from hive.search.ranking.page import build_page  # imports numpy
 
     def ask(asked: Query) -> tuple[list[Candidate], bool]:
         found, _ = empty.query(replace(asked, count=len(entries)))

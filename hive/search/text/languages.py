@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 
 import tantivy
 
-from hive.search.function_words import ENGLISH_WORDS, LETTERS, LISTED, WORDS
+from hive.search.text.function_words import ENGLISH_WORDS, LETTERS, LISTED, WORDS
 
 ENGLISH: Final = "en"
 VIETNAMESE: Final = "vi"

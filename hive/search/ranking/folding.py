@@ -16,10 +16,10 @@ import unicodedata
 from functools import partial
 from typing import Final
 
-from hive.search.analysis import STOP_WORDS
 from hive.search.backend import PRIORITY_PATH, Entry, split_source
-from hive.search.catalogue import GENERIC_SOURCES
-from hive.search.languages import SAMPLE_CHARACTERS, detect, is_function_word
+from hive.search.storage.catalogue import GENERIC_SOURCES
+from hive.search.text.analysis import STOP_WORDS
+from hive.search.text.languages import SAMPLE_CHARACTERS, detect, is_function_word
 
 _OWNER: Final = re.compile("^[^/]*")
 """The start of a namespace, which says who shares it. The rest may name a user or a topic."""

@@ -14,9 +14,15 @@ from typing import Final
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate, Page
 from hive.search.backend import Query
-from hive.search.flooding import best_rivals, crowd_of, in_turns, is_relevant, separate_echoes
-from hive.search.ordering import Ordering
-from hive.search.reranking import Reranker
+from hive.search.ranking.flooding import (
+    best_rivals,
+    crowd_of,
+    in_turns,
+    is_relevant,
+    separate_echoes,
+)
+from hive.search.ranking.ordering import Ordering
+from hive.search.ranking.reranking import Reranker
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, among which later statements and floods are also sought."""

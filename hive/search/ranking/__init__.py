@@ -1,0 +1,1 @@
+"""Scores and orders the memories that match a query. Start at `retrieval`, then `page`."""

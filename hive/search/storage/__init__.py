@@ -1,0 +1,1 @@
+"""The rows of an index, in memory and on disk."""

@@ -1,0 +1,1 @@
+"""Reads text: its language, terms, names and dates."""
