@@ -9,7 +9,7 @@ READERS = {
     "hive/protocol/consensus/nodes/members.py:_unlisted": "reports local records to the roster",
     "hive/protocol/attestation/record_sync.py:_revoked_peers": "drops contacts, which it has met",
     "hive/protocol/state/confirmation.py:confirm": "an unknown node must stay unconfirmed",
-    "hive/node/monitoring/recovery.py:unconfirmed_members": "shows what `confirm` would cover",
+    "hive/node/monitoring/federation/recovery.py:unconfirmed_members": "previews `confirm`",
     "hive/node/hosts/privacy.py:_capture_places": "needs capabilities",
     "hive/node/issuer/rate_limit.py:_org_counts": "counts records, not nodes",
     "hive/node/issuer/service.py:_place": "needs cells",

@@ -7,7 +7,7 @@ from typing import Annotated, TypedDict
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.errors import StoreError
-from hive.node.monitoring.recovery import unconfirmed_members
+from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.protocol.commands import Done
 from hive.protocol.recovery.revocation_check import ConfirmRevocations
 

@@ -18,7 +18,7 @@ from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import Founded, founded_of, lineage, read_federation
 from hive.federation.renewal import ENROL_ANEW, revoked_issuers
 from hive.node.home import ISSUER, ORG, ROOT
-from hive.node.monitoring.custody import status
+from hive.node.monitoring.resources.custody import status
 from hive.node.presentation.views import View
 from hive.node.trust import signing
 from hive.trust.links import keys_of

@@ -12,18 +12,16 @@ from hive.node.hosts import capture_failures
 from hive.node.monitoring import (
     backlog,
     coordination,
-    fleet,
     network_checks,
     outbox,
-    partners,
     progress,
     prometheus,
-    renewals,
     topology,
 )
 from hive.node.monitoring import status as reports
-from hive.node.monitoring.embedder import embedder_advice, embedder_findings
-from hive.node.monitoring.search import trial_findings
+from hive.node.monitoring.federation import fleet, partners, renewals
+from hive.node.monitoring.resources.embedder import embedder_advice, embedder_findings
+from hive.node.monitoring.resources.search import trial_findings
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
 from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX

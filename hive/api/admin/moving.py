@@ -27,7 +27,7 @@ from hive.node.home import ROOT
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.inventory.declarations import GOVERNANCE_LOG
 from hive.node.inventory.stored import lost_in_move
-from hive.node.monitoring.recovery import unconfirmed_members
+from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.node.node import Node
 from hive.node.presentation import views
 from hive.node.presentation.views import View

@@ -46,7 +46,7 @@ from hive.node import clocks
 from hive.node.home import require_org
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
-from hive.node.monitoring.membership import departure_view
+from hive.node.monitoring.federation.membership import departure_view
 from hive.node.network.servers import server_in
 from hive.node.node import Node
 from hive.node.orgs.ledger import now_ms

@@ -13,7 +13,7 @@ from hive.api.calls.schema import Range
 from hive.api.governance import decide
 from hive.errors import ConfigError, StateError
 from hive.memory.deltas.log import State
-from hive.node.monitoring.postgres import status
+from hive.node.monitoring.resources.postgres import status
 from hive.node.presentation.views import View
 from hive.protocol.commands import Import, Imported, KeepSealed
 from hive.protocol.consensus.service import RestoreLog

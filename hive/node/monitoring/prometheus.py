@@ -15,8 +15,10 @@ from hive import system
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.monitoring import backlog, custody, fleet, partners, progress, renewals
-from hive.node.monitoring.shares import held_back_flags
+from hive.node.monitoring import backlog, progress
+from hive.node.monitoring.federation import fleet, partners, renewals
+from hive.node.monitoring.resources import custody
+from hive.node.monitoring.resources.shares import held_back_flags
 from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics

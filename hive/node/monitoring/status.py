@@ -10,26 +10,18 @@ from hive.errors import StoreError
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, ending, revoked_issuers
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node import clocks
-from hive.node.monitoring import (
-    backlog,
+from hive.node.monitoring import backlog, network_checks, progress, projects, writes
+from hive.node.monitoring.federation import (
     clones,
-    connections,
-    custody,
-    erasure,
     membership,
-    network_checks,
     partners,
     policy_checks,
-    postgres,
-    progress,
-    projects,
     recovery,
     renewals,
     seals,
-    shares,
-    writes,
 )
-from hive.node.monitoring.embedder import embedder_status
+from hive.node.monitoring.resources import connections, custody, erasure, postgres, shares
+from hive.node.monitoring.resources.embedder import embedder_status
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels

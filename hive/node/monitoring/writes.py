@@ -17,7 +17,7 @@ from hive.memory.deltas.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
-from hive.node.monitoring.lost_voters import lease_remedy
+from hive.node.monitoring.federation.lost_voters import lease_remedy
 from hive.node.node import Node
 from hive.node.presentation.labels import NAME_COUNT_MAX as NAME_COUNT_MAX
 from hive.node.presentation.labels import NodeLabels, listed_names

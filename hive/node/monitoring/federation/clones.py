@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.node.monitoring.lost_voters import is_replaced
+from hive.node.monitoring.federation.lost_voters import is_replaced
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names

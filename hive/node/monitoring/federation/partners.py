@@ -7,7 +7,7 @@ from typing import Final
 from hive.federation.file import newest, orgs_of
 from hive.federation.renewal import WARNING_MS
 from hive.node import clocks
-from hive.node.monitoring import renewals
+from hive.node.monitoring.federation import renewals
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.trust.records import DAY_MS, IssuerRecord
