@@ -24,6 +24,7 @@ LOADED_ON_DEMAND = (
     "hive.cli.memory.remember",
     "hive.client.client",
     "hive.search.index",
+    "hive.search.page",
     "hive.search.ranking.page",
     "hnswlib",
     "lmdb",
@@ -31,6 +32,7 @@ LOADED_ON_DEMAND = (
     "simsimd",
     "tantivy",
 )
+"""Each version of hive has only some of these."""
 
 
 def is_open(descriptor):
@@ -59,6 +61,7 @@ def call(path, *arguments):
 
 def warm_up():
     """Does once what hive does on first use, and every command would otherwise repeat."""
+    from contextlib import suppress
     from importlib import import_module
 
     # Released paths, because this also serves the releases.
@@ -69,7 +72,8 @@ def warm_up():
     if "hive.lazy_dataclass" not in sys.modules:  # the releases load everything at once
         return
     for name in LOADED_ON_DEMAND:
-        import_module(name)
+        with suppress(ModuleNotFoundError):
+            import_module(name)
     for name, module in list(sys.modules.items()):
         for each in list(vars(module).values()) if name.startswith("hive.") else ():
             if isinstance(each, type):
