@@ -75,7 +75,7 @@ class OrderedKeys:
             needed = [id for key, id in missing.items() if id and key not in optional]
             needed = [id for id in needed if not (forgets and self._node.store.cut_off(id))]
             limit_s = ARRIVAL_S_MAX if needed else OVERWRITTEN_ARRIVAL_S_MAX
-            if trio.current_time() - began_s >= limit_s or not self._node.address:
+            if trio.current_time() >= began_s + limit_s or not self._node.address:
                 if not needed:
                     return
                 raise NotYetReplicated(
