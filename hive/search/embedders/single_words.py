@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from functools import lru_cache
-from typing import Final
+from functools import cached_property, lru_cache
+from typing import TYPE_CHECKING, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
+if TYPE_CHECKING:
+    from hive.search.embedders.static import StaticEmbedder
 
 WORDS_CACHED_MAX: Final = 4_096
 
@@ -17,10 +18,18 @@ class WordModel:
     """Gives the same values on every machine."""
 
     def __init__(self) -> None:
-        self._embedder = StaticEmbedder()
         self._vector = lru_cache(WORDS_CACHED_MAX)(self._embed)
 
+    @cached_property
+    def _embedder(self) -> StaticEmbedder:
+        """Imported on first use, so that a command that only writes does not load it."""
+        from hive.search.embedders.static import StaticEmbedder
+
+        return StaticEmbedder()
+
     def cosine(self, word: str, other: str) -> float:
+        from hive.search.embedders.static import VECTOR_LENGTH
+
         return int(self._vector(word).dot(self._vector(other))) / VECTOR_LENGTH**2
 
     def is_common(self, word: str) -> bool:
