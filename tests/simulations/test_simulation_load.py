@@ -121,6 +121,17 @@ def test_a_backlog_is_not_reconciled_too_and_a_revocation_overtakes_it():
     assert slow.unwrapped.replication.backlog_count(network.world.now(slow)) == 0
 
 
+@pytest.mark.integration
+def test_a_node_that_takes_ten_deltas_a_second_is_not_declared_dead():
+    network = Network(MESH)
+    *writers, slow = network.nodes
+    slow.delta_cost_us = 100_000
+    network.write(writers, 600, 60)
+    network.run(65)
+    assert network.longest_delay_s(writers) < 1 < 45 < network.longest_delay_s([slow])
+    assert network.copies[slow.number] <= 1.1 * 600
+
+
 class Withholder(Wrapped):
     """Passes on every third push. It may also claim to be busy, with much in flight."""
 
@@ -160,8 +171,8 @@ def test_a_peer_of_the_previous_protocol_gets_every_write_and_no_unknown_frame()
     def downgrade(world):
         world.nodes[2].versions = Versions(OWN.floor, PACED_LINKS - 1)
 
-    network = Network(f"{MESH}\ndelta_cost_us = 20000", downgrade)
-    network.write(network.nodes, 45, 30)
+    network = Network(f"{MESH}\ndelta_cost_us = 35000", downgrade)
+    network.write(network.nodes, 60, 30)
     network.run(3)
     assert network.longest_delay_s(network.nodes) < 3
     assert {number for number, label in network.frames if label in FLOW_LABELS} == {0, 1}

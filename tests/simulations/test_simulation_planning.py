@@ -5,6 +5,7 @@ from collections import Counter
 from dataclasses import replace
 
 import pytest
+import trio
 
 from hive.errors import ConfigError, HiveError
 from hive.wire.clock import SECOND_US
@@ -243,8 +244,9 @@ def test_whole_nodes_measure_everything_but_signatures():
     times_ms = []
 
     async def script(session):
-        times_ms.append(session.world.now_ms)
         session.world.set_line("bell-1", delay_ms=200)
+        await trio.sleep(5)  # until the streams are open
+        times_ms.append(session.world.now_ms)
         await session.call("acme-1", "remember", text="Pump seven leaks", namespace="commons")
         with pytest.raises(HiveError):
             await session.call("acme-1", "remember", text="Not ours", namespace="bell")
@@ -255,9 +257,8 @@ def test_whole_nodes_measure_everything_but_signatures():
     assert not report.violations
     data = report.measurements.to_plain()
     assert (data["writes"]["accepted"], data["writes"]["refused"]) == (1, 1)
-    # Delivery counts from the write, and convergence only from the start of `settle`.
     elapsed_ms = times_ms[1] - times_ms[0] + 1
-    assert 200 < data["delivery"]["p50_ms"] <= elapsed_ms
+    assert 200 < data["delivery"]["p50_ms"] <= 220
     assert 0 < data["converged_s"] * 1_000 <= elapsed_ms
     assert data["bytes_per_node"]["mean_per_s"] > 0
     assert not any("signatures" in key for key in data)

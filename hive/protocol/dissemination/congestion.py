@@ -47,7 +47,6 @@ class Congestion:
         """Counts a push, of whose envelopes `new_count` are not known duplicates."""
         link.inflow.received_bytes += size
         link.inflow.received_at_us = now_us
-        self._ports.load.payload_count += new_count
         self._quiet.refill(now_us)
         if new_count > self._quiet.tokens:
             self._fast_until_us = max(self._fast_until_us, now_us + LINGER_US)
@@ -62,6 +61,7 @@ class Congestion:
 
     def stored(self, namespace: str, now_us: int) -> None:
         """A pushed payload has passed ingress."""
+        self._ports.load.payload_count += 1
         if self._has_measured_load(now_us):
             self._delivering_until.put(namespace, max(now_us, self._line.busy_until_us) + LINGER_US)
 
@@ -88,9 +88,13 @@ class Congestion:
         return max(load.spacing_us, min(told_us, TRUSTED_SPACING_US)) // load.stretch
 
     def batching_us(self, now_us: int) -> int:
-        """How long a payload may wait for batches on its way. A busy node is more patient."""
+        """How long a payload may wait for batches on its way. A busy node is more patient.
+
+        At the start of a burst, queues grow for a second before any node asks for a spacing.
+        """
         spacing_count = 6 if self._ports.load.spacing_us else 2
-        return spacing_count * self.spacing_nearby_us(now_us)
+        onset_us = SECOND_US if now_us < self._fast_until_us else 0
+        return max(onset_us, spacing_count * self.spacing_nearby_us(now_us))
 
     def slows_comparisons(self, now_us: int) -> bool:
         """Whether this node is busy, and comparing replicas would find only what is in flight."""

@@ -2,8 +2,13 @@
 
 A batch costs a wake-up, a pass through ingress and a commit, however few deltas it holds. The node
 counts as busy while any batch is queued, verified or committed. That includes waiting for a CPU or
-for the disk, so the rule needs no knowledge of the machine. The *spacing* doubles for each third of
-a sample that the node is busy, and halves while it is busy for under an eighth.
+for the disk, so the rule needs no knowledge of the machine.
+
+A *spacing* delays every write, so a node wants one only if it could not take writes singly. Its
+*demand* estimates the share of time that this would need. For example, a node that is busy for 20%
+of the time with batches of six has a demand of 120%. While the demand is high, the spacing doubles
+for each third of a sample that the node is busy. It halves while the demand is low, or the node is
+busy for under an eighth.
 
 The meter has no timer. It uses the monotonic clock, not the `TimeoutClock`.
 """
@@ -22,8 +27,17 @@ TRUSTED_SPACING_US: Final = SPACING_US_MAX // 2
 RISE_US: Final = SECOND_US // 2
 FALL_US: Final = 3 * SECOND_US // 2
 """How long the node must be busy before the spacing doubles, and idle before it halves."""
-PAYLOAD_COUNT_MIN: Final = 4
+PAYLOAD_COUNT_MIN: Final = 2
 """With fewer new payloads in a sample there is nothing to merge, as in a catch-up."""
+HIGH_DEMAND_PERCENT: Final = 80
+LOW_DEMAND_PERCENT: Final = 60
+SAMPLE_DEMAND_PERCENT_MAX: Final = 200
+SATURATED_PERCENT: Final = 85
+"""A node that is this busy cannot measure how much more is waiting, and assumes the maximum."""
+DEMAND_WEIGHT_DIVISOR: Final = 4
+"""A sample moves the demand by this fraction of their difference, so one stall is not overload."""
+JOBS_PER_BATCH: Final = 2
+"""A verification and a commit."""
 
 
 class LoadMeter:
@@ -36,17 +50,20 @@ class LoadMeter:
         self.has_queued = False
         """Whether pushes wait in the inbox."""
         self.payload_count = 0
-        """The payloads that were pushed to this node or written by it in the current sample."""
+        """The pushed and local payloads that have passed ingress in the current sample."""
         self._running: dict[Token, None] = {}
         self._sample_began_us = 0
         self._updated_us = 0
         self._busy_us = 0
+        self._job_count = 0
+        self._demand_percent = 0
         self._idle_since_us = 0
 
     def began(self, token: Token, now_us: int) -> None:
         """A batch is being verified or committed. `ended` must follow."""
         self.update(now_us)
         self._running[token] = None
+        self._job_count += 1
 
     def ended(self, token: Token, now_us: int) -> None:
         self.update(now_us)
@@ -60,16 +77,33 @@ class LoadMeter:
         sample_us = now_us - self._sample_began_us
         if sample_us < RISE_US:
             return
+        self._estimate_demand(sample_us)
+        self._adjust_spacing(sample_us, now_us)
+        self._sample_began_us = now_us
+        self._busy_us = 0
+        self._job_count = 0
+        self.payload_count = 0
+
+    def _estimate_demand(self, sample_us: int) -> None:
+        job_count = max(JOBS_PER_BATCH, self._job_count)
+        unbatched_count = max(job_count, JOBS_PER_BATCH * self.payload_count)
+        percent = 100 * self._busy_us * unbatched_count // (sample_us * job_count)
+        if 100 * self._busy_us >= SATURATED_PERCENT * sample_us:
+            percent = SAMPLE_DEMAND_PERCENT_MAX
+        change = min(percent, SAMPLE_DEMAND_PERCENT_MAX) - self._demand_percent
+        weight = min(sample_us // RISE_US, DEMAND_WEIGHT_DIVISOR)
+        self._demand_percent += change * weight // DEMAND_WEIGHT_DIVISOR
+
+    def _adjust_spacing(self, sample_us: int, now_us: int) -> None:
         doublings = 3 * self._busy_us // sample_us
-        if doublings and self.payload_count >= PAYLOAD_COUNT_MIN:
+        can_merge = self.payload_count >= PAYLOAD_COUNT_MIN
+        if doublings and can_merge and self._demand_percent >= HIGH_DEMAND_PERCENT:
             from_us = max(self.spacing_us, SPACING_US_MIN // 2)
             self.spacing_us = min(from_us << doublings, SPACING_US_MAX)
-        if 8 * self._busy_us > sample_us and self.payload_count:
+        is_busy = 8 * self._busy_us > sample_us and self.payload_count > 0
+        if is_busy and self._demand_percent >= LOW_DEMAND_PERCENT:
             self._idle_since_us = now_us
         elif halvings := (now_us - self._idle_since_us) // FALL_US:
             halved_us = self.spacing_us >> halvings
             self.spacing_us = halved_us if halved_us >= SPACING_US_MIN else 0
             self._idle_since_us = now_us
-        self._sample_began_us = now_us
-        self._busy_us = 0
-        self.payload_count = 0

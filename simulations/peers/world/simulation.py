@@ -447,6 +447,17 @@ class World:
         for watcher in self.watchers:
             watcher.committed(node, writes)
 
+    def _post_result(self, node: Node, result: ev.Event, delay_us: int) -> None:
+        """Returns the result of a computation.
+
+        A busy node with a cost for deltas pays for it there, and gets it before its next frame.
+        Otherwise it would take its whole backlog at no cost, which the driver cannot.
+        """
+        if node.is_draining and node.delta_cost_us:
+            node.lanes.put(result)
+        else:
+            self._post_local(node, result, delay_us)
+
     def _post_local(self, node: Node, event: ev.Event, delay_us: int = 0) -> None:
         self.put(delay_us, node.number, node.number, LocalEvent(node.boot, event))
 
@@ -456,15 +467,17 @@ class World:
                 verdicts = tuple(self.verdicts.of(check) for check in effect.checks)
                 node.verified_count += len(verdicts)
                 delay_us = VERIFY_US * len(verdicts)
-                self._post_local(node, Verified(effect.token, verdicts), delay_us)
+                self._post_result(node, Verified(effect.token, verdicts), delay_us)
             case ev.SignAs():
                 signer = node.custody.by_digest.get(effect.key)
                 signature = b"" if signer is None else signer.sign(effect.label, effect.digest)
                 node.signed_count += signer is not None
-                delay_us = SIGN_US
+                made = SignatureMade(effect.token, signature)
                 if node.agent_sign_us and effect.key == node.identity.agents[0].record.key.digest:
-                    delay_us, node.agent_sign_us = node.agent_sign_us, 0
-                self._post_local(node, SignatureMade(effect.token, signature), delay_us)
+                    self._post_local(node, made, node.agent_sign_us)
+                    node.agent_sign_us = 0
+                else:
+                    self._post_result(node, made, SIGN_US)
             case ev.Reply():
                 node.answers[effect.request] = effect.answer
                 for watcher in self.watchers:

@@ -4,7 +4,7 @@ from hive.protocol.dissemination import events
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.flow import REPORT_US, WINDOW_BYTES_MIN, Inflow
-from hive.protocol.dissemination.load import SPACING_US_MAX, LoadMeter
+from hive.protocol.dissemination.load import JOBS_PER_BATCH, SPACING_US_MAX, LoadMeter
 from hive.protocol.dissemination.messages import (
     CELL,
     ID_BYTES,
@@ -188,16 +188,33 @@ def test_dropped_frames_and_credits_do_not_close_the_window_for_ever():
     assert credits == [None, None, Credit(WINDOW_BYTES_MIN, 0), Credit(WINDOW_BYTES_MIN, 0)]
 
 
-def test_the_spacing_follows_the_share_of_time_that_a_node_is_busy():
+def spacings_after(*phases):
+    """Each phase has its seconds, the per cent of them that are busy, and the size of a batch."""
     meter = LoadMeter()
+    now_us = 0
     spacings = []
-    for phase, busy_us in enumerate([5_000, 60_000, 5_000]):
-        for now_us in range(phase * 10 * SECOND_US, (phase + 1) * 10 * SECOND_US, 100_000):
-            meter.payload_count += 1
-            meter.began(1, now_us)
-            meter.ended(1, now_us + busy_us)
+    for seconds, busy_percent, payload_count in phases:
+        for _ in range(int(10 * seconds)):
+            meter.payload_count += payload_count
+            for job in range(JOBS_PER_BATCH):
+                meter.began(job, now_us)
+            for job in range(JOBS_PER_BATCH):
+                meter.ended(job, now_us + 1_000 * busy_percent)
+            now_us += 100_000
         spacings.append(meter.spacing_us)
-    assert spacings == [0, SPACING_US_MAX, 0]
+    return spacings
+
+
+def test_a_node_that_keeps_up_with_single_writes_wants_no_spacing():
+    assert spacings_after((10, 60, 1), (10, 30, 1), (0.5, 100, 1), (1, 30, 1)) == [0, 0, 0, 0]
+
+
+def test_the_spacing_lasts_only_while_single_writes_would_overload_the_node():
+    saturated = (2, 100, 1)
+    large_batches = (10, 20, 6)
+    small_batches = (12, 20, 2)
+    spacings = spacings_after(saturated, large_batches, small_batches)
+    assert spacings == [SPACING_US_MAX, SPACING_US_MAX, 0]
 
 
 def test_a_node_that_returns_to_a_busy_namespace_catches_up_at_once():
