@@ -7,6 +7,7 @@ that were lost because their callers gave up or had too many in progress.
 
 A pool or a burst raises that demand once or twice. Overload is `RISE_COUNT` rises in a row, during
 which the queue is never empty. If callers also give up, the third rise decides at once.
+Until then, overload is *suspected* for as long as the demand keeps reaching new peaks.
 
 Shedding then hides the evidence, because it keeps the queue short.
 So it continues while calls are being shed, but for at most `EVIDENCE_S` after the last rise.
@@ -21,6 +22,7 @@ FEW_COUNT: Final = 8
 BURST_S: Final = 1.0
 """A rise is at least `FEW_COUNT` calls, and comes at least `BURST_S` after the previous one."""
 RISE_COUNT: Final = 4
+DETECTION_S: Final = RISE_COUNT * BURST_S
 POOL_COUNT: Final = 64
 """Up to this demand is never overload, because a pool that starts slowly also rises."""
 OVERLOADED_S: Final = 5.0
@@ -43,16 +45,26 @@ class OverloadDetector:
         self._rise_count = 0
         self._level = queued_count
         self._rose_at = now - BURST_S
+        self._peak = queued_count
+        self._peaked_at = -math.inf
 
     def is_overloaded(self, now: float) -> bool:
         """Whether calls that would wait too long are to be shed."""
         return now < self._overloaded_until
+
+    def is_suspected(self, now: float) -> bool:
+        """Whether the demand is growing, but has not yet proved to be overload."""
+        is_growing = self._rise_count > 0 and now < self._peaked_at + BURST_S
+        return is_growing and not self.is_overloaded(now)
 
     def note_arrival(self, now: float, queued_count: int) -> None:
         """A call is about to queue behind `queued_count` others."""
         if now > self._rose_at + EVIDENCE_S:
             self.restart(now, queued_count)
         demand = queued_count + self._lost_count
+        if demand > self._peak:
+            self._peak = demand
+            self._peaked_at = now
         is_certain = self._has_abandoned and self._rise_count >= 2
         if demand < self._level + FEW_COUNT or (now < self._rose_at + BURST_S and not is_certain):
             return

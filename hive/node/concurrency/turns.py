@@ -18,6 +18,10 @@ lane of long calls rests after each one. Other lanes may use that time.
 A call that waits for anything but this node's CPU does so inside `waiting()`. It then holds
 no turn and is not charged. It then goes on without queueing again, because it may hold a lock.
 
+Overload takes seconds to tell from a pool of callers that is starting. Meanwhile, calls that are
+late already are *deferred*, so that they do not make the newer ones late too. They are refused if
+it is overload, and otherwise return to the front of their lanes.
+
 A call is refused only before it starts, under overload, and if its `Patience` allows that. The
 queue reads only trio's clock, so it is deterministic in virtual time. The servers' connection
 limits bound it to thousands of lanes, so a decision looks only at the first `POOL_COUNT` of them.
@@ -38,7 +42,7 @@ from typing import Final, Literal, NamedTuple
 import trio
 
 from hive.errors import ResourceError
-from hive.node.concurrency.overload import FEW_COUNT, POOL_COUNT, OverloadDetector
+from hive.node.concurrency.overload import DETECTION_S, FEW_COUNT, POOL_COUNT, OverloadDetector
 from hive.protocol.limits.bounded import BoundedMap
 
 BLOCK_S_MAX: Final = 1.0
@@ -183,6 +187,8 @@ class CallQueue:
         """The lanes with queued calls, ordered by `used_s` and then by arrival."""
         self._backlogged_reads: list[_Lane] = []
         """The read lanes among them, in the same order."""
+        self._deferred: dict[Turn, None] = {}
+        """They are in no lane's queue, but count in `queued_count`."""
         self._reads_due_at = -math.inf
         """From when the other calls have had as much time as the latest read."""
         self._running: dict[Turn, float] = {}
@@ -207,6 +213,19 @@ class CallQueue:
             if key.kind == "read" and (self._running or self._backlogged):
                 self._note_reader(lane)
         turn = Turn(self, lane, operation, patience)
+        await self._await_start(turn)
+        _CURRENT.set(turn)
+        return turn
+
+    async def rejoin(self, turn: Turn) -> None:
+        """Like `resume`, but the call queues again. It is refused only if its client has gone."""
+        self._move(turn.lane, max(turn.lane.used_s, self._virtual_s))
+        turn.patience = Patience(is_gone=turn.patience.is_gone)
+        turn.arrived_at = trio.current_time()
+        turn.decided = trio.Event()
+        await self._await_start(turn)
+
+    async def _await_start(self, turn: Turn) -> None:
         try:
             if self._must_queue(turn):
                 self._enqueue(turn)
@@ -218,13 +237,11 @@ class CallQueue:
                     self._last_task_id = id(turn.task)
                     await trio.lowlevel.checkpoint()
         except BaseException:
-            if not self.pause(turn) and turn in lane.queued:
+            if not self.pause(turn) and (turn in self._deferred or turn in turn.lane.queued):
                 self._dequeue(turn)
             raise
         if turn.refusal:
             raise turn.refusal
-        _CURRENT.set(turn)
-        return turn
 
     def end(self, turn: Turn) -> None:
         """Charges the call's lane, and lets the next call start."""
@@ -247,7 +264,7 @@ class CallQueue:
         if turn.lane.key.kind == "read":
             self._reads_due_at = started_at + 2 * turn.used_s
         self._move(turn.lane, min(turn.lane.used_s + elapsed_s, self._virtual_s + DEBT_S_MAX))
-        if self._backlogged:
+        if self.queued_count:
             # The clock must also advance while every call comes from a lane that was idle.
             self._virtual_s += min(elapsed_s, DEBT_S_MAX) / (len(self._backlogged) + 1)
             self._unyielded_s += elapsed_s
@@ -344,14 +361,16 @@ class CallQueue:
     async def _dispatch(self) -> None:
         """Starts queued calls until none is left."""
         sweep_at = trio.current_time() + SWEEP_S
-        while self._backlogged:
+        while self.queued_count:
             await self._yield_to_servers()
             now = trio.current_time()
             if now >= sweep_at:
                 self._sweep(now)
                 sweep_at = now + SWEEP_S * max(1.0, math.sqrt(self.queued_count / POOL_COUNT))
-            if not self._backlogged:
+            if not self.queued_count:
                 break
+            if not self._backlogged:
+                self._restore(next(iter(self._deferred)))
             turn = self._next(now)
             start_at = self._start_time(turn)
             if start_at <= now:
@@ -426,7 +445,8 @@ class CallQueue:
         return count, max(work_s / self._width, waited_s)
 
     def _sweep(self, now: float) -> None:
-        for turn in [turn for lane in self._backlogged for turn in lane.queued]:
+        queued = [turn for lane in self._backlogged for turn in lane.queued]
+        for turn in (*queued, *reversed(self._deferred)):
             wait_s_max, is_gone = turn.patience
             waited_s = now - turn.arrived_at
             is_late = turn.is_refusable and waited_s > LATE_MULTIPLE * wait_s_max
@@ -440,10 +460,35 @@ class CallQueue:
                 self._dequeue(turn)
                 turn.refusal = _too_late(turn)
                 turn.decided.set()
+            elif not self._should_defer(turn, now):
+                self._restore(turn)
+            elif turn not in self._deferred:
+                self._leave_lane(turn)
+                self._deferred[turn] = None
+
+    def _should_defer(self, turn: Turn, now: float) -> bool:
+        """A call is deferred for at most as long as overload can go undetected."""
+        if not (turn.is_refusable and self.overload.is_suspected(now)):
+            return False
+        deferred_s_max = max(DETECTION_S, POOL_COUNT * self._cost_s(turn))
+        return turn.patience.wait_s_max < now - turn.arrived_at < deferred_s_max
+
+    def _restore(self, turn: Turn) -> None:
+        if turn in self._deferred:
+            del self._deferred[turn]
+            if not turn.lane.queued:
+                self._list(turn.lane)
+            turn.lane.queued.appendleft(turn)
 
     def _dequeue(self, turn: Turn) -> None:
-        turn.lane.queued.remove(turn)
         self.queued_count -= 1
+        if turn in self._deferred:
+            del self._deferred[turn]
+        else:
+            self._leave_lane(turn)
+
+    def _leave_lane(self, turn: Turn) -> None:
+        turn.lane.queued.remove(turn)
         if not turn.lane.queued:
             self._unlist(turn.lane)
 

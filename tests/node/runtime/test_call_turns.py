@@ -68,7 +68,7 @@ class Service:
 async def test_overload_costs_only_the_excess_which_is_refused_early(agent_count, cost_s, load):
     service = Service()
     await service.offer(agent_count, cost_s, load, 0.5, math.inf)
-    assert service.outcomes["in time"] >= 140
+    assert service.outcomes["in time"] >= 200
     assert service.outcomes["refused"] > service.outcomes["dropped"]
 
 
@@ -127,6 +127,24 @@ async def test_a_fixed_pool_of_callers_is_never_refused(caller_count, agent_coun
 
 
 @virtual
+async def test_a_pool_that_starts_slowly_has_no_call_deferred_for_long():
+    service = Service()
+
+    async def caller(agent):
+        while True:
+            with trio.fail_after(overload.DETECTION_S + 1):
+                await service.call(agent, 0.05, HTTP)
+
+    with trio.move_on_after(15):  # while some calls are deferred
+        async with trio.open_nursery() as nursery:
+            for number in range(32):
+                nursery.start_soon(caller, number % 4)
+                await trio.sleep(0.5)
+    assert service.outcomes.keys() == {"in time", "late"}
+    assert service.queue.queued_count == 0
+
+
+@virtual
 async def test_a_pool_is_served_in_full_again_after_overload():
     service = Service()
 
@@ -152,7 +170,7 @@ async def test_callers_that_keep_giving_up_are_overload_although_the_queue_does_
     service = Service()
     await service.offer(1_000, 0.05, 2, 0.5, 1)
     assert service.outcomes["refused"] > 100
-    assert service.outcomes["in time"] >= 140
+    assert service.outcomes["in time"] >= 200
 
 
 @pytest.mark.parametrize(("queued_count", "is_overloaded"), [(150, True), (99, False)])
