@@ -82,7 +82,8 @@ async def serve(node: Node, *, task_status: trio.TaskStatus[None]) -> None:
 
 
 async def _accept(api: Api, listening: socket.socket, nursery: trio.Nursery) -> None:
-    pending = PendingClients(api.node.connections.pending_limit, api.node.log, "control")
+    slots = api.node.connections
+    pending = PendingClients(slots.pending_limit, api.node.log, "control", slots.descriptor_min)
     answering: set[trio.CancelScope] = set()
 
     def start(stream: trio.SocketStream) -> _Session:

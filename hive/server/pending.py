@@ -7,6 +7,7 @@ client that keeps others waiting by its silence is evicted.
 
 from __future__ import annotations
 
+import fcntl
 import socket
 from collections.abc import Callable
 from typing import Final, Protocol
@@ -31,7 +32,8 @@ class PendingClient(Protocol):
 class PendingClients:
     """The pending connections of one listener. `name` starts the names of its log events."""
 
-    def __init__(self, limit: int, log: Log, name: str) -> None:
+    def __init__(self, limit: int, log: Log, name: str, descriptor_min: int = 0) -> None:
+        self._descriptor_min = descriptor_min
         self._limit = limit
         self._log = log
         self._name = name
@@ -70,13 +72,24 @@ class PendingClients:
                 # Trio's listener accepts one connection in each pass of the event loop. Under load,
                 # calls would then grow old in the kernel's queue, where they cannot be ordered.
                 while len(self._clients) < self._limit:
-                    accepted = trio.socket.from_stdlib_socket(listening.accept()[0])
+                    accepted = trio.socket.from_stdlib_socket(self._moved(listening.accept()[0]))
                     self._clients[start(trio.SocketStream(accepted))] = None
             except (BlockingIOError, ConnectionAbortedError):
                 continue
             except OSError as error:
                 self._log.write("warning", f"{self._name}_accept_failed", reason=str(error))
                 await trio.sleep(RETRY_S)
+
+    def _moved(self, accepted: socket.socket) -> socket.socket:
+        """The same connection, with a descriptor that no peer could have used."""
+        if accepted.fileno() >= self._descriptor_min:
+            return accepted
+        try:
+            descriptor = fcntl.fcntl(accepted, fcntl.F_DUPFD_CLOEXEC, self._descriptor_min)
+        except OSError:  # files have taken those numbers, and a low one works too
+            return accepted
+        with accepted:
+            return socket.socket(accepted.family, accepted.type, fileno=descriptor)
 
     async def _make_room(self) -> None:
         while len(self._clients) >= self._limit:

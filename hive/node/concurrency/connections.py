@@ -68,10 +68,15 @@ class ConnectionSlots:
 
     def __init__(self, file_count: int, count_max: int = 0) -> None:
         """`count_max`, unless it is 0, lowers the limit that `file_count` open files allow."""
-        # The transport refuses a peer whose descriptor falls into its reserve, so clients must
-        # leave room below that.
-        usable = file_count - min(StreamConfig().descriptor_reserve_count, file_count // 2)
-        for_clients = usable - min(RESERVED_COUNT_MAX, OWN_FILE_COUNT + usable // 4)
+        # The transport refuses a peer whose descriptor falls into its reserve, which has the
+        # highest numbers. So clients either leave room below the reserve, or move into it.
+        reserve = min(StreamConfig().descriptor_reserve_count, file_count // 2)
+        usable = file_count - reserve
+        below_reserve = usable - min(RESERVED_COUNT_MAX, OWN_FILE_COUNT + usable // 4)
+        in_reserve = int((1 - SPARE_SHARE) * reserve)
+        for_clients = max(below_reserve, in_reserve)
+        self.descriptor_min = file_count - in_reserve if in_reserve > below_reserve else 0
+        """The lowest descriptor that a client's socket should have."""
         self.file_count = file_count
         self.pending_limit = max(2, min(PENDING_COUNT_MAX, for_clients // 8))
         allowed = max(2, for_clients - 2 * self.pending_limit)

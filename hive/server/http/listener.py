@@ -79,7 +79,9 @@ class _Server:
         self._log = node.log
         self._tls = tls
         self._slots = node.connections
-        self._pending = PendingClients(self._slots.pending_limit, node.log, "http")
+        self._pending = PendingClients(
+            self._slots.pending_limit, node.log, "http", self._slots.descriptor_min
+        )
         self._connections: dict[Connection, None] = {}
         self._context = WorkerContext(None)
         self._config = Config.from_mapping(

@@ -106,18 +106,36 @@ def full(watched, held, monkeypatch):
     return watched
 
 
-@pytest.mark.parametrize("file_count", [256, 1_024, 4_096, 10_240, 65_536])
+@pytest.mark.parametrize("file_count", [1_024, 4_096, 10_240, 65_536])
 def test_clients_leave_descriptors_that_the_transport_gives_to_peers(file_count):
     slots = ConnectionSlots(file_count, count_max=10**6)
     used = slots.limit + 2 * slots.pending_limit + connections.OWN_FILE_COUNT
     assert file_count - used - min(StreamConfig().descriptor_reserve_count, file_count // 2) >= 32
 
 
+@pytest.mark.parametrize("file_count", [256, 512])
+def test_with_few_files_clients_take_only_descriptors_that_peers_cannot(file_count):
+    slots = ConnectionSlots(file_count)
+    assert slots.limit * Use.WAIT.value >= file_count // 4
+    assert slots.descriptor_min > file_count // 2
+    assert slots.descriptor_min + slots.limit + 2 * slots.pending_limit <= file_count
+
+
+def test_an_accepted_connection_moves_to_a_high_descriptor():
+    accepted, client = socket.socketpair()
+    descriptor_min = client.fileno() + 20
+    with client, PendingClients(1, Mock(), "http", descriptor_min)._moved(accepted) as moved:
+        client.sendall(b"hello")
+        assert moved.recv(5) == b"hello"
+        assert moved.fileno() >= descriptor_min
+        assert accepted.fileno() == -1
+
+
 def test_the_limit_of_macos_allows_five_thousand_watchers():
     assert ConnectionSlots(connections.MACOS_FILE_COUNT_MAX).limit * Use.WAIT.value >= 5_000
 
 
-@pytest.mark.parametrize(("file_count", "expected"), [(256, 37), (1_024, 256), (10_240, 2_562)])
+@pytest.mark.parametrize(("file_count", "expected"), [(256, 65), (1_024, 256), (10_240, 2_562)])
 def test_one_agent_gets_over_half_of_few_slots_but_never_all(file_count, expected):
     slots = ConnectionSlots(file_count)
     while slots.has_room(slots.count, "greedy", Use.WAIT):
