@@ -7,6 +7,7 @@ no event is missed or repeated. Where a stream is impossible, long polls take it
 
 from __future__ import annotations
 
+import math
 import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
 from contextlib import aclosing, closing
@@ -26,6 +27,10 @@ STREAM_SILENCE_S: Final = 45
 """Three missed heartbeats end a stream."""
 STREAM_ATTEMPTS: Final = 2
 """After so many streams in a row without a page, an earlier release or a proxy is assumed."""
+STREAM_RETRY_S: Final = 60
+STREAM_RETRY_S_MAX: Final = 3_600
+"""A watch that polls tries a stream again after a pause that doubles between these bounds.
+Behind a buffering proxy, each attempt delays events by up to `STREAM_SILENCE_S`."""
 STREAM_VERB: Final = "changes_stream"
 _FIRST_CALL_ONLY: Final = ("from_start", "must_see", "must_see_timeout_s")
 
@@ -68,6 +73,8 @@ class _Progress:
     def __init__(self, arguments: Arguments, first: Page) -> None:
         self._wait_s = arguments.get("wait_s", WAIT_S)
         self._stream_attempts = 0 if "wait_s" in arguments else STREAM_ATTEMPTS
+        self._stream_retry_s = STREAM_RETRY_S
+        self._stream_retry_at_us = math.inf
         self.arguments = {
             name: value
             for name, value in arguments.items()
@@ -79,7 +86,8 @@ class _Progress:
 
     @property
     def wants_stream(self) -> bool:
-        return self._is_connected and self._stream_attempts > 0
+        is_retry_due = clocks.read().monotonic_us >= self._stream_retry_at_us
+        return self._is_connected and (self._stream_attempts > 0 or is_retry_due)
 
     @property
     def poll(self) -> Arguments:
@@ -89,6 +97,7 @@ class _Progress:
         self.arguments["cursor"] = page["cursor"]
         if is_streamed:
             self._stream_attempts = STREAM_ATTEMPTS + 1  # its own end is no failed attempt
+            self._stream_retry_s = STREAM_RETRY_S
         if self._is_connected:
             self._backoff = Backoff()
         self._is_connected = True
@@ -99,6 +108,9 @@ class _Progress:
         self._is_connected = False
         if not (error and is_overload(error)):
             self._stream_attempts -= 1
+        if self._stream_attempts <= 0:
+            self._stream_retry_at_us = clocks.read().monotonic_us + self._stream_retry_s * SECOND_US
+            self._stream_retry_s = min(STREAM_RETRY_S_MAX, 2 * self._stream_retry_s)
         return self._backoff.next_pause_s() if error is None or is_transient(error) else 0
 
     def poll_failed(self, error: HiveError) -> float:

@@ -4,6 +4,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, aclosing, closing
 from itertools import islice
+from unittest.mock import Mock
 
 import anyio
 import pytest
@@ -163,6 +164,15 @@ def test_a_watch_polls_a_node_that_has_no_stream():
     node = Script(ConfigError("unknown operation"), "a", "b", "c", Unauthenticated("expired"), "d")
     assert node.take(4) == ["a", "b", "c", "d"]
     assert node.requests == ["stream", 0, "stream", 0, 10, 10, 0]
+
+
+def test_a_watch_that_polls_tries_a_stream_again_ever_less_often(monkeypatch):
+    node = Script(ConfigError("unknown operation"), *range(23))
+    clock = Mock(read=lambda: Mock(monotonic_us=node.requests.count(10) * 10**7))
+    monkeypatch.setattr(watching, "clocks", clock)
+    assert node.take(23) == list(range(23))
+    attempt = ["stream", 0]
+    assert node.requests == attempt * 2 + [10] * 6 + attempt + [10] * 12 + attempt + [10]
 
 
 @pytest.mark.parametrize("error", [ResourceError("overloaded"), StateError("connected clients")])
