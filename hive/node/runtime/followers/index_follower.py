@@ -236,7 +236,7 @@ class IndexFollower(StoreFollower):
         backlog = self._backlog
         if not self.is_open:
             await self._await_all(0)
-        if 0 < last - backlog.listed_row <= FEW_ROWS:
+        if 0 < last - backlog.listed_row <= PAGE_ROWS_MAX:
             backlog.extend(self.lanes_of(backlog.listed_row, last), last)
         while backlog.listed_row < last:
             await self._list_next()
