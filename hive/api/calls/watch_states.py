@@ -5,9 +5,12 @@ from __future__ import annotations
 import math
 from array import array
 from collections import OrderedDict
-from collections.abc import Hashable, Iterator
+from collections.abc import Hashable, Iterator, Sequence
 from typing import Final
 
+import trio
+
+from hive.node.concurrency.call_limiter import CallLimiter
 from hive.protocol.limits.bounded import BoundedMap
 from hive.store.lmdb.store import LmdbStore
 
@@ -17,6 +20,7 @@ ID_COUNT_MAX: Final = 2**20
 ID_BYTES: Final = 100
 EMPTY_STATE_IDS: Final = 16
 SHORT_ID_BYTES: Final = 8
+RESUMING_COUNT_MAX: Final = 4
 
 
 def short_id(id: bytes) -> int:
@@ -38,10 +42,11 @@ class RecentIds:
     def __contains__(self, id: bytes) -> bool:
         return short_id(id) in self._short_ids
 
-    def add(self, id: bytes) -> None:
-        if id not in self:
-            self._short_ids.append(short_id(id))
-            del self._short_ids[:-WATCHED_COUNT_MAX]
+    def add(self, *ids: bytes) -> None:
+        new = dict.fromkeys(map(short_id, ids))
+        known = set(new).intersection(self._short_ids)
+        self._short_ids.extend(short for short in new if short not in known)
+        del self._short_ids[:-WATCHED_COUNT_MAX]
 
     def has_any(self, short_ids: frozenset[int]) -> bool:
         return not short_ids.isdisjoint(self._short_ids)
@@ -66,14 +71,16 @@ class WatchState:
         self.last_seen_us = 0
         self.blind_until_row = 0
         """Forgets up to this row came before the state, so any of them may be relevant."""
+        self.is_unseeded = False
+        """The search for a query's stored matches is still due, so any forget may be relevant."""
         self.has_overflowed = False
         """A filter has matched too many ids to keep, so any forget may be relevant."""
 
-    def add_filter_match(self, id: bytes) -> None:
+    def add_filter_matches(self, ids: Sequence[bytes]) -> None:
         """Keeps all of a filter's ids or none, because a part cannot rule out a forget."""
         if self.has_overflowed:
             return
-        self.matched.add(id)
+        self.matched.add(*ids)
         if len(self.matched) >= WATCHED_COUNT_MAX:
             self.has_overflowed = True
             self.matched = RecentIds()
@@ -91,6 +98,12 @@ class WatchStates:
     def __init__(self) -> None:
         self._entries: OrderedDict[Hashable, tuple[WatchState, int]] = OrderedDict()
         self._size = 0
+        self.catching_up = CallLimiter(RESUMING_COUNT_MAX)
+        """For the scan of a watch that is far behind."""
+        self.seeding = CallLimiter(RESUMING_COUNT_MAX)
+        """For the search that fills a new state. After a restart, every watch needs one."""
+        self.late_seeding = trio.Lock()
+        """Held by the search of a watch that has resumed without waiting for it."""
 
     def get(self, key: Hashable) -> WatchState | None:
         entry = self._entries.get(key)

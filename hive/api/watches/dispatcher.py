@@ -27,6 +27,7 @@ import trio
 
 from hive.api.calls.call import OPERATOR, Call, SharedState
 from hive.api.watches.index import Waiters, WatchIndex
+from hive.api.watches.summaries import SummaryCache
 from hive.api.watches.waiter import Waiter, rights_version
 from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
@@ -44,11 +45,12 @@ _RUNNING: Final[dict[SharedState, Dispatcher]] = {}
 
 
 class Dispatcher:
-    """One node's waiters. It starts with the first, and runs until the node stops."""
+    """One node's waiters. It starts on first use, and runs until the node stops."""
 
     def __init__(self, operator: Call) -> None:
         self._operator = operator
         self._node = operator.node
+        self.summaries = SummaryCache(operator)
         self._index = WatchIndex(operator, self._node.store.last_row())
         self._waiting: Waiters = {}
         """The joining and the indexed ones."""
@@ -124,6 +126,7 @@ class Dispatcher:
                 nursery.start_soon(self._follow_commits)
                 nursery.start_soon(self._release_ready)
                 nursery.start_soon(self._check_rights)
+                nursery.start_soon(self.summaries.expire)
                 await self._node.stop.wait()
                 nursery.cancel_scope.cancel()
             for waiter in (*self._ready, *self._waiting):

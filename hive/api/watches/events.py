@@ -103,6 +103,12 @@ class EventReader:
         is_remote = not forget.row and id not in self._remote
         return is_remote and self.state.remote_matches.get(id) == forget.delta.header.namespace
 
+    def deciding_texts(self, event: Event) -> list[str]:
+        """Its own words, its targets', and those that can make a target relevant."""
+        targets = filter(None, map(self.event, filter(None, map(self.find, event.targets))))
+        ids = [*event.targets, *(id for target in targets for id in target.targets)]
+        return list(filter(None, (event.text, *map(self.text, ids))))
+
     def text(self, id: bytes, hops: int = 1) -> str:
         """A target's words. Those of a dispute or confirmation are its own target's."""
         held = self.find(id)

@@ -6,6 +6,7 @@ import math
 from collections import ChainMap
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from itertools import compress
 from typing import Final
 
 import trio
@@ -18,6 +19,7 @@ from hive.api.watches.dispatcher import Dispatcher
 from hive.api.watches.entries import change_of
 from hive.api.watches.events import Event, plain_event
 from hive.api.watches.feed_filter import FeedFilter
+from hive.api.watches.summaries import may_be_relevant, may_pass
 from hive.api.watches.topic import Topic
 from hive.api.watches.waiter import Examined, Waiter
 from hive.lazy_dataclass import dataclass
@@ -29,6 +31,8 @@ from hive.search.embedders.errors import ModelUnavailable
 from hive.trust.capability import covers_namespace
 
 SCAN_COUNT: Final = 32
+FEW_ROWS: Final = 8
+"""A feed that is further behind uses the summaries that it shares with other feeds."""
 SCAN_ROWS_MAX: Final = 65_536
 """One call examines at most so many deltas, readable or not."""
 FILTERED_ROWS_MAX: Final = 4_096
@@ -94,6 +98,7 @@ class Feed:
     """The last read ended at its count or its work limit."""
     _examined: Examined | None = None
     """The batch that has woken it, until the next read is over."""
+    _last_waiter: Waiter | None = None
 
     async def next_page(self, wait_s: float = 0) -> Changes:
         """The next changes. It waits up to `wait_s` for the first."""
@@ -121,7 +126,9 @@ class Feed:
     @contextmanager
     def waiting(self) -> Iterator[Waiter]:
         """Waits with the dispatcher. Afterwards, the feed skips the rows that were ruled out."""
-        waiter = Waiter(self.call, self.prefix, self.topic, self.only, self.at.row)
+        renewed = self._last_waiter.renewed(self.at.row) if self._last_waiter else None
+        waiter = renewed or Waiter(self.call, self.prefix, self.topic, self.only, self.at.row)
+        self._last_waiter = waiter
         if self.call.node.stop.is_set():
             waiter.woken.set()
             yield waiter
@@ -151,7 +158,12 @@ class Feed:
         store = self.call.node.store
         # The dispatcher will compare later rows with this query together with all others.
         last = self._examined.last_row if self._examined and self.topic else store.last_row()
-        page["changes"] = await self._scan(last, work)
+        if self._examined or last - self.at.row <= SCAN_COUNT:
+            page["changes"] = await self._scan(last, work)
+        else:
+            async with self.call.shared.watches.catching_up.admitted(self.call.caller.agent):
+                self.call.authorise()
+                page["changes"] = await self._scan(store.last_row(), work)
         self._examined = None
         if work.is_spent and self.at.row < store.last_row():
             page["has_more"] = True
@@ -171,9 +183,20 @@ class Feed:
         found: list[Change] = []
         node = self.call.node
         at = self.at
+        has_verdicts = self._examined and self.topic
+        is_shared = last - at.row > FEW_ROWS and not has_verdicts
         while at.row < last and not work.is_spent:
-            batch = node.store.rows_after(Row(at.row), min(SCAN_COUNT, last - at.row))
-            for event in await self._events_in(batch, work):
+            count = min(SCAN_COUNT, last - at.row)
+            compared = self.topic.compared_characters if self.topic else 0
+            if is_shared and not node.stop.is_set():
+                batch, candidates = await self._shared_batch(count, work)
+            else:
+                batch = node.store.rows_after(Row(at.row), count)
+                candidates = self._readable(batch, work)
+            events = await self._events_in(candidates)
+            if self.topic:
+                work.filtered_bytes += self.topic.compared_characters - compared
+            for event in events:
                 found.append(self._render(event))
                 node.driver.followers.confirm([event.held.row])
                 if len(found) == self.count:
@@ -198,7 +221,23 @@ class Feed:
             self._examined.rendered[event.held.row] = known
         return known[1]
 
-    async def _events_in(self, batch: Sequence[Held], work: _Work) -> Sequence[Event]:
+    async def _shared_batch(self, count: int, work: _Work) -> tuple[Sequence[Held], list[Held]]:
+        """The next rows as they were cached, and those that may be events as they are now."""
+        summaries = Dispatcher.of(self.call).summaries.after(self.at.row, count)
+        batch = [summary.held for summary in summaries]
+        readable = {held.row for held in self._readable(batch, work)}
+        summaries = [summary for summary in summaries if summary.held.row in readable]
+        rows = sorted(readable)
+        if self.topic:
+            rows = list(compress(rows, await may_be_relevant(self.call, self.topic, summaries)))
+        elif self.only:
+            rows = list(compress(rows, await may_pass(self.only, summaries)))
+        if not rows:
+            return batch, []
+        stored = self.call.node.store.rows_after(Row(rows[0] - 1), rows[-1] - rows[0] + 1)
+        return batch, [held for held in stored if held.row in rows]
+
+    def _readable(self, batch: Sequence[Held], work: _Work) -> list[Held]:
         call = self.call
         names = {held.delta.header.namespace for held in batch}
         names = {
@@ -206,18 +245,20 @@ class Feed:
         }
         readable = [held for held in batch if held.delta.header.namespace in names]
         readable = [held for held in readable if held.delta.header.kind != Kind.READS]
-        await call.node.key_order.await_commits(readable)
         work.rows += len(batch)
         if self.topic or self.only:
             work.filtered_rows += len(readable)
         if self.only:
             work.filtered_bytes += sum(len(held.delta.body or b"") for held in readable)
-        if self.topic is None:
-            return await self._passing([plain_event(call, held) for held in readable])
-        compared = self.topic.compared_characters
-        events = await self.topic.relevant(readable)
-        work.filtered_bytes += self.topic.compared_characters - compared
-        return await self._passing(events)
+        return readable
+
+    async def _events_in(self, readable: Sequence[Held]) -> Sequence[Event]:
+        if not readable:
+            return ()
+        await self.call.node.key_order.await_commits(readable)
+        if self.topic:
+            return await self._passing(await self.topic.relevant(readable))
+        return await self._passing([plain_event(self.call, held) for held in readable])
 
     async def _add_remote(self, topic: Topic, page: Changes) -> None:
         call = self.call

@@ -49,9 +49,10 @@ class FeedFilter:
         known = call.shared.watches.get(key)
         state = known or WatchState(key)
         if known is None or not is_resumed:
-            namespaces = call.namespaces(prefix)
-            for id in await call.node.indexer.select(namespaces, wanted, WATCHED_COUNT_MAX):
-                state.add_filter_match(id)
+            async with call.shared.watches.seeding.admitted(call.caller.agent):
+                namespaces = call.namespaces(prefix)
+                ids = await call.node.indexer.select(namespaces, wanted, WATCHED_COUNT_MAX)
+            state.add_filter_matches(ids)
         if known is None:
             state.blind_until_row = call.node.store.last_row()
         call.shared.watches.put(state)
@@ -80,7 +81,7 @@ class FeedFilter:
             return any(id in matched for id in (*targets, *removed))
         for version in versions_of(self._call, held, targets, about):
             if self.accepts(version):
-                self.state.add_filter_match(version.delta.id)
+                self.state.add_filter_matches([version.delta.id])
                 return True
         return False
 

@@ -149,8 +149,7 @@ class WatchIndex:
         if not groups or header.kind == Kind.READS:
             return None
         event = self._events.event(held) if any(group.by_matcher for group in groups) else None
-        texts = (event.text, *map(self._events.text, event.targets)) if event else ()
-        return _Arrival(held, groups, event, list(filter(None, texts)))
+        return _Arrival(held, groups, event, self._events.deciding_texts(event) if event else [])
 
     def _concerned(self, arrival: _Arrival, verdicts: dict[str, Verdicts]) -> Iterator[Waiter]:
         for group in arrival.groups:
@@ -166,7 +165,10 @@ class WatchIndex:
                         yield from group.by_matcher[matcher]
                 if targets := frozenset(map(short_id, arrival.event.targets)):
                     for waiter in group.all:
-                        if waiter.topic and waiter.topic.state.matched.has_any(targets):
+                        topic = waiter.topic
+                        if topic and (
+                            topic.is_blind_to(arrival.held) or topic.state.matched.has_any(targets)
+                        ):
                             yield waiter
 
     def _filtered(self, group: _Group, held: Held) -> Iterator[Waiter]:

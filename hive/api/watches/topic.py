@@ -6,11 +6,14 @@ to compare, so each watch remembers the ids that matched.
 
 Those are the best 200 when the watch began, and what it has reported since. If that list is lost,
 the watch reports every forget between the cursor and that moment, by id only.
+
+The search for those 200 (*seeding*) costs far more than the rest of a resumption. So when many
+watches resume together, they go ahead without it, and are seeded one at a time in the background.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from itertools import compress
@@ -26,12 +29,10 @@ from hive.api.reach.gathering import Gathering
 from hive.api.watches.events import Event, EventReader
 from hive.graph.evidence import EvidenceReader
 from hive.graph.evidence_lookups import WORDS
-from hive.memory.deltas.bodies import (
-    NAME_TEXT_BYTES_MAX,
-    ForgetBody,
-)
+from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
-from hive.node.presentation import views
+from hive.node.concurrency.turns import LaneKey
 from hive.protocol.reach.kinds import RecallQuestion, pack_time
 from hive.search.backend import Query
 from hive.wire.ids import DeltaId
@@ -43,6 +44,14 @@ SEED_COUNT: Final = 200
 """The best stored matches, whose forgetting a new watch reports."""
 REMOTE_COUNT: Final = 50
 REMOTE_TIMEOUT_S: Final = 3.0
+_SEEDING_LANE: Final = LaneKey(None, "other")
+
+
+def _should_seed_later(call: Call) -> bool:
+    watches = call.shared.watches
+    late = watches.late_seeding.statistics()
+    has_room = late.tasks_waiting < call.node.connections.limit
+    return has_room and (watches.seeding.is_full or late.locked)
 
 
 class Topic(EventReader):
@@ -64,17 +73,46 @@ class Topic(EventReader):
         key = (None if call.sees_everything else call.agent), call.caller.task, query, prefix
         state = call.shared.watches.get(key)
         topic = cls(call, query, prefix, state or WatchState(key, len(query)))
-        if state is None:
-            topic.state.blind_until_row = call.node.store.last_row() if is_resumed else 0
-            asked, _ = await call.node.storage.vectoriser.prepare(
-                Query(query, call.namespaces(prefix), SEED_COUNT)
-            )
-            hits = (await call.node.indexer.rank(asked)).hits
-            await topic.relevant(
-                [held for hit in hits if (held := call.get(DeltaId(hit.delta_id)))]
-            )
+        if state is None and is_resumed and _should_seed_later(call):
+            topic.state.is_unseeded = True
+            call.node.nursery.start_soon(cls(call, query, prefix, topic.state)._seed_later)
+        elif state is None:
+            erasure_count = call.node.indexer.erasure_count
+            async with call.shared.watches.seeding.admitted(call.caller.agent):
+                await topic._seed()
+            # A match may have been forgotten before the search could find it.
+            if is_resumed or call.node.indexer.erasure_count != erasure_count:
+                topic.state.blind_until_row = call.node.store.last_row()
         call.shared.watches.put(topic.state)
         return topic
+
+    async def _seed(self) -> None:
+        call = self._call
+        query = Query(self._query, call.namespaces(self._prefix), SEED_COUNT)
+        asked, _ = await call.node.storage.vectoriser.prepare(query)
+        hits = (await call.node.indexer.rank(asked)).hits
+        await self._match_stored(hit.delta_id for hit in hits)
+
+    async def _seed_later(self) -> None:
+        """If it fails, the watch goes on reporting every forget."""
+        node = self._call.node
+        async with self._call.shared.watches.late_seeding:
+            if node.stop.is_set():
+                return
+            turn = await node.calls.take(_SEEDING_LANE, "seeding")
+            try:
+                await self._seed()
+            except Exception as error:  # noqa: BLE001 (one caller's query must not stop the node)
+                node.log.write("warning", "watch_not_seeded", reason=type(error).__name__)
+            else:
+                self.state.blind_until_row = node.store.last_row()
+                self.state.is_unseeded = False
+            finally:
+                node.calls.end(turn)
+
+    async def _match_stored(self, ids: Iterable[bytes]) -> None:
+        stored = filter(None, await paced_map(self._call.get, ids))
+        await self._matching(list(filter(None, await paced_map(self.event, stored))))
 
     async def load_matcher(self) -> Matcher:
         """Raises `ModelUnavailable`."""
@@ -84,13 +122,17 @@ class Topic(EventReader):
     async def relevant(self, arrived: Sequence[Held]) -> list[Event]:
         """The events among these readable deltas that concern the query."""
         events = list(filter(None, await paced_map(self.event, arrived)))
+        if self.state.is_unseeded:  # the search might have found these targets
+            await self._match_stored(id for event in events for id in event.targets)
+        return await self._matching(events)
+
+    async def _matching(self, events: Sequence[Event]) -> list[Event]:
         about = {id: self.text(id) for each in events for id in each.targets}
         texts = list(filter(None, {*about.values(), *(each.text for each in events)}))
         strong = await self._strong_among(texts)
         found, matched = [], self.state.matched
         for each in events:
-            is_forget = isinstance(views.body_of(each.held.delta), ForgetBody)
-            is_blind = is_forget and 0 < each.held.row <= self.state.blind_until_row
+            is_blind = self.is_blind_to(each.held)
             targets = [
                 id for id in each.targets if is_blind or about[id] in strong or id in matched
             ]
@@ -103,6 +145,11 @@ class Topic(EventReader):
                     if not each.held.row:
                         self.state.remote_matches.put(delta.id, delta.header.namespace)
         return found
+
+    def is_blind_to(self, held: Held) -> bool:
+        """Whether this is a stored forget, and the state may lack ids that it names."""
+        is_early = self.state.is_unseeded or held.row <= self.state.blind_until_row
+        return is_early and held.row > 0 and held.delta.header.kind == Kind.FORGET
 
     async def _strong_among(self, texts: Sequence[str]) -> set[str]:
         if not texts:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Hashable
+from copy import copy
 from typing import TYPE_CHECKING, NamedTuple
 
 import trio
@@ -68,6 +69,16 @@ class Waiter:
         self.record = self._agents.get(self.agent) if self.agent else None
         self.prefixes = self._readable_prefixes()
         """They cover every watched namespace that the caller may read."""
+
+    def renewed(self, row: int) -> Waiter | None:
+        """The same watch's next wait, unless its rights may have changed."""
+        if not self.is_checked(rights_version(self.call), self.call.now_ms):
+            return None
+        waiter = copy(self)
+        waiter.matcher = self.topic.matcher if self.topic else None
+        waiter.row = row
+        waiter.woken = trio.Event()
+        return waiter
 
     async def wait(self, deadline: float) -> bool:
         """Returns whether it was woken before the deadline."""

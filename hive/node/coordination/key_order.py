@@ -30,6 +30,7 @@ from hive.memory.reissue import origins_of
 from hive.node import clocks
 from hive.node.concurrency import turns
 from hive.node.concurrency.pacing import paced_map
+from hive.node.concurrency.signal import Signal
 from hive.node.concurrency.waiting import delays_s
 from hive.node.coordination.displaced import DisplacedVersions, Displacement, displacements
 from hive.node.coordination.requests import Coordinating
@@ -107,6 +108,10 @@ class KeyOrder(StoreFollower):
         self._revision = -1
         self._applied: BoundedMap[bytes, int] = BoundedMap(16 * PAGE_COUNT)
         """By `key_digest`, or by the digest of a shared key, the ticket of the latest answer."""
+        self._asking: set[str] = set()
+        """The namespaces about which a caller of `await_commits` keeps asking."""
+        self._news = Signal()
+        """Notified when the uncommitted versions change, or such a caller stops asking."""
         self._changed.set()
 
     # Reads.
@@ -132,15 +137,38 @@ class KeyOrder(StoreFollower):
                 state.completed_read_check = state.read_check_count
 
     async def await_commits(self, stored: Sequence[Held]) -> None:
-        """Like `settle`, and gives the writers of these deltas a moment to commit them."""
-        names, graph = list({each.delta.header.namespace for each in stored}), self._node.graph
-        for _ in range(int(WAIT_S_MAX / POLL_S)):
-            await self.settle(names)
-            new_ms = clocks.read().wall_us // 1_000 - WAIT_S_MAX * 1_000
-            waiting = (each.delta for each in stored if each.delta.id in graph.uncommitted)
-            if not any(each.header.hlc >> 16 > new_ms for each in waiting):
-                return
-            await turns.sleep(POLL_S)
+        """Like `settle`, and gives the writers of these deltas a moment to commit them.
+
+        An orderer does not announce commits. So one caller asks again for each namespace, and any
+        changed verdict wakes all callers.
+        """
+        await self.settle(list({held.delta.header.namespace for held in stored}))
+        latest = trio.current_time() + WAIT_S_MAX
+        for held in stored:
+            if held.delta.id in self._node.graph.uncommitted:
+                age_ms = clocks.read().wall_us // 1_000 - (held.delta.header.hlc >> 16)
+                deadline = trio.current_time() + WAIT_S_MAX - age_ms / 1_000
+                await self._await_commit(held, min(deadline, latest))
+
+    async def _await_commit(self, held: Held, deadline: float) -> None:
+        namespace = held.delta.header.namespace
+
+        def is_over() -> bool:
+            is_committed = held.delta.id not in self._node.graph.uncommitted
+            return is_committed or trio.current_time() >= deadline
+
+        while namespace in self._asking and not is_over():
+            await self._news.wait(deadline)
+        if is_over():
+            return
+        self._asking.add(namespace)
+        try:
+            while not is_over():
+                await self._news.wait(trio.current_time() + POLL_S)
+                await self.settle([namespace])
+        finally:
+            self._asking.remove(namespace)
+            self._news.notify()
 
     async def corrected(self, filter: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
         """`GraphIndexer.corrected`, after `settle`, and without the displaced versions."""
@@ -319,6 +347,7 @@ class KeyOrder(StoreFollower):
         ids = frozenset(id for each in self._prefixes.values() for id in each.uncommitted)
         if ids != self._node.graph.uncommitted:
             self._node.graph.uncommitted = ids
+            self._news.notify()
             self._changed.set()
         ids = frozenset().union(*(x.displaced.ids for x in self._prefixes.values() if x.displaced))
         if ids != self._node.graph.displaced:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final
 
 import numpy as np
@@ -58,3 +59,15 @@ class MatcherSet:
             for slot in sorted(slots)
             if self._matchers[slot].is_strong(text, int(similarities[slot]))
         ]
+
+
+def candidates(matcher: Matcher, texts: Sequence[AnalysedText]) -> list[tuple[AnalysedText, int]]:
+    """The texts that need the full test for one query, with their similarities."""
+    key_terms = matcher.key_terms
+    vectors = np.array([text.vector for text in texts], np.float32)
+    similarities = (vectors @ matcher.vector.astype(np.float32)).tolist()
+    return [
+        (text, int(similarity))
+        for text, similarity in zip(texts, similarities, strict=True)
+        if similarity >= SIMILARITY_MIN or not text.terms.isdisjoint(key_terms)
+    ]

@@ -2,10 +2,12 @@
 
 from collections import Counter
 from contextlib import asynccontextmanager, suppress
+from unittest.mock import AsyncMock
 
 import numpy as np
 import pytest
 import trio
+import trio.lowlevel
 from node_world import living, run, until
 
 from hive import HiveError, NotFound, Refused, StateError, Unauthenticated, initialise
@@ -13,13 +15,18 @@ from hive.api.calls import watch_states
 from hive.api.calls.call import Call
 from hive.api.change_stream import HEARTBEAT_S, ChangeStream
 from hive.api.service import Api
-from hive.api.watches import dispatcher
+from hive.api.watches import dispatcher, feed, summaries
 from hive.api.watches.feed import Feed
+from hive.api.watches.feed_filter import Version
 from hive.api.watches.index import WatchIndex
+from hive.api.watches.topic import Topic
 from hive.api.watches.waiter import Waiter
 from hive.errors import StoreError
+from hive.node.concurrency import turns
 from hive.node.coordination.key_order import KeyOrder
+from hive.node.coordination.table import KeyTable
 from hive.node.home import Home
+from hive.node.runtime.followers.indexer import Indexer
 from hive.search.ranking import question
 
 pytestmark = pytest.mark.virtual_time
@@ -110,12 +117,13 @@ def work(monkeypatch):
         original = getattr(owner, name)
 
         def counted(*arguments, **named):
-            counts[name] += 1
+            counts[owner.__name__ if name == "__init__" else name] += 1
             return original(*arguments, **named)
 
         monkeypatch.setattr(owner, name, counted)
 
     count(Feed, "_scan")
+    count(Version, "__init__")
     count(Call, "authorise")
     count(Call, "may_read")
     count(question, "analyse_texts")
@@ -144,7 +152,7 @@ def test_waiting_agents_cause_no_work_and_a_write_is_examined_once(on_site, work
         assert not work
         assert topics[0].page_count == 2
         await site.write("The canteen is closed on Sundays")
-        assert work == alone + Counter(analyse_texts=1)
+        assert work == alone + Counter(analyse_texts=1, Version=1)
         work.clear()
         await site.write("Corrosion of turbine " + " ".join(f"T{at}00" for at in range(20)))
         assert all(watcher.changes for watcher in topics)
@@ -159,6 +167,7 @@ TEXTS = (
     "Lunch is at noon",
 )
 NAMESPACES = ("home/a", "home/a/deep", "home/ab", "home/b")
+READERS = {"wide": ["home"], "narrow": ["home/a/deep", "home/b"]}
 WATCHES = (
     {},
     {"prefix": "home/a"},
@@ -212,12 +221,18 @@ async def random_step(site, random, ids):
 def test_every_watch_gets_the_events_of_a_plain_scan(on_site, monkeypatch, seed):
     monkeypatch.setattr(dispatcher, "BATCH_COUNT", 3)
     monkeypatch.setattr(dispatcher, "BEHIND_ROWS_MAX", 6)
+    monkeypatch.setattr(feed, "FEW_ROWS", 1)
+
+    async def plain_scan(watcher):
+        with monkeypatch.context() as patch:
+            patch.setattr(feed, "FEW_ROWS", feed.SCAN_ROWS_MAX)
+            await watcher.poll()
 
     @on_site
     async def _(site):
         random = np.random.default_rng(seed)
         pairs = []
-        for name, prefixes in {"wide": ["home"], "narrow": ["home/a/deep", "home/b"]}.items():
+        for name, prefixes in READERS.items():
             waiting = await site.token(name, *prefixes)
             scanning = await site.token(f"{name}-twin", *prefixes)
             for arguments in WATCHES:
@@ -231,8 +246,17 @@ def test_every_watch_gets_the_events_of_a_plain_scan(on_site, monkeypatch, seed)
             await random_step(site, random, ids)
             await trio.sleep(0.1)
             for watcher, scan in pairs:
-                await scan.poll()
+                await plain_scan(scan)
                 assert watcher.changes == scan.changes, scan.arguments
+        for name, prefixes in READERS.items():
+            sharing = await site.token(f"{name}-sharing", *prefixes)
+            alone = await site.token(f"{name}-alone", *prefixes)
+            for arguments in WATCHES:
+                shared = Watcher(site.api, sharing, arguments | {"from_start": True})
+                plain = Watcher(site.api, alone, shared.arguments)
+                await shared.poll()
+                await plain_scan(plain)
+                assert shared.changes == plain.changes, arguments
         events = {change.get("event") for _, scan in pairs for change in scan.changes}
         assert events >= {None, "memory", "retraction"}
 
@@ -310,6 +334,137 @@ def test_the_watches_of_a_coordinated_key_share_their_checks(on_site, monkeypatc
         await trio.sleep(0.5)
         assert {watcher.changes[0]["state"] for watcher in watchers} == {"live"}
         assert len(checks) < 10
+
+
+def test_one_watch_asks_about_a_slow_commit_for_all(on_site, monkeypatch):
+    swap = KeyTable.swap
+    settle = KeyOrder.settle
+    questions = []
+
+    async def slow_swap(*arguments):
+        await trio.sleep(0.5)
+        await swap(*arguments)
+
+    @on_site
+    async def _(site):
+        source = 'namespace = "home/notes"\ncoordinated = true'
+        await site.call("policy_propose", source=source, approve=True)
+        token = await site.token("reader", "home")
+        watchers = [await site.watch(token) for _ in range(20)]
+        monkeypatch.setattr(KeyTable, "swap", slow_swap)
+        monkeypatch.setattr(
+            KeyOrder, "settle", lambda *given: questions.append(1) or settle(*given)
+        )
+        await site.write("open", key="task/1")
+        assert {watcher.changes[0]["state"] for watcher in watchers} == {"live"}
+        assert 30 < len(questions) < 60
+
+
+async def disconnected(site, watches):
+    """Watchers with a cursor, of which the node has no state, as after a restart."""
+    watchers = []
+    for number, arguments in enumerate(watches):
+        watcher = Watcher(site.api, await site.token(f"agent-{number}", "home"), {})
+        await watcher.poll()
+        watcher.arguments = arguments | {"cursor": watcher.cursor}
+        watchers.append(watcher)
+    return watchers
+
+
+async def write_tickets(site, count):
+    items = [{"text": f"Ticket OPS-{at}00 is done", "key": f"{at}/"} for at in range(count)]
+    return (await site.call("remember_many", items=items))["ids"]
+
+
+def test_resuming_watches_share_one_examination_of_what_they_missed(on_site, work, monkeypatch):
+    monkeypatch.setattr(Topic, "_seed", AsyncMock())
+
+    @on_site
+    async def _(site):
+        filters = [{"key_prefix": f"{number}/"} for number in range(1, 7)]
+        queries = [{"query": f"OPS-{number}00"} for number in range(7, 13)]
+        watchers = await disconnected(site, filters + queries)
+        await write_tickets(site, 2 * feed.SCAN_COUNT)
+        work.clear()
+        for number, watcher in enumerate(watchers, 1):
+            await watcher.poll()
+            assert watcher.texts == [f"Ticket OPS-{number}00 is done"]
+        assert work["Version"] == 2 * feed.SCAN_COUNT + len(filters)
+        assert work["analyse_texts"] == 2
+
+
+def test_summaries_are_bounded_and_dropped_by_a_forget_or_by_time(on_site, monkeypatch):
+    monkeypatch.setattr(summaries, "ROW_COUNT_MAX", 10)
+
+    @on_site
+    async def _(site):
+        ids = await write_tickets(site, 20)
+        for forgets in (True, False):
+            page = await site.call("changes", from_start=True, key_prefix="19/")
+            assert page["changes"][0]["id"] == ids[19]
+            cache = dispatcher._RUNNING[site.api._shared].summaries
+            assert len(cache._by_row) == 10
+            if forgets:
+                await site.call("forget", ids=ids[:1])
+            await trio.sleep(0.05 if forgets else summaries.KEEP_S + 0.05)
+            assert not cache._by_row
+
+
+@pytest.mark.parametrize("slow_step", [(Indexer, "select"), (feed, "may_pass")])
+def test_a_call_does_not_wait_for_all_the_watches_that_resume(on_site, monkeypatch, slow_step):
+    original = getattr(*slow_step)
+
+    async def slow(*arguments):
+        await trio.sleep(0.01)
+        return await original(*arguments)
+
+    @on_site
+    async def _(site):
+        watchers = await disconnected(site, [{"key_prefix": "1/"}] * 20)
+        await write_tickets(site, feed.SCAN_COUNT + 1)
+        monkeypatch.setattr(*slow_step, slow)
+        async with trio.open_nursery() as nursery:
+            for watcher in watchers:
+                nursery.start_soon(watcher.poll)
+            await trio.sleep(0.001)
+            await site.call("changes")
+            assert sum(len(watcher.changes) for watcher in watchers) < 10
+        assert all(watcher.changes for watcher in watchers)
+
+
+def test_many_queries_resume_before_their_searches_and_miss_nothing(on_site, monkeypatch):
+    seed = Topic._seed
+    may_seed = trio.Event()
+
+    async def slow_seed(topic):
+        with turns.waiting():
+            await may_seed.wait()
+        await seed(topic)
+
+    monkeypatch.setattr(Topic, "_seed", slow_seed)
+
+    @on_site
+    async def _(site):
+        early, late, edited = [
+            await site.write(f"Valve nine {word}") for word in ("leaks", "drips", "rusts")
+        ]
+        edit = (await site.call("update", id=edited, text="It was painted"))["id"]
+        unrelated = await site.write("Lunch is at noon")
+        watchers = await disconnected(site, [{"query": "valve nine"}] * 7)
+        for watcher in watchers:
+            site.nursery.start_soon(watcher.follow, 0, trio.TASK_STATUS_IGNORED)
+            await trio.sleep(0.01)
+        await site.call("dispute", id=edit, because="Nobody came")
+        await trio.sleep(0.1)
+        await site.call("forget", ids=[early])
+        await trio.sleep(0.1)
+        assert [len(watcher.changes) for watcher in watchers] == [0, 0, 0, 0, 2, 2, 2]
+        may_seed.set()
+        await trio.sleep(1)
+        await site.call("forget", ids=[unrelated, late])
+        await trio.sleep(0.1)
+        for watcher in watchers:
+            assert [change["targets"] for change in watcher.changes[-2:]] == [[early], [late]]
 
 
 def test_the_cursor_of_an_idle_stream_advances_and_skips_nothing(on_site, monkeypatch):

@@ -24,6 +24,7 @@ import numpy as np
 
 from hive import connect, initialise
 from hive.node import clocks
+from hive.node.concurrency.connections import raise_file_limit
 from hive.testbed.loopback import free_addresses
 
 WORDS = " ".join(pydoc_data.topics.topics.values()).split()
@@ -31,6 +32,7 @@ PARTS = ("turbine", "pump", "valve", "boiler", "compressor")
 FAULTS = ("corrosion", "vibration", "overheating", "leakage")
 CALL_COUNT = 100
 GROUP_COUNT = 1_000
+MATCH_COUNT = 2_000
 
 
 def seconds():
@@ -61,11 +63,11 @@ class Run:
     def write(self, namespace, word=""):
         self.hive.remember(f"{self.text()} {word}", namespace=namespace)
 
-    async def open_stream(self, token, query, gate):
+    async def open_stream(self, token, arguments, gate):
         async with gate:
             reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
             writer.write(
-                f"GET /v1/changes/stream?{urlencode({'query': query})} HTTP/1.1\r\n"
+                f"GET /v1/changes/stream?{urlencode(arguments)} HTTP/1.1\r\n"
                 f"Host: localhost\r\nAuthorization: Bearer {token}\r\n\r\n".encode()
             )
             await reader.readuntil(b"checkpoint")
@@ -140,10 +142,10 @@ async def measure(run, control, count=5_000, topic_count=1_000):
         for _ in range(20):
             node.recall()
     queries = [f"{FAULTS[at % 4]} of {PARTS[at % 5]} T{1_000 + at}" for at in range(topic_count)]
-    queries += [""] * (count - topic_count)
+    watches = [{"query": query} for query in queries] + [{}] * (count - topic_count)
     before_kb = run.memory_kb()
     before_s = run.cpu_s()
-    await asyncio.gather(*map(run.open_stream, tokens, queries, [asyncio.Semaphore(16)] * count))
+    await asyncio.gather(*map(run.open_stream, tokens, watches, [asyncio.Semaphore(16)] * count))
     yield "opening_cpu_s", run.cpu_s() - before_s
     await asyncio.sleep(1)
     before_s = run.cpu_s()
@@ -164,38 +166,61 @@ async def measure(run, control, count=5_000, topic_count=1_000):
     await asyncio.to_thread(run.hive.token_revoke, id=tokens[-1])
     await asyncio.wait([task for _, task in run.tasks], return_when=asyncio.FIRST_COMPLETED)
     yield "revocation_s", seconds() - began
+    if topic_count:
+        yield "many_matches", await many_matches(control)
+
+
+async def many_matches(run):
+    """The memory of a filter that keeps almost the most ids, on a node without other streams."""
+    for first in range(0, MATCH_COUNT, 500):
+        items = [{"text": run.text(), "key": f"task/{first + offset}"} for offset in range(500)]
+        run.hive.remember_many(items, namespace="home/all")
+    warm_up, *tokens = issue_tokens(run.hive, GROUP_COUNT + 1, 0)
+    gate = asyncio.Semaphore(16)
+    watch = {"key_prefix": "task/"}
+    await run.open_stream(warm_up, watch, gate)
+    before_kb = run.memory_kb()
+    await asyncio.gather(*(run.open_stream(token, watch, gate) for token in tokens))
+    return {"match_count": MATCH_COUNT, "memory_kb": (run.memory_kb() - before_kb) / len(tokens)}
 
 
 @contextmanager
-def started_node():
+def running(home):
+    """Starts a node, and kills it after the block."""
+    (http,) = free_addresses(1)
+    command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", home, "--http", http]
+    log = home.with_suffix(".log")
+    with (
+        log.open("w") as lines,
+        subprocess.Popen(command, stdout=sys.stderr, stderr=lines) as process,
+    ):
+        try:
+            while '"ready"' not in log.read_text():
+                assert process.poll() is None, log.read_text()
+                time.sleep(0.2)
+            with connect(home, opens_store=False) as hive:
+                yield Run(hive, process, int(http.rpartition(":")[2]))
+        finally:
+            process.kill()
+
+
+@contextmanager
+def new_home():
     with tempfile.TemporaryDirectory() as top:
         home = Path(top, "home")
         initialise(home, listen="127.0.0.1:0", upgraded=True)
-        (http,) = free_addresses(1)
-        command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", home, "--http", http]
-        log = Path(top, "log")
-        with (
-            log.open("w") as lines,
-            subprocess.Popen(
-                command, stdout=sys.stderr, stderr=lines, start_new_session=True
-            ) as process,
-        ):
-            try:
-                while '"ready"' not in log.read_text():
-                    assert process.poll() is None, log.read_text()
-                    time.sleep(0.2)
-                with connect(home, opens_store=False) as hive:
-                    yield Run(hive, process, int(http.rpartition(":")[2]))
-            finally:
-                process.kill()
+        yield home
+
+
+def prepare_process():
+    raise_file_limit()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the nodes are stopped
 
 
 async def main():
-    _, limit = resource.getrlimit(resource.RLIMIT_NOFILE)
-    resource.setrlimit(resource.RLIMIT_NOFILE, (limit, limit))
-    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the nodes are stopped
+    prepare_process()
     figures = {}
-    with started_node() as run, started_node() as control:
+    with new_home() as home, new_home() as other, running(home) as run, running(other) as control:
         async for name, value in measure(run, control, *map(int, sys.argv[1:])):
             figures[name] = value
             print(name, value, file=sys.stderr)
