@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import codecs
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any, Final
@@ -22,6 +22,10 @@ from ..common.times import moment
 FILE_BYTES_MAX: Final = 1024 * 1024
 SHOWN_DIGITS: Final = 16
 
+_NEW_LOG: Final = (
+    "a policy needs a governance log, so this starts one, which cannot be turned off. This node is "
+    "its only voter, and must run for every approval and for writes under a policy"
+)
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, allow_dash=True)
 _namespace = click.option(
     "-n", "--namespace", default="", help="For a .cedar file.  [default: the one its rules name]"
@@ -109,14 +113,20 @@ def diff(session: Session, file: Path, namespace: str) -> None:
 @_namespace
 @click.option("--from-settings", is_flag=True, help="Convert `residency` and `retention` settings.")
 @click.option("--approve", is_flag=True, help="Also sign your organisation's approval.")
+@click.option("-y", "--yes", is_flag=True, help="Start the governance log without asking.")
 @_wait
 def propose(
-    session: Session, file: Path | None, namespace: str, from_settings: bool, **options: Any
+    session: Session,
+    file: Path | None,
+    namespace: str,
+    from_settings: bool,
+    yes: bool,
+    **options: Any,
 ) -> None:
     """Propose a policy to replace the current one of its namespace.
 
-    On a single-node federation this enables the governance log. Every organisation in the
-    federation can read the policy's text.
+    If there is no governance log, the only root holder's node starts one; in a terminal, it asks
+    first. Every organisation in the federation can read the policy's text.
     """
     if from_settings == (file is not None):
         raise click.UsageError("give either FILE or --from-settings")
@@ -124,20 +134,32 @@ def propose(
         warn_ignored("without --approve", "--wait")
     if file is None:
         warn_ignored("with --from-settings", "--namespace")
-        _propose_settings(session, options)
+        _propose_settings(session, options, yes)
         return
     with _reading(file, namespace) as source:
+        _confirm_new_log(session, session.call, source, yes)
         found = session.call("policy_propose", source=source, **options)
     session.emit(found, describe_action(found))
 
 
-def _propose_settings(session: Session, options: dict[str, Any]) -> None:
+def _confirm_new_log(
+    session: Session, call: Callable[..., dict[str, Any]], source: str, yes: bool
+) -> None:
+    """Without a terminal it only warns, because released scripts have no `--yes`."""
+    if call("policy_diff", source=source).get("starts_log"):
+        warn(_NEW_LOG)
+        if not yes and session.can_ask:
+            session.confirm("Start the governance log?")
+
+
+def _propose_settings(session: Session, options: dict[str, Any], yes: bool) -> None:
     from hive.policy import document
 
     made, left = [], {}
     with session.client() as client:
         for source in client.call("policy_from_settings")["sources"]:
             try:
+                _confirm_new_log(session, client.call, source, yes)
                 made.append(client.call("policy_propose", source=source, **options))
             except ConfigError as error:  # another owner's prefix, or one above a pending proposal
                 left[document.parse(source).namespace] = f"{error}; {error.hint}"
@@ -160,6 +182,8 @@ def retire(session: Session, namespace: str, dry_run: bool, yes: bool, wait_s: i
     """
     namespace = namespace.removesuffix("/*")
     found = session.call("policy_retire", namespace=namespace)
+    if found.get("starts_log"):
+        warn(_NEW_LOG)
     held = [f"{name}: {count} deltas" for name, count in found["deltas"].items()]
     text = "\n".join([*(held or [f"This node holds nothing of {namespace}."]), *_warnings(found)])
     if dry_run:

@@ -10,6 +10,7 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.charters import draft_charter
 from hive.errors import QuorumNotMet, StateError
+from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
 from hive.node.monitoring.writes import describe_voters
@@ -57,6 +58,13 @@ async def propose(node: Node, kind: str, payload: bytes) -> int:
 async def read_index(node: Node) -> int:
     """Waits until this node has applied everything that was certified before the call."""
     return await decide(node, ReadIndex())
+
+
+def can_enable_solo(node: Node) -> bool:
+    """Whether there is no governance log, and this node's root key is enough to start one."""
+    if node.governance.is_enabled or not holds_root(node.trust, node.keyring):
+        return False
+    return node.identity.org_requests.ledger.founded.root.record.threshold == 1
 
 
 async def enable_solo(node: Node) -> None:

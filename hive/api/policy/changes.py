@@ -5,10 +5,11 @@ from __future__ import annotations
 import shlex
 from collections.abc import Iterator
 from difflib import unified_diff
-from typing import Any, TypedDict
+from typing import Annotated, Any, TypedDict
 
 from hive.api.calls.call import Call
 from hive.api.erasure.cases import cases_under
+from hive.api.governance import can_enable_solo
 from hive.federation.file import newest, orgs_of
 from hive.memory.durability import copies_needed
 from hive.node import clocks
@@ -41,6 +42,7 @@ class Changes(TypedDict):
     settings: list[Change]
     diff: str
     warnings: list[str]
+    starts_log: Annotated[bool, "Whether proposing it here starts the governance log."]
 
 
 def changes(call: Call, proposal: Proposal) -> Changes:
@@ -58,6 +60,7 @@ def changes(call: Call, proposal: Proposal) -> Changes:
             if before.get(key) != after.get(key)
         ],
         "diff": "\n".join(unified_diff(*lines, "active", "proposed", lineterm="")),
+        "starts_log": can_enable_solo(call.node),
         "warnings": [
             *(f"{each}; {each.hint}" for each in dead_rules.mistakes(new)),
             *(_retirement if new.retired else _warnings)(call, new),

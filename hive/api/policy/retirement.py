@@ -18,6 +18,7 @@ class Retiring(TypedDict):
     namespace: str
     deltas: dict[str, int]
     warnings: list[str]
+    starts_log: Annotated[bool, "Whether proposing it here starts the governance log."]
     action: NotRequired[ActionView]
 
 
@@ -36,7 +37,12 @@ async def policy_retire(
         name: sum(head.sequence for head in store.heads(name))
         for name in store.namespaces(namespace)
     }
-    found: Retiring = {"namespace": namespace, "deltas": counts, "warnings": changes["warnings"]}
+    found: Retiring = {
+        "namespace": namespace,
+        "deltas": counts,
+        "warnings": changes["warnings"],
+        "starts_log": changes["starts_log"],
+    }
     if not dry_run:
         found["action"] = await policy_propose(call, source, approve=True, wait_s=wait_s)
     return found

@@ -239,6 +239,19 @@ def test_revoking_an_identity_that_the_home_needs_requires_confirmation(
     assert laptop.type("remember", "Too late").exit_code == 3
 
 
+def test_a_policy_starts_the_governance_log_after_a_question_or_a_warning(laptop, monkeypatch):
+    file = laptop.home.with_name("policy.toml")
+    file.write_text('namespace = "home/chat"\nretention_days = 30\n')
+    assert "governance log" in laptop.type("policy", "retire", "home/chat", "--dry-run").stderr
+    with monkeypatch.context() as terminal:
+        terminal.setattr("cli.common.session._is_person", lambda: True)
+        assert laptop.type("policy", "propose", str(file), stdin="n\n").exit_code == 1
+    assert not laptop.ask("governance", "status")["enabled"]
+    scripted = laptop.type("policy", "propose", str(file))
+    assert (scripted.exit_code, "governance log" in scripted.stderr) == (0, True)
+    assert not laptop.ask("policy", "retire", "home/other", "--dry-run")["starts_log"]
+
+
 def test_a_write_to_an_ungranted_namespace_names_the_failed_check(laptop: Laptop) -> None:
     done = laptop.type("remember", "Hello", "--namespace", "elsewhere")
     assert done.exit_code == 3

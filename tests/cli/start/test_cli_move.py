@@ -303,6 +303,16 @@ def test_a_home_becomes_an_organisation_and_nothing_moves_to_what_it_shares(
     assert texts(company) == []
 
 
+def test_a_move_names_the_shared_namespace_that_its_alias_hides(company, tmp_path):
+    laptop = Laptop(tmp_path / "namesake")
+    laptop.ask("init", "--org", "acme")
+    laptop.ask("remember", SECRET, "-n", "acme/shop")
+    invite = company.call("org_invite", name="cy", shared=["acme/shop"])["invite"]
+    said = " ".join(laptop.type("join", invite, "--move", "--dry-run").output.split())
+    assert "acme/shop means your own cy/acme/shop, and not the shared namespace acme/shop" in said
+    assert 'add "acme/shop=acme/shop" to `namespace_aliases`' in said
+
+
 def test_a_move_is_refused_up_front_if_a_policy_would_block_any_write(company, laptop):
     laptop.ask("remember", "first")
     laptop.ask("remember", SECRET, "-n", "home/hr")
