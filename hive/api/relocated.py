@@ -34,7 +34,7 @@ async def copies_of(call: Call, held: Held) -> Copies | None:
 async def find_relocated(call: Call, id: str) -> Held:
     """`Call.find`, for the entry that stands for the id where its memory now is."""
     try:
-        named = call.find(id)
+        named = call.node.relocator.returns.own_successor(call.find(id))
     except NotFound:
         original = _find_unseen(call, id)
         if original is None or (found := await follow(call, original)) is original:

@@ -51,13 +51,15 @@ class Project(NamedTuple):
     """For the person: that writes have waited for days or the origin has changed."""
     is_paused: bool = False
     """`paused` alone does not say so: it is also set while a stop copies the memories."""
+    uncopied: tuple[str, ...] = ()
+    """Those of `left` that it still reads, because some of the person's memories are only there."""
 
     @classmethod
     def from_result(cls, result: Mapping[str, Any]) -> Project:
         """From the result of the operation `project`."""
         given = {name: result[name] for name in cls._fields if name in result}
         given.setdefault("is_paused", bool(result.get("notice")))  # from a node of release 0.7
-        lists = ("other_names", "left", "read_names")
+        lists = ("other_names", "left", "read_names", "uncopied")
         return cls(**given | {name: tuple(given.get(name, ())) for name in lists})
 
     @property
@@ -71,7 +73,7 @@ class Project(NamedTuple):
         own = (f"{self.personal}/{each}" for each in (self.name, *self.other_names))
         found = dict.fromkeys((self.namespace, *own) if self.name else ())
         kept = [name for name in found if name not in (*self.left, self.paused)]
-        return (*kept, self.paused) if self.paused else tuple(kept)
+        return tuple(dict.fromkeys(filter(None, (*kept, self.paused, *self.uncopied))))
 
     @property
     def read_namespaces(self) -> tuple[str, ...]:

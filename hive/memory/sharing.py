@@ -64,6 +64,8 @@ class Event(Enum):
     """The person stops sharing, or chooses a private namespace."""
     COPIED = auto()
     """The node has relocated the memories."""
+    COPY_FAILED = auto()
+    """The node cannot write a private copy that it lacks."""
     GRANTED = auto()
     """Another organisation has gained the project's namespace."""
     RESTORED = auto()
@@ -96,7 +98,7 @@ _WHILE_SHARED: Final = {
     Event.DEPARTED: (State.PAUSED_DEPARTED, *_STOPPED),
 }
 TRANSITIONS: Final[Mapping[State, Mapping[Event, tuple[State, ...]]]] = {
-    State.PRIVATE: {**_COMMANDS, **_WHILE_PRIVATE},
+    State.PRIVATE: {**_COMMANDS, **_WHILE_PRIVATE, Event.COPY_FAILED: (State.STOPPING,)},
     State.STOPPING: {**_COMMANDS, **_WHILE_PRIVATE, Event.COPIED: (State.PRIVATE,)},
     State.OFFERED: {**_COMMANDS, **_WHILE_SHARED, Event.GRANTED: (State.SHARED,)},
     State.SHARED: {**_COMMANDS, **_WHILE_SHARED},
@@ -150,6 +152,8 @@ class Sharing(NamedTuple):
     changed_ms: int = 0
     """When it was last bound. Among a person's nodes, the latest change wins."""
     is_decided_here: bool = False
+    is_from_server: bool = False
+    """A server brought the start, and would have brought a later stop."""
     founder: str = ""
     """The person whose organisation is called `home`, as an invite named them."""
     left: tuple[str, ...] = ()
@@ -187,7 +191,9 @@ class Sharing(NamedTuple):
     @property
     def announced(self) -> Sharing:
         """Without what concerns only this machine."""
-        return self._replace(uncopied=(), read_names=(), is_decided_here=False)
+        return self._replace(
+            uncopied=(), read_names=(), is_decided_here=False, is_from_server=False
+        )
 
 
 class Facts(NamedTuple):
@@ -234,7 +240,7 @@ def _pause(sharing: Sharing, facts: Facts) -> State | None:
     if _chose_to_share(sharing, facts):
         if predates_restore:
             return State.PAUSED_RESTORED
-        if not sharing.is_decided_here and facts.awaits_machines():
+        if not (sharing.is_decided_here or sharing.is_from_server) and facts.awaits_machines():
             return State.PAUSED_AWAITING_MACHINES
     elif is_exposed:
         return State.PAUSED_UNCONFIRMED
@@ -277,6 +283,9 @@ def project_in(sharing: Sharing, facts: Facts) -> Project:
         read_names=sharing.read_names,
         left=sharing.left,
         founder=sharing.founder,
+        uncopied=tuple(
+            name for name in sharing.uncopied if sharing.decision and name in sharing.left
+        ),
     )
     if (state := state_of(sharing, facts)).is_paused:
         return project._replace(
@@ -343,8 +352,22 @@ def stop(sharing: Sharing, facts: Facts, unused: str, now_ms: int) -> Sharing:
 def follow_stop(sharing: Sharing, facts: Facts, stopped_ms: int) -> Sharing:
     """`STOP` by another machine, whose own record is dated later and replaces this on arrival."""
     stopped = _decide(sharing, facts, _fallback(sharing, facts), Decision.PRIVATE, 0, leaves=True)
-    changed_ms = max(stopped_ms - 1, sharing.changed_ms + 1)
-    return stopped._replace(changed_ms=changed_ms, is_decided_here=False)
+    return _decided_elsewhere(stopped, sharing, stopped_ms)
+
+
+def follow_start(sharing: Sharing, facts: Facts, namespace: str, started_ms: int) -> Sharing:
+    """`SHARE` by another machine, like `follow_stop`."""
+    started = bind(sharing, facts, namespace, 0, is_offered=True)
+    return _decided_elsewhere(started, sharing, started_ms)._replace(is_from_server=True)
+
+
+def _decided_elsewhere(after: Sharing, before: Sharing, at_ms: int) -> Sharing:
+    return after._replace(changed_ms=max(at_ms - 1, before.changed_ms + 1), is_decided_here=False)
+
+
+def resume_copying(sharing: Sharing, namespaces: Iterable[str]) -> Sharing:
+    """The node lacks private copies from namespaces that the project left, as after a restore."""
+    return sharing._replace(uncopied=_union(sharing.uncopied, namespaces))
 
 
 def finish_copying(sharing: Sharing) -> Sharing:
@@ -377,6 +400,7 @@ def _decide(
         changed_ms=max(now_ms, sharing.changed_ms + 1, facts.restored_ms),
         decision=decision,
         is_decided_here=True,
+        is_from_server=False,
     )
 
 

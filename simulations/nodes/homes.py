@@ -25,6 +25,7 @@ from hive.trust.capability import ALL_ACTIONS
 
 from .disk import SimulatedHome
 from .machine import Machine
+from .operators import org_join
 
 
 def backup_folder(machine: Machine) -> Path:
@@ -82,6 +83,20 @@ async def follow(first: Machine, machine: Machine) -> None:
         await trio.to_thread.run_sync(run)
 
     await _move(machine, Offer.of(text), await _survey(machine), enrol)
+
+
+async def join_and_move(founder: Machine, machine: Machine, text: str) -> None:
+    """`hive join --move --up` with an organisation's invite, and `hive org approve`."""
+    offer = Offer.of(text)
+
+    async def enrol(path: Path, agent: str) -> None:
+        attempt = org_join(machine, text, path)
+        await attempt.ask()
+        approval = {"name": offer.org, "fingerprint": attempt.fingerprint}
+        await founder.call("org_approve", None, approval)
+        attempt.finish(await attempt.ask())
+
+    await _move(machine, offer, await _survey(machine), enrol)
 
 
 async def _survey(machine: Machine) -> Survey:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import trio
@@ -47,13 +48,15 @@ async def accept_invite(founder: Machine, machine: Machine, text: str) -> None:
     await first_start(machine)
 
 
-def org_join(machine: Machine, text: str) -> OrgJoin:
+def org_join(machine: Machine, text: str, home: Path | None = None) -> OrgJoin:
     """The state of `hive join` with an organisation's invite, before it asks."""
     invite = OrgInvite.from_body_untrusted(read_token(text)[1])
     seeds = () if server_address(invite.assertions) else invite.addresses
     settings = first_settings(machine.name, "me", machine.listen, "", seeds)
     place = NodePlace("local", ZONE, CELL)
-    return OrgJoin(machine.home.path, invite, settings, place, checkpoint=checkpoint_of(text))
+    return OrgJoin(
+        home or machine.home.path, invite, settings, place, checkpoint=checkpoint_of(text)
+    )
 
 
 async def enrol_node(issuer: Machine, machine: Machine, name: str = "") -> None:

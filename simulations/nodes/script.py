@@ -87,6 +87,9 @@ SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "new-machine": ("", "cut"),
     "person-leaves": ("", ""),
     "person-expelled": ("", ""),
+    "person-cut-off": ("project", ""),
+    "server-undo": ("project", ""),
+    "server-resume": ("project", ""),
 }
 """A script with one of these is a sharing script. Its other verbs must be `GENERAL_VERBS`."""
 GENERAL_VERBS: Final = (

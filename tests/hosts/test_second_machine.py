@@ -1,16 +1,38 @@
 """A person's second machine, after `hive invite NAME --writer` and `hive join` alone."""
 
+from dataclasses import replace
+from functools import partial
+from unittest.mock import patch
+
 import pytest
 
 from hive.federation.invites import parse_invite
+from hive.memory.sharing import Sharing
 from hive.node import config
 from hive.node.issuer.own_machines import personal_namespace
-from hive.node.relocation.stop_markers import StopMarkers
+from hive.node.relocation.decision_markers import Change, DecisionMarkers
 from simulations.nodes import operators
 from tests.hosts.team import Clone
 from tests.hosts.test_team_server import remote_team
 
 pytestmark = pytest.mark.integration
+
+RULE = "Deploy to staging with make ship"
+
+
+async def work_with_two_hosts(clone, outdated, wrong):
+    """One host writes, and the other changes that and what was stored before."""
+    rule = await clone.store("Deploy by hand", agent="codex")
+    mistake = await clone.store("Wrong too", agent="codex")
+    await clone.call("update", agent="gemini", id=rule, text=RULE)
+    await clone.call("update", agent="gemini", id=outdated, text="Port 9")
+    await clone.call("forget", agent="gemini", ids=[wrong, mistake])
+    for host in ("codex", "gemini"):
+        read = partial(clone.read, agent=host, prefix="bell/home")
+        opening = {memory["text"] for memory in (await read("context"))["memories"]}
+        assert opening - {"from the desk", "from the laptop"} == {RULE, "Port 9"}
+        (relevant,) = (await read("context", prompt="deploy this to staging"))["memories"]
+        assert relevant["text"] == (await read("recall", text="deploy"))["hits"][0]["text"] == RULE
 
 
 def test_it_gets_later_projects_and_works_for_a_week_without_the_first(team):
@@ -33,15 +55,29 @@ def test_it_gets_later_projects_and_works_for_a_week_without_the_first(team):
         await desk.store("from the desk")
         await ann.gets("from the desk")
 
+        grants = (await desk.call("capabilities", agent=""))["grants"]
+        for host in ("codex", "gemini"):
+            await desk.call("agent_issue", name=host, capabilities=grants)
+        clones = desk, Clone(world, desk.node, "diary")
+        earlier = [[await clone.store(text) for text in ("Port 8", "Wrong")] for clone in clones]
         await world.stop(bob.node)
+        await world.stop(desk.node)
         await world.jump(7)
+        await world.restart(desk.node)
+        for clone, ids in zip(clones, earlier, strict=True):
+            await work_with_two_hosts(clone, *ids)
         await desk.store("a week later")
-        assert await desk.texts(shared) == ["a week later", "from the desk", "from the laptop"]
+        expected = [RULE, "Port 9", "a week later", "from the desk", "from the laptop"]
+        assert await desk.texts(shared) == expected
         await world.restart(bob.node)
         await ann.gets("a week later")
+        await world.advance(12)
+        assert await ann.texts(shared) == expected
+        assert await bob.texts(await clones[1].namespace()) == [RULE, "Port 9"]
+        assert not world.node(desk.node).outbox.entries
 
 
-def test_a_stop_reaches_it_through_the_server_and_a_partner_cannot_fake_one(in_world):
+def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_them(in_world):
     async def scenario(world):
         _, bob, hub, _ = await remote_team(world)
         await world.restart(bob.node)
@@ -52,14 +88,26 @@ def test_a_stop_reaches_it_through_the_server_and_a_partner_cannot_fake_one(in_w
         await world.advance(12)
         desk = Clone(world, machine.name)
         shared = await bob.namespace()
-        await desk.call("project_bind", namespace=shared)
+        assert await desk.namespace() == shared
         await desk.store("while shared")
 
         (entry,) = world.node(desk.node).projects.entries
-        forger = StopMarkers(world.node(hub.node))
-        forger._target = StopMarkers(world.node(desk.node))._target
-        await forger._write(entry.sharing._replace(stopped=shared, changed_ms=world.now_ms + 1))
+        forger = DecisionMarkers(world.node(hub.node))
+        forger._target = DecisionMarkers(world.node(desk.node))._target
+        await forger._write(Change.STOPPED, shared, entry.sharing._replace(changed_ms=world.now_ms))
+        diary = Clone(world, desk.node, "diary")
+        private = await diary.call("project")
+        start = Change.STARTED, shared, Sharing(private["name"], changed_ms=world.now_ms)
+        await forger._write(*start)
+        rights = [{"prefix": shared, "actions": ["recall", "remember", "forget_own"]}]
+        await bob.call("agent_issue", name="limited", capabilities=rights)
+        node = world.node(bob.node)
+        with patch.object(node, "settings", replace(node.settings, agent="limited")):
+            await DecisionMarkers(node)._write(*start)
         await world.advance(5)
+        target = forger._target(Change.STARTED, private["name"])
+        assert len(world.node(desk.node).store.forgets_of(target)) == 2
+        assert await diary.namespace() == private["namespace"]
         assert await desk.namespace() == shared
 
         world.partition(desk.node)
@@ -78,5 +126,9 @@ def test_a_stop_reaches_it_through_the_server_and_a_partner_cannot_fake_one(in_w
         assert (await desk.call("project_bind", namespace=shared))["state"] == "shared"
         await world.advance(3)
         assert await desk.namespace() == shared
+        await world.restart(bob.node)
+        await bob.gets("zqlater")
+        await world.advance(3)
+        assert await bob.namespace() == shared
 
     in_world(scenario, names=("acme-1",), is_upgraded=False)

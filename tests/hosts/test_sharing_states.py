@@ -17,6 +17,7 @@ THEIRS = ("ann/shop", "cy/shop")
 STEPS = (
     *("store", "store", "dispute", "accept", "invite", "grant", "stop", "stop", "copy", "withdraw"),
     *("transfer", "transfer_in_release_7", "restore", "catch_up", "use_new_machine", "follow_stop"),
+    *("follow_start", "fail_to_copy"),
 )
 
 
@@ -119,6 +120,17 @@ class History:
         self.consented = None
         self.relocate(is_stop=True)
         return Event.STOP
+
+    def follow_start(self):
+        self.consented = self.choose(THEIRS)
+        at_ms = next(self.clock)
+        self.sharing = machine.follow_start(self.sharing, self.facts, self.consented, at_ms)
+        self.relocate(is_stop=False)
+        return Event.SHARE
+
+    def fail_to_copy(self):
+        self.sharing = machine.resume_copying(self.sharing, self.sharing.left)
+        return Event.COPY_FAILED
 
     def copy(self):
         self.sharing = machine.finish_copying(self.sharing)

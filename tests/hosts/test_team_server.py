@@ -14,6 +14,7 @@ from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import POLL
+from hive.node.relocation.decision_markers import DecisionMarkers
 from hive.protocol.connections.handshake import KnownPeer
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import SECRET_BYTES, seal_message
@@ -341,7 +342,11 @@ def test_an_approval_that_a_full_disk_refuses_has_no_effect_and_can_be_repeated(
         assert (await ann.call("project_status"))["servers"] == ["hub"]
 
 
-def test_a_second_machine_is_told_of_a_missed_start_and_of_expired_records(with_founder):
+def test_a_second_machine_is_told_of_a_missed_start_and_of_expired_records(
+    with_founder, monkeypatch
+):
+    monkeypatch.setattr(DecisionMarkers, "_due", lambda *_: ())  # release 0.7 writes no markers
+
     @with_founder
     async def _(world):
         async def stall_of(person):

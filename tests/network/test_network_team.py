@@ -3,7 +3,7 @@
 import json
 import os
 import subprocess
-from contextlib import ExitStack
+from contextlib import ExitStack, contextmanager
 
 import pytest
 from network_hosts import network, place
@@ -26,7 +26,7 @@ class Machine:
         prefix = "ip", "netns", "exec", namespace, "env", f"LD_PRELOAD={clock}"
         self._hive = forking_hive(prefix=prefix)
 
-    def start(self, *words, project=""):
+    def start(self, *words, project="", stdin=subprocess.DEVNULL):
         folder = self.folder / project
         if not folder.exists():
             repository(folder, f"git@example.org:acme/{project}")
@@ -34,7 +34,7 @@ class Machine:
             [self._hive, *words],
             cwd=folder,
             env=self.environment,
-            stdin=subprocess.DEVNULL,
+            stdin=stdin,
             stdout=subprocess.PIPE,
             stderr=subprocess.PIPE,
             text=True,
@@ -70,9 +70,16 @@ class Machine:
         with connect(self.folder / ".hive", opens_store=False) as client:
             return client.call(operation, **arguments)
 
+    def namespace(self, project):
+        return json.loads(self.share(project, "--json"))["namespace"]
+
     def store(self, project, text):
-        namespace = json.loads(self.share(project, "--json"))["namespace"]
-        self.call("remember", text=text, namespace=namespace)
+        self.call("remember", text=text, namespace=self.namespace(project))
+
+    def opening_hook(self, project):
+        process = self.start("mcp", "hook", "--agent=codex", project=project, stdin=subprocess.PIPE)
+        process.stdin.write("{}")
+        return self.finish(process)
 
     def gets(self, text):
         eventually(lambda: text in str(self.call("list", count=100)))
@@ -86,19 +93,32 @@ class Machine:
         self.run("up", "--detach")
 
 
-@pytest.fixture
-def team(namespaces, tmp_path):
+@contextmanager
+def machines_at(tmp_path, names, places):
     clock = tmp_path / "clock.so"
     compile_library(clock, SHIFTED_CLOCK.replace("DAYS", 'atol(getenv("DAY") ?: "0")'))
-    places = [place(number, "eu", is_behind_nat=number > 0) for number in range(4)]
     with network(places, "remote team") as link, ExitStack() as stack:
         machines = [
             Machine(tmp_path / name, link.namespace(host), clock)
-            for name, host in zip(("hub", "ann", "bob", "cy"), places, strict=True)
+            for name, host in zip(names, places, strict=True)
         ]
         for machine in machines:
             stack.callback(machine.stop)
         yield link, machines
+
+
+@pytest.fixture
+def team(namespaces, tmp_path):
+    places = [place(number, "eu", is_behind_nat=number > 0) for number in range(4)]
+    with machines_at(tmp_path, ("hub", "ann", "bob", "cy"), places) as made:
+        yield made
+
+
+@pytest.fixture
+def office(namespaces, tmp_path):
+    places = [place(number, "eu") for number in range(5)]
+    with machines_at(tmp_path, ("hub", "hub2", "ann", "bob", "desk"), places) as made:
+        yield made
 
 
 def private_texts(person):
@@ -164,3 +184,55 @@ def test_three_people_behind_nats_share_two_projects_through_a_server(team):
     for machine in machines:
         own = private_texts(machine) if machine in people else []
         assert texts_on_disk(machine.folder, private) == own
+
+
+@pytest.mark.release
+def test_the_other_commands_in_the_guides_tables(office):
+    """The test above adds the third person."""
+    link, (hub, hub2, ann, bob, desk) = office
+    for person in (ann, bob):
+        person.run("mcp", "install", "codex")
+    ann.store("shop", "Prices are in cents")
+    bob.call("remember", text="I like tabs")
+    bob.join(ann, "mcp", "share", ann.share("shop", "bob"), "--yes", project="shop")
+    assert "shared with bob" in ann.share("shop")
+
+    desk.run("join", bob.run("invite", "desktop", "--writer"))
+    desk.run("mcp", "install", "codex")
+    desk.gets("I like tabs")
+    desk.gets("Prices are in cents")
+
+    # A second project, which bob accepts in a fork.
+    invite = ann.share("api", "bob")
+    bob.share("fork", invite, "--namespace", ann.namespace("api"))
+    bob.store("fork", "Tokens last an hour")
+    ann.gets("Tokens last an hour")
+    ann.share("blog", "--namespace", "commons/blog")
+    assert ann.namespace("blog") == "commons/blog"
+
+    shared = bob.namespace("shop")
+    (bob.folder / "shop/.git/config").write_text(
+        '[remote "origin"]\nurl = git@example.org:new/shop'
+    )
+    assert f"--namespace {shared}" in bob.share("shop")
+    bob.share("shop", "--namespace", shared)
+    assert "continues the project" in bob.said
+
+    for server, host in zip((hub, hub2), link.places, strict=False):
+        server.join(ann, "join", ann.share("shop", server.name, "--at", host.address), "--up")
+        server.gets("Prices are in cents")
+    ann.run("org", "expel", "hub", "--yes")
+    eventually(lambda: not hub.call("list")["memories"])
+    ann.share("api", "hub2")
+    eventually(lambda: desk.namespace("fork") and "api-" in str(desk.call("capabilities")))
+    desk.store("fork", "From the desktop")
+    hub2.gets("From the desktop")
+
+    for machine in (hub, hub2, ann, bob, desk):
+        machine.stop()
+    desk.boot(day=7)
+    desk.store("fork", "A week later")
+    assert "A week later" in desk.opening_hook("fork")
+    for machine in (hub2, bob):
+        machine.boot(day=7)
+    hub2.gets("A week later")

@@ -119,6 +119,23 @@ FOUND = {
         acme-2 host-store project=shop
         acme-2 project-resume project=shop
         acme-1 host-update of=5""",
+    "a backup predates two stops, and the restored node cannot write copies": """
+        acme-1 host-store project=shop
+        acme-1 backup
+        acme-1 project-offer project=shop to=bell
+        acme-2 project-undo project=shop
+        acme-1 project-offer project=shop to=bell
+        acme-1 project-publish project=shop
+        acme-1 partition
+        acme-1 restore-backup""",
+    "decisions travel through a server, and an expelled member's write is restored": """
+        acme-1 host-store project=shop
+        acme-1 project-publish project=shop
+        acme-1 server-undo project=shop
+        acme-2 host-store project=shop
+        acme-1 server-resume project=shop
+        bell-1 project-publish project=shop
+        bell-1 person-cut-off project=shop""",
     "a stop is lost with the disk": STOPPED_AND_RESTORED,
     "a restored machine stops a project that was shared in two namespaces": """
         acme-1 host-store project=shop

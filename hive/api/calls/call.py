@@ -18,7 +18,13 @@ from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_na
 from hive.api.calls.cursors import Cursors
 from hive.api.calls.drafts import refused, written
 from hive.api.calls.idempotency import LogLocks
-from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, write_or_queue
+from hive.api.calls.queueing import (
+    NO_OUTBOX,
+    OutboxUse,
+    has_pooled_outbox,
+    only_awaits_connection,
+    write_or_queue,
+)
 from hive.api.calls.results import Written
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.spelling import likely_namespace
@@ -372,9 +378,14 @@ class Call:
         kept = self._reader
         if not (kept and (self._read_only or not kept.outdated.is_set())):
             sees_all = self._outbox.shows_all and not self.acts_as_agent
-            kept = self._reader = self.with_queued(
-                lambda x: sees_all or x.write.author == self.agent
-            )
+            is_pooled = bool(self.node.outbox.entries) and has_pooled_outbox(self.node)
+
+            def is_wanted(queued: Queued) -> bool:
+                if sees_all or queued.write.author == self.agent:
+                    return True
+                return is_pooled and only_awaits_connection(self.node, queued)
+
+            kept = self._reader = self.with_queued(is_wanted)
         return kept or self._stored_memories
 
     def with_queued(self, is_wanted: Callable[[Queued], bool]) -> OutboxReader | None:

@@ -11,6 +11,7 @@ from hive.errors import ConfigError, QuorumNotMet, Refused
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
 from hive.memory.durability import LOCAL
+from hive.node.issuer.own_machines import personal_namespace
 from hive.node.memories.admission import error_of
 from hive.node.node import Node
 from hive.node.outbox.sender import OFFLINE_REFUSALS, named_by
@@ -53,6 +54,21 @@ class OutboxUse(NamedTuple):
 
 
 NO_OUTBOX: Final = OutboxUse()
+
+
+def has_pooled_outbox(node: Node) -> bool:
+    """Whether agents see each other's queued writes, as on a person's further machine.
+
+    That queues every write while the first machine is off, and all its agents work for one person.
+    """
+    own = node.trust.chain_of(node.own.record)
+    return own is not None and bool(personal_namespace(own.capabilities))
+
+
+def only_awaits_connection(node: Node, queued: Queued) -> bool:
+    """False for a refused write, and for one that a known policy could refuse or hold."""
+    policies = node.access.policies.of(queued.write.namespace).active.policies
+    return state_of(queued) == "queued" and not policies
 
 
 def refusal_warnings(node: Node, author: Inception | None) -> list[str]:

@@ -15,10 +15,10 @@ from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN
 from hive.node.relocation.copies import forget_reasons
-from hive.wire.ids import DeltaId
+from hive.wire.ids import DeltaId, RecordId
 
 COPY_MAY_EXIST: Final = "copy_may_exist"
-"""The issuing node's answer, in a certificate, for an entry that release 0.6 copied."""
+"""The issuing node's answer, in a certificate, for an entry with a copy that no forget reaches."""
 
 
 async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
@@ -46,7 +46,26 @@ async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
         "`hive init --move` leaves it out of your new home"
         for namespace in sorted(unreached)
     ]
+    for held in found.values():
+        has_former_copy(call, held)
     return list(found.values())
+
+
+def has_former_copy(call: Call, held: Held) -> bool:
+    """Whether its author's former organisation still has a copy. If so, the caller is warned."""
+    node = call.node
+    copies = [old.delta for old in node.relocator.returns.replaced_by(held.delta.id)]
+    stored = [delta for delta in copies if delta.body and call.may_read(delta.header.namespace)]
+    for delta in stored[-1:]:
+        author = node.trust.chain_of(RecordId(delta.header.leaf))
+        name = author.org_name if author else "NAME"
+        warning = (
+            f"a copy stays from the membership of {name}, although hosts do not get it. "
+            f"`hive org forget {name} {delta.id.hex()[:12]}` asks the team to erase it"
+        )
+        if warning not in call.warnings:
+            call.warnings.append(warning)
+    return bool(stored)
 
 
 async def write_forget(call: Call, namespace: str, draft: Draft) -> Sequence[DeltaId]:

@@ -140,7 +140,7 @@ async def forget(
 async def _find(call: Call, id: str) -> Held:
     await trio.lowlevel.checkpoint()
     try:
-        held = find_to_forget(call, id)
+        held = call.node.relocator.returns.own_successor(find_to_forget(call, id))
     except NotFound:
         return await find_relocated(call, id)
     was_copied_without_link(call, held)

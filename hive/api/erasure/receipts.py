@@ -30,7 +30,7 @@ from hive.api.erasure.certificates import (
     is_complete,
     signed_digest,
 )
-from hive.api.erasure.copies import COPY_MAY_EXIST, was_copied_without_link
+from hive.api.erasure.copies import COPY_MAY_EXIST, has_former_copy, was_copied_without_link
 from hive.api.erasure.holders import Holders
 from hive.api.erasure.scope_gaps import Gap
 from hive.api.relocated import all_copies
@@ -335,7 +335,7 @@ class _Contents:
                 self._name_retired(row)
             elif row["org_name"] not in gone:
                 self._add_holder(found, row)
-        if held and was_copied_without_link(call, held):
+        if held and (was_copied_without_link(call, held) or has_former_copy(call, held)):
             found["unconfirmed"][call.node.own.inception.hex()] = COPY_MAY_EXIST
         return found
 

@@ -60,6 +60,7 @@ class ProjectView(TypedDict):
     other_names: list[str]
     read_names: Annotated[list[str], "Names that it reads, and never shares."]
     left: Annotated[list[str], "Namespaces in which it is no longer shared."]
+    uncopied: Annotated[list[str], "Those of `left` that it reads until its memories are copied."]
     founder: Annotated[str, "The person whose organisation is called `home`."]
     is_off: bool
     is_paused: bool
@@ -141,8 +142,8 @@ async def open_entry(call: Call, repository: RepositoryId) -> Entry:
         raise ConfigError("the repository is invalid", hint="each field is one namespace segment")
     if not all(digest.isalnum() for digest in (given.origin, *given.former_origins) if digest):
         raise ConfigError("the repository's origin is invalid", hint="give a digest in hex")
-    await call.node.relocator.stop_markers.follow()
     entry = await call.node.projects.open(given, call.namespace(None))
+    entry = await call.node.relocator.decision_markers.follow_for(entry)
     await follow_first_machine(call, entry.sharing)
     await call.node.relocator.follow_bindings()
     await call.node.relocator.follow_arrivals()
@@ -159,6 +160,7 @@ def project_view(call: Call, name: str) -> ProjectView:
         "other_names": list(found.other_names),
         "read_names": list(found.read_names),
         "left": list(found.left),
+        "uncopied": list(found.uncopied),
         "founder": found.founder,
         "is_off": found.is_off,
         "is_paused": found.is_paused,

@@ -77,7 +77,7 @@ def stall_notice(call: Call, project: Project) -> str:
 
 
 def _stopped_elsewhere(call: Call, project: Project) -> str:
-    """A server carries a stop, but not a later start."""
+    """A later start arrives only if the server has the namespace in which it was made."""
     node = call.node
     if not (project.bound.endswith(PRIVATE_SUFFIX) and node.networking.servers.by_name()):
         return ""
@@ -92,7 +92,7 @@ def _stopped_elsewhere(call: Call, project: Project) -> str:
 
 
 def _missed_binding(call: Call, project: Project) -> str:
-    """A person's machines announce their bindings privately, so no server carries those."""
+    """No server carries a start from release 0.7, or one in a namespace that it lacks."""
     node = call.node
     if not node.networking.servers.by_name() or node.identity.issuer_service.is_open:
         return ""

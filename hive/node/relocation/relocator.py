@@ -26,7 +26,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
-from hive.memory.sharing import Role, finish_copying
+from hive.memory.sharing import Role, finish_copying, resume_copying
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
@@ -34,9 +34,10 @@ from hive.node.hosts.bindings import facts_of, has_paused
 from hive.node.hosts.project_table import Entry
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
+from hive.node.relocation.decision_markers import DecisionMarkers
 from hive.node.relocation.layouts import Layout, layout_of
+from hive.node.relocation.returns import Returns
 from hive.node.relocation.state import Hidden, RelocationState, connect, placeholder
-from hive.node.relocation.stop_markers import StopMarkers
 from hive.node.relocation.unbound import concerned_ids, possibly_ended
 from hive.node.relocation.writer import Relocating, RelocationWriter
 from hive.protocol.policy.queued_writes import Queued
@@ -63,7 +64,8 @@ class Relocator:
         self._own_reissues: set[bytes] = set()
         """Those that were reviewed when they were written, and whose logs are not read yet."""
         self._retry_at_ms = 0
-        self.stop_markers = StopMarkers(node)
+        self.decision_markers = DecisionMarkers(node)
+        self.returns = Returns(node)
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
         self.failure: HiveError | None = None
@@ -130,6 +132,7 @@ class Relocator:
     async def corrected(self, wanted: RecallFilter, namespaces: Sequence[str]) -> RecallFilter:
         """`KeyOrder.corrected`, without the copies that memories have left behind."""
         wanted = await self._node.key_order.corrected(wanted, namespaces)
+        wanted = without_displaced(wanted, self.returns.replaced)
         return (
             without_displaced(wanted, self.hidden_in(set(namespaces))) if self._hidden else wanted
         )
@@ -142,7 +145,7 @@ class Relocator:
     def holds_back(self, queued: Queued) -> bool:
         """Whether a write was queued after another machine had stopped sharing its namespace."""
         for entry in () if queued.is_forget else self._node.projects.current:
-            sharing = self.stop_markers.applied_to(entry.sharing)
+            sharing = self.decision_markers.applied_to(entry.sharing)
             if sharing.stopped and covers_namespace(sharing.stopped, queued.write.namespace):
                 changed_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
                 was_unaware = changed_ms != sharing.changed_ms or queued.at_ms <= learnt_ms
@@ -212,6 +215,7 @@ class Relocator:
     async def follow_arrivals(self) -> None:
         """Lets a host's next read see the effect of a few replicated deltas, without waiting for
         `run`. Until its review, a copy from a peer is listed beside its original."""
+        await self.returns.follow()
         is_busy = self._lock.locked() or self._node.editing.locked()
         if self.layouts and not is_busy:
             row_count = self._node.store.last_row() - self._reviewed_row
@@ -220,12 +224,13 @@ class Relocator:
 
     async def catch_up(self, *, retries_now: bool = False) -> None:
         """Reviews all that has changed or is due."""
-        await self.stop_markers.follow()
+        await self.decision_markers.follow()
+        await self.decision_markers.publish()
+        await self.returns.follow()
         if not (self._state.conditions or self._current_layouts() or self._may_lack_bindings()):
             return
         async with self._lock:
             self.layouts = self._current_layouts()
-            await self.stop_markers.publish()
             has_changed = await self._review_changes()
             has_changed |= await self._review_unbound()
             has_changed |= await self._review_due(retries_now)
@@ -233,6 +238,7 @@ class Relocator:
             if has_changed:
                 await self._save()
             await self._finish_bindings()
+            await self.returns.publish(self.finder(), self.layouts)
 
     def _current_layouts(self) -> list[Layout]:
         node = self._node
@@ -391,6 +397,7 @@ class Relocator:
                 held = copies.deltas[version.id]
                 is_wanted = self._is_wanted(finder, layout, copies, held)
                 if is_wanted and not planning.why_it_stays(node, layout, held):
+                    self._state.approved[held.delta.id] = _approval(layout)  # until it is written
                     await writer.reissue(copies, held, layout)
                     is_due = True
         return is_due
@@ -402,12 +409,18 @@ class Relocator:
         return all(self._node.retention.may_erase(held.delta.header) for held in ended)
 
     def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
-        """After a stop, each machine makes the private copies that it finds missing."""
+        """After a stop, each machine makes the private copies that it finds missing.
+
+        A backup can predate several stops, so a restored node looks in every namespace it has left.
+        """
         if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
             return True
         header = held.delta.header
-        stopped = layout.sharing.stopped
-        if not (layout.is_private and stopped and layout.root_of(header.namespace) == stopped):
+        sharing = layout.sharing
+        is_restored = sharing.changed_ms < self._node.projects.restored_ms
+        sources = sharing.left if is_restored else (sharing.stopped,)
+        is_in_source = sharing.stopped and layout.root_of(header.namespace) in sources
+        if not (layout.is_private and is_in_source):
             return False
         had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
         if had_copy or layout.is_joint(header.namespace):
@@ -487,10 +500,19 @@ class Relocator:
         """Hosts read a stopped namespace until the person's memories there have private copies."""
         projects = self._node.projects
         for entry in list(projects.entries):
-            finished = finish_copying(entry.sharing)
-            if finished != entry.sharing and not self.pending_count(entry):
-                await projects.put(entry._replace(sharing=finished))
+            if self._state.approved and self.pending_count(entry):
+                sharing = resume_copying(entry.sharing, self._left_with_pending(entry))
+            else:
+                sharing = finish_copying(entry.sharing)
+            if sharing != entry.sharing:
+                await projects.put(entry._replace(sharing=sharing))
                 self.layouts = self._current_layouts()
+
+    def _left_with_pending(self, entry: Entry) -> set[str]:
+        layout = self.layout_of(entry)
+        unread = set(entry.sharing.left).difference(entry.sharing.uncopied)
+        pending = filter(None, map(self.finder().get, self._state.approved if unread else ()))
+        return unread & {layout.root_of(held.delta.header.namespace) for held in pending}
 
     async def _save(self) -> None:
         write = self._state.to_write()

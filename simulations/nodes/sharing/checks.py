@@ -45,7 +45,8 @@ class Checks:
         values = {value for memory in own for value in memory.values}
         shared = set(model.possible_decisions(replica, host.project))
         if host.project in replica.unconfirmed:  # it reads what was shared at its backup
-            shared.add((await host.command("project"))["paused"])
+            project = await host.command("project")
+            shared.update((project["paused"], *project["uncopied"]))
         others = (row for row in rows if not (row["foreign"] and row["namespace"] in shared))
         unexpected = [row["text"] for row in others if row["text"] not in values]
         self._expect("L1", host.node, f"{operation} goes beyond the project", unexpected, [])

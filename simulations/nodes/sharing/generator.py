@@ -76,6 +76,18 @@ SEQUELS: Final = {
 RESTORES: Final = ("restore-backup", "new-disk", "new-machine")
 RESTORE_COUNT_MAX: Final = 3
 """The recovery from each costs as much as many other steps."""
+ENDINGS: Final = (
+    (
+        (FOUNDER, "project-publish"),
+        (FOUNDER, "server-undo"),
+        (BACKED_UP, "host-store"),
+        (FOUNDER, "server-resume"),
+        (BACKED_UP, "host-store"),
+    ),
+    ((BACKED_UP, "project-publish"), ("bell-1", "project-publish"), ("bell-1", "person-cut-off")),
+)
+"""Steps whose conditions random ones would seldom meet."""
+ENDING_PERCENT: Final = 40
 
 
 def draw_sharing_script(seed: bytes, length: int, without: Sequence[str]) -> tuple[Step, ...]:
@@ -113,7 +125,18 @@ class _Generator:
         while len(self._steps) < self._length:
             verb = self._choose(verbs)
             self._add(verb, self._node(verb), main_project if self._chance(85) else other_project)
-        return tuple(self._steps[: self._length])
+        del self._steps[self._length :]
+        if self._chance(ENDING_PERCENT):
+            self._end_with(self._choose(ENDINGS), main_project)
+        return tuple(self._steps)
+
+    def _end_with(self, ending: Sequence[tuple[str, str]], project: str) -> None:
+        first = self._length - len(ending)
+        if first > len(OPENING) and not any(verb in self._without for _, verb in ending):
+            self._steps[first:] = [
+                Step(number, node, verb, {"project": project})
+                for number, (node, verb) in enumerate(ending, first + 1)
+            ]
 
     def _node(self, verb: str) -> str:
         if verb == "new-machine":

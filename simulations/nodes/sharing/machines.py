@@ -191,12 +191,21 @@ class Machines:
         if step.verb == "person-leaves":
             await self.run_erasure_passes()
             await self._session.call(step.node, "org_leave")
+            await self._await_exit(step)
         else:
-            await self._session.call(FOUNDER, "org_expel", name=step.org, wait_s=1)
-            await world.stop(step.node)  # a running node takes much longer to find out
-            await world.restart(step.node)
-        departure = world.node(step.node).identity.departure
+            await self.expel(step)
+        return True
+
+    async def expel(self, step: Step) -> None:
+        """Partitions end after the founder has sealed the person's logs."""
+        await self._session.call(FOUNDER, "org_expel", name=step.org, wait_s=1)
+        await self._world.stop(step.node)  # a running node takes much longer to find out
+        self._world.heal()
+        await self._world.restart(step.node)
+        await self._await_exit(step)
+
+    async def _await_exit(self, step: Step) -> None:
+        departure = self._world.node(step.node).identity.departure
         await _wait_until(lambda: departure.is_erased, f"{step.node} has erased the others' data")
         self._session.note_fault(step.verb)
         self._model.end_membership(step.org)
-        return True

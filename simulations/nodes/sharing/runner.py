@@ -24,6 +24,7 @@ from .machines import Machines
 from .memory_steps import MemorySteps
 from .model import SharingModel
 from .project_steps import ProjectSteps
+from .team_steps import TeamSteps
 
 
 def run_sharing(seed: int, script: Iterable[Step]) -> Report:
@@ -44,6 +45,7 @@ class _Runner:
         self._machines = Machines(session, self._model)
         self._memories = MemorySteps(session, self._model, self._checks, self._machines)
         projects = ProjectSteps(session, self._model, self._machines)
+        team = TeamSteps(session, self._model, self._checks, self._machines, projects)
         self._host_steps: dict[str, Callable[[Step, Host], Awaitable[bool]]] = {
             "host-store": self._memories.store,
             "host-update": self._memories.update,
@@ -60,6 +62,9 @@ class _Runner:
             "project-undo": projects.undo,
             "project-off": projects.switch,
             "project-on": projects.switch,
+            "server-undo": team.decide_through_server,
+            "server-resume": team.decide_through_server,
+            "person-cut-off": team.expel_and_restore,
         }
 
     async def run(self, script: Iterable[Step]) -> None:
