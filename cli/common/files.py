@@ -9,6 +9,7 @@ from pathlib import Path
 
 from hive import system
 from hive.errors import StateError, StoreError
+from hive.files import replace_file
 
 
 def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
@@ -65,21 +66,14 @@ def _name(partial: Path, path: Path) -> None:
             raise
 
 
-def replace_file(path: Path, content: bytes) -> None:
+def replace_user_file(path: Path, content: bytes) -> None:
     """Replaces a file atomically. It keeps its mode and owner, and a link to it stays a link."""
     path = path.resolve()
-    partial = path.with_name(f".{path.name}.{os.getpid()}.partial")
-    try:
-        with os.fdopen(
-            os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb"
-        ) as file:
-            if path.exists():
-                os.chmod(partial, (status := path.stat()).st_mode & 0o777)
-                with suppress(PermissionError):  # only root can give a file away
-                    os.chown(partial, status.st_uid, status.st_gid)
-            file.write(content)
-            file.flush()
-            system.fsync(file.fileno())
-        partial.replace(path)
-    finally:
-        partial.unlink(missing_ok=True)
+    status = path.stat() if path.exists() else None
+    replace_file(
+        path,
+        content,
+        temporary=path.with_name(f".{path.name}.{os.getpid()}.partial"),
+        mode=status.st_mode & 0o777 if status else 0o600,
+        owner=(status.st_uid, status.st_gid) if status else None,
+    )

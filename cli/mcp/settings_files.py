@@ -13,7 +13,7 @@ from typing import Any
 from hive.errors import ConfigError, StoreError
 from hive.node import toml_text
 
-from ..common.files import replace_file
+from ..common.files import replace_user_file
 from . import jsonc
 
 
@@ -105,7 +105,7 @@ class SettingsFile:
             self.path.unlink(missing_ok=True)
         else:
             self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            replace_file(self.path, content)
+            replace_user_file(self.path, content)
 
 
 def _value_at(value: Any, path: tuple[str, ...]) -> Any:

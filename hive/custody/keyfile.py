@@ -13,11 +13,11 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Annotated, Final, TypeAlias
 
-from hive import system
 from hive.custody.folder import MARK, UNLOCK_FILE
 from hive.custody.location import URI_BYTES_MAX
 from hive.custody.signer import CorruptKeyFile, ExposedKeys, WrongPassphrase
 from hive.errors import MalformedFrame, StateError, StoreError
+from hive.files import replace_file, sync_directory
 from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.armour import ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
@@ -239,37 +239,15 @@ def require_private(path: Path, status: os.stat_result) -> None:
 
 def write_private(path: Path, content: bytes) -> None:
     """Writes all or nothing, mode 0600, durable on return."""
-    temporary = path.with_name(f".{path.name}.new")
     try:
-        temporary.unlink(missing_ok=True)
-        flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_NOFOLLOW | os.O_CLOEXEC
-        descriptor = os.open(temporary, flags, 0o600)
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(content)
-            file.flush()
-            system.fsync(descriptor)
-        rename_durably(temporary, path)
+        replace_file(path, content, temporary=path.with_name(f".{path.name}.new"), mode=0o600)
     except OSError as error:
         raise StoreError(
             f"{path} cannot be written: {error.strerror}", hint="nothing was changed"
         ) from error
 
 
-def rename_durably(path: Path, target: Path) -> None:
-    """Renames a file within its directory, so that a crash cannot undo it."""
-    path.rename(target)
-    _sync_directory(path.parent)
-
-
 def remove_durably(path: Path) -> None:
     """Deletes a file, so that a crash cannot bring it back."""
     path.unlink()
-    _sync_directory(path.parent)
-
-
-def _sync_directory(directory: Path) -> None:
-    descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-    try:
-        system.fsync(descriptor)
-    finally:
-        os.close(descriptor)
+    sync_directory(path.parent)

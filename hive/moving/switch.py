@@ -15,15 +15,14 @@ The stages of a move, and what an interruption in each leaves:
 
 from __future__ import annotations
 
-import os
 import shutil
 from itertools import count
 from pathlib import Path
 from typing import Final
 
-from hive import system
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError, StateError
+from hive.files import rename_durably, sync_directory, sync_file
 from hive.node.home import Home
 from hive.node.index_files import INDEX_FOLDERS, remove_index
 from hive.node.inventory.files import files_that_are
@@ -75,23 +74,25 @@ class Switch:
         return (self._kept / CONFIG_FILE).exists()
 
     def commit(self) -> None:
-        _sync(self.new.config_file, self.new.path, self.folder)
+        sync_file(self.new.config_file)
+        sync_directory(self.new.path)
+        sync_directory(self.folder)
         if self._has_moved_before:
             numbered = (self._kept.with_suffix(f".{number}") for number in count(1))
-            _rename(self._kept, next(path for path in numbered if not path.exists()))
+            rename_durably(self._kept, next(path for path in numbered if not path.exists()))
         self._kept.mkdir(mode=0o700, exist_ok=True)
-        _rename(self.old.config_file, self._kept / CONFIG_FILE)
+        rename_durably(self.old.config_file, self._kept / CONFIG_FILE)
 
     def finish(self) -> None:
         """Completes a committed switch, from wherever it was interrupted."""
         home = self.old.path
         if self.new.exists:
             for each in files_that_are(home, Move.ARCHIVED):
-                _rename(each, self._kept / each.name)
+                rename_durably(each, self._kept / each.name)
             for each in files_that_are(home, Move.CONVERTED, Move.REBUILT, Move.DROPPED):
                 _remove(each)
-            _sync(home)
-            _rename(self.new.path, self._ready.path)
+            sync_directory(home)
+            rename_durably(self.new.path, self._ready.path)
         if self._ready.exists:
             _merge(self._ready.path, home)
         if self.folder.exists():
@@ -102,7 +103,7 @@ def _merge(source: Path, target: Path) -> None:
     """Moves what `target` lacks, the settings last. What it still has is kept, or the user's."""
     for each in sorted(source.iterdir(), key=lambda x: x.name == CONFIG_FILE):
         if not (target / each.name).exists():
-            _rename(each, target / each.name)
+            rename_durably(each, target / each.name)
         elif each.is_dir():
             _merge(each, target / each.name)
 
@@ -117,17 +118,3 @@ def _remove(path: Path) -> None:
     elif path.is_dir():
         shutil.rmtree(path.resolve())  # also behind a link: it holds text that must not stay
     path.unlink(missing_ok=True)
-
-
-def _rename(source: Path, target: Path) -> None:
-    source.rename(target)
-    _sync(target.parent, source.parent)
-
-
-def _sync(*paths: Path) -> None:
-    for path in paths:
-        handle = os.open(path, os.O_RDONLY)
-        try:
-            system.fsync(handle)
-        finally:
-            os.close(handle)

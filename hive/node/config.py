@@ -17,6 +17,7 @@ from urllib.parse import urlsplit
 from hive.custody import outside
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError
+from hive.files import replace_file
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.node.layout import absent as absent
@@ -555,14 +556,12 @@ def write(path: Path, config: NodeConfig, layout: Path | None = None) -> None:
         text = _edited(layout.read_bytes().decode("utf-8-sig"), config)
     except (FileNotFoundError, ValueError):  # a new file, or one that does not parse
         text = as_text(config)
-    partial = path.with_suffix(".partial")
-    partial.touch()
+    mode = None
     if "@" in config.proxy:  # it has a password
-        partial.chmod(0o600)
+        mode = 0o600
     elif layout.exists():
-        partial.chmod(layout.stat().st_mode | 0o200)
-    partial.write_bytes(text.encode())
-    partial.replace(path)
+        mode = layout.stat().st_mode & 0o777 | 0o200
+    replace_file(path, text.encode(), temporary=path.with_suffix(".partial"), mode=mode)
 
 
 def _edited(text: str, config: NodeConfig) -> str:

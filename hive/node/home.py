@@ -22,10 +22,11 @@ from hive import system
 from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring, StoredKey, create_keyring, require_keyring
 from hive.custody.folder import is_keyring
-from hive.custody.keyfile import rename_durably, write_private
+from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
+from hive.files import rename_durably
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config

@@ -19,6 +19,7 @@ from typing import BinaryIO, Final
 
 from hive import system
 from hive.errors import StateError, StoreError
+from hive.files import sync_directory
 
 PLAIN_MANIFEST: Final = "@"
 HASHED_MANIFEST: Final = "%"
@@ -119,11 +120,7 @@ class HistoryFile:
                 undo.pop_all()
             self.close()
             self._file = new
-            folder = os.open(self._path.parent, os.O_RDONLY)
-            try:
-                system.fsync(folder)
-            finally:
-                os.close(folder)
+            sync_directory(self._path.parent)
         except OSError as error:
             raise _unsaved(error) from None
 

@@ -15,6 +15,8 @@ from contextvars import ContextVar
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
+from hive.files import replace_file
+
 if TYPE_CHECKING:
     from .disk import Image
 
@@ -45,9 +47,7 @@ def load_or_build(shape: object, setup: object, build: Callable[[], Template]) -
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not path.exists():
             images, wall_us = build()
-            partial = path.with_suffix(".partial")
-            partial.write_bytes(marshal.dumps((dict(images), wall_us)))
-            partial.rename(path)
+            replace_file(path, marshal.dumps((dict(images), wall_us)))
     images, wall_us = marshal.loads(path.read_bytes())
     return images, wall_us
 

@@ -7,13 +7,13 @@ of this file therefore hides a claim from the listing, and changes nothing else.
 from __future__ import annotations
 
 import json
-import os
 from collections.abc import Callable
 from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from hive.files import replace_file
 from hive.node.reporting.logs import Log
 from hive.protocol.limits.bounded import BoundedMap
 
@@ -84,8 +84,7 @@ class ClaimNames:
         kept = {place: end for place in self.live(now_ms) if (end := self._ends.get(place))}
         partial = self._path.with_suffix(".partial")
         lines = (json.dumps([*place, end.saved_ms]) for place, end in kept.items())
-        partial.write_text("\n".join(lines), encoding="ascii")
-        os.replace(partial, self._path)
+        replace_file(self._path, "\n".join(lines).encode("ascii"), temporary=partial)
         self._line_count = self._kept_count = len(kept)
         for place in [place for place, _ in self._ends.items() if place not in kept]:
             self._ends.pop(place)

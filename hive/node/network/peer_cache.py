@@ -13,11 +13,13 @@ from __future__ import annotations
 
 import socket
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
+from contextlib import suppress
 from typing import Final
 
 import trio
 
 from hive.errors import ConfigError
+from hive.files import replace_file
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.network import Network
 from hive.node.home import Home
@@ -170,10 +172,13 @@ class PeerCache:
         lines = [format_address(peer) for peer in peers][:PEERS_MAX]
         if not lines:
             return
-        partial = self._home.peers.with_suffix(".partial")
+        path = self._home.peers
+        content = ("\n".join(lines) + "\n").encode()
+        with suppress(OSError):  # a missing or unreadable file is replaced
+            if path.read_bytes() == content:
+                return
         try:
-            partial.write_text("\n".join(lines) + "\n", encoding="utf-8")
-            partial.replace(self._home.peers)
+            replace_file(path, content, temporary=path.with_suffix(".partial"))
         except OSError as error:
             self._log.write("warning", "peers_not_kept", reason=str(error))
 

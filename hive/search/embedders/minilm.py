@@ -12,7 +12,6 @@ import os
 import re
 import threading
 from collections.abc import Sequence
-from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
@@ -20,10 +19,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import ConfigError, StoreError
+from hive.files import replace_file
 from hive.search.embedders import minilm_onnx
 from hive.search.embedders.hub import ENGLISH_MODEL, RERANKING_MODEL, TOKENIZER, WEIGHTS, Model
 from hive.search.embedders.static import normalised
-from hive.search.storage.snapshots import SnapshotBroken, file_digest, read_checked, sync_directory
+from hive.search.storage.snapshots import SnapshotBroken, file_digest, read_checked
 
 DIMENSIONS: Final = minilm_onnx.WIDTH
 FRACTION_BITS: Final = 20
@@ -135,11 +135,6 @@ def _keep(graph: bytes, kept: Path) -> None:
     partial = kept.with_name(f"{kept.name}.{os.getpid()}.new")
     try:
         kept.parent.mkdir(parents=True, exist_ok=True)
-        partial.write_bytes(graph)
-        partial.replace(kept)
-        sync_directory(kept.parent)
+        replace_file(kept, graph, temporary=partial)
     except OSError as error:
         raise StoreError(f"cannot save {kept}: {error.strerror}", hint=CACHE_HINT) from None
-    finally:
-        with suppress(OSError):
-            partial.unlink(missing_ok=True)

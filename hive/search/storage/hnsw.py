@@ -15,9 +15,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.errors import ConfigError
+from hive.files import sync_file
 from hive.lazy_dataclass import dataclass
 from hive.search.storage.columns import Columns
-from hive.search.storage.snapshots import SnapshotBroken, sync_file
+from hive.search.storage.snapshots import SnapshotBroken
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 import hashlib
-import os
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from hive import system
 from hive.errors import StoreError
+from hive.files import replace_file
 
 CHECKSUM_BYTES = 32
 WRITERS_COUNT = 8
@@ -26,18 +25,15 @@ def write_checked(path: Path, chunks: Iterable[Chunk], *, syncs_name: bool = Tru
 
     Without `syncs_name` the caller syncs the directory, once for many files.
     """
-    temporary = path.with_name(path.name + ".new")
     hashed = hashlib.sha256()
-    with temporary.open("wb") as file:
+
+    def with_checksum() -> Iterator[Chunk]:
         for chunk in chunks:
             hashed.update(chunk)
-            file.write(chunk)
-        file.write(hashed.digest())
-        file.flush()
-        system.fsync(file.fileno())
-    temporary.replace(path)
-    if syncs_name:
-        sync_directory(path.parent)
+            yield chunk
+        yield hashed.digest()
+
+    replace_file(path, with_checksum(), syncs_directory=syncs_name)
     return hashed.hexdigest()
 
 
@@ -73,18 +69,3 @@ def file_digest(path: Path) -> str:
             return hashlib.file_digest(file, "sha256").hexdigest()
     except OSError as error:
         raise SnapshotBroken(f"{path.name}: {error.strerror}") from None
-
-
-def sync_file(path: Path) -> None:
-    """Makes the bytes of a file that another library wrote durable."""
-    with path.open("rb+") as file:
-        system.fsync(file.fileno())
-
-
-def sync_directory(directory: Path) -> None:
-    """Makes the names in a directory durable."""
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        system.fsync(descriptor)
-    finally:
-        os.close(descriptor)

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import BinaryIO
 
 from hive import system
-from hive.search.storage.snapshots import sync_directory
+from hive.files import replace_file, sync_directory
 
 RECORD_BYTES = 12
 
@@ -45,11 +45,7 @@ class TombstoneLog:
         """Drops what a snapshot up to `row_id` holds; a later row may still be on its way."""
         self._rows = {row: None for row in self._rows if row > row_id}
         if self._path is not None:
-            temporary = self._path.with_name(self._path.name + ".new")
-            with temporary.open("wb") as file:
-                _write(file, self._rows)
-            temporary.replace(self._path)
-            sync_directory(self._path.parent)
+            replace_file(self._path, map(_record, self._rows))
 
 
 def _write(file: BinaryIO, row_ids: Iterable[int]) -> None:

@@ -32,6 +32,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive import system
+from hive.files import sync_directory
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.columns import Candidates, Columns, EncodedColumns, Places
@@ -40,7 +41,6 @@ from hive.search.storage.snapshots import (
     SnapshotBroken,
     file_digest,
     read_checked,
-    sync_directory,
     write_checked,
     write_side_by_side,
 )

@@ -19,8 +19,8 @@ from typing import Final
 
 import lmdb
 
-from hive import system
 from hive.errors import StateError, StoreDamaged, StoreError
+from hive.files import rename_durably, sync_directory, sync_file
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import State
 from hive.memory.reissue import is_copy_of
@@ -148,9 +148,9 @@ def compact(
         with LmdbStore(partial, store.config) as copy:
             copy.apply(settle(partial / DATA_FILE))
         before, after = data.stat().st_size, (partial / DATA_FILE).stat().st_size
-        _sync(partial / DATA_FILE)
+        sync_file(partial / DATA_FILE)
         (partial / DATA_FILE).replace(data)
-        _sync(store.directory)
+        sync_directory(store.directory)
     except (lmdb.Error, OSError) as error:
         raise fault_of(error) from None
     finally:
@@ -403,14 +403,5 @@ def _staging_path(directory: Path, suffix: str = ".partial") -> Path:
 def _publish(partial: Path, directory: Path) -> None:
     """Syncs the staging directory and renames it into place."""
     for path in (*sorted(partial.iterdir()), partial):
-        _sync(path)
-    partial.replace(directory)
-    _sync(directory.parent)
-
-
-def _sync(path: Path) -> None:
-    handle = os.open(path, os.O_RDONLY)
-    try:
-        system.fsync(handle)
-    finally:
-        os.close(handle)
+        sync_file(path)
+    rename_durably(partial, directory)

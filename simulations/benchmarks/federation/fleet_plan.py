@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.files import replace_file
 from hive.wire.randomness import Stream
 
 from ..fixtures.agent_load import Restart
@@ -106,7 +107,4 @@ class Progress:
 
     def save(self, folder: Path) -> None:
         kept = {name: getattr(self, name) for name in self.__slots__}
-        draft = folder / f"{PROGRESS_FILE}.new"
-        draft.touch(mode=0o600)
-        draft.write_text(json.dumps(kept, default=asdict), encoding="utf-8")
-        draft.replace(folder / PROGRESS_FILE)
+        replace_file(folder / PROGRESS_FILE, json.dumps(kept, default=asdict).encode(), mode=0o600)

@@ -34,6 +34,7 @@ import numpy as np
 
 from hive import Client, connect, initialise
 from hive.errors import ConfigError, HiveError
+from hive.files import replace_file
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.node import config
 from hive.node.home import Home
@@ -321,8 +322,7 @@ class _Bench:
         config.write(self._home.config_file, self._home.settings(postgres_url=url))
 
     def _save(self) -> None:
-        (new := self._file.with_suffix(".new")).write_text(json.dumps(self.saved))
-        new.replace(self._file)
+        replace_file(self._file, json.dumps(self.saved).encode())
 
 
 @dataclass

@@ -222,7 +222,7 @@ def test_a_move_interrupted_at_every_stage_ends_without_duplicates(company, lapt
 
     for _ in range(20):  # one more rename of the switch succeeds each time
         with monkeypatch.context() as patch:
-            fail_once(patch, switch, "_rename")
+            fail_once(patch, switch, "rename_durably")
             if laptop.type(*command, "--yes").exit_code == 0:
                 break
         if not Home(laptop.home).exists:
