@@ -98,7 +98,7 @@ class Directories(Component):
         return earliest(*[each.deadline for each in self.by_tag.values()])
 
     def ticked(self, now: Now) -> Effects:
-        return self.in_each(lambda each: each.ticked(now))
+        return [effect for directory in self.by_tag.values() for effect in directory.ticked(now)]
 
     def datagram_cost(self, event: DatagramOpened) -> Cost | None:
         return 0, int(is_request_untrusted(event.untrusted_payload))

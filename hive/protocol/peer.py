@@ -118,7 +118,7 @@ class Peer(Assembly):
     def _route(self, event: ev.Event, now: Now) -> Effects:
         match event:
             case Ticked():
-                return [x for each in self._by_hook["ticked"] for x in each.ticked(now)]
+                return self._ticked(now)
             case ev.DatagramOpened():
                 return self._datagram(event, now)
             case ev.FrameReceived():
@@ -152,6 +152,12 @@ class Peer(Assembly):
                 return self._owner_of(event).notified(event, now)
             case _:
                 assert_never(event)
+
+    def _ticked(self, now: Now) -> Effects:
+        effects: Effects = []
+        for component in self._by_hook["ticked"]:
+            effects += component.ticked(now)
+        return effects
 
     def _owner_of(self, subject: object) -> Component:
         for cls in type(subject).__mro__:

@@ -98,7 +98,9 @@ class ReceiptCollector(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return earliest(self._unpin_at_us, *[each.retry_at_us for each in self._waits.values()])
+        if self._unpin_at_us is None and not self._waits:
+            return None
+        return earliest(self._unpin_at_us, *[wait.retry_at_us for wait in self._waits.values()])
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, AwaitDurable)

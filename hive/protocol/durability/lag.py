@@ -255,6 +255,8 @@ class LagMonitor(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
+        if not self._watched and not self._waiting:
+            return None
         probe_at_us = self._probe_at_us if self._watched else None
         return earliest(probe_at_us, *[until_us for _, until_us in self._waiting.values()])
 

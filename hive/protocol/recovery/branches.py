@@ -133,7 +133,9 @@ class BranchFetcher(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return earliest(*[each.ask_at_us for each in self._passes.values()])
+        if not self._passes:
+            return None
+        return earliest(*[fetch.ask_at_us for fetch in self._passes.values()])
 
     def ticked(self, now: Now) -> Effects:
         effects = self._offer() if self.core.quotas.cut_off_bytes else []

@@ -96,7 +96,10 @@ class LogCuts:
     def next_batch(self) -> tuple[Truncate, ...]:
         """The next batch of deferred truncations. A log whose truncation it completes can be
         extended again."""
-        room, bits = TRUNCATION_BATCH_COUNT, list[Truncate]()
+        if not self._deferred:
+            return ()
+        room = TRUNCATION_BATCH_COUNT
+        bits: list[Truncate] = []
         for chain, end in tuple(islice(self._deferred.items(), TRUNCATION_BATCH_COUNT)):
             size = self._size_above(chain, end)
             if size > room:

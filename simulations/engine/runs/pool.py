@@ -6,16 +6,20 @@ replaced.
 
 from __future__ import annotations
 
+import gc
 import multiprocessing
 import signal
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from multiprocessing.connection import Connection, wait
 from multiprocessing.process import BaseProcess
-from typing import Any, Concatenate, Generic, TypeVar
+from typing import Any, Concatenate, Final, Generic, TypeVar
 
 Task = TypeVar("Task")
 Result = TypeVar("Result")
+
+_GC_THRESHOLD: Final = 50_000
+"""Allocations between collections. A spawned process starts with Python's default of 700."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,6 +135,8 @@ def _serve(work: Callable[..., Any], pipe: Connection, reports_progress: bool) -
         pipe.send(_Progressed(share))
 
     signal.signal(signal.SIGINT, signal.SIG_IGN)
+    gc.freeze()  # the imported modules stay, so collections need not walk them
+    gc.set_threshold(_GC_THRESHOLD)
     while True:
         try:
             task = pipe.recv()
@@ -141,3 +147,4 @@ def _serve(work: Callable[..., Any], pipe: Connection, reports_progress: bool) -
         except Exception as error:
             pipe.send(Died(task, None, f"{type(error).__name__}: {error}"))
             raise
+        gc.collect()  # a finished world is one large cycle

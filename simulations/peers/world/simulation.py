@@ -277,14 +277,14 @@ class World:
         node = self.nodes[destination]
         if node.peer is None:
             return
-        node.watch.happens(what, self.now_us)
+        node.watch.happens(what, self.engine.now_us)
         if isinstance(what, PowerCut):
             if what.boot == node.boot:
                 self.cut_power(node, what.survivors)
         elif isinstance(what, CpuFree):
             if what.boot == node.boot:
                 self._drain_inbox(node)
-        elif node.is_draining or node.free_us > self.now_us:
+        elif node.is_draining or node.free_us > self.engine.now_us:
             self._queue_in_inbox(node, source, what)
         else:
             self._dispatch(node, source, what)
@@ -296,21 +296,25 @@ class World:
             return
         if not node.is_draining:
             node.is_draining = True
-            self.put(node.free_us - self.now_us, node.number, node.number, CpuFree(node.boot))
+            self.put(
+                node.free_us - self.engine.now_us, node.number, node.number, CpuFree(node.boot)
+            )
         node.inbox.append((source, what))
 
     def _drain_inbox(self, node: Node) -> None:
         """Works as the driver does: reads the sockets, handles an event, and runs due timers."""
         while node.inbox or node.lanes or node.tick_by_us is not None:
-            if node.free_us > self.now_us:
-                left = node.free_us - self.now_us
+            if node.free_us > self.engine.now_us:
+                left = node.free_us - self.engine.now_us
                 self.put(left, node.number, node.number, CpuFree(node.boot))
                 return
             while node.inbox:
                 self._dispatch(node, *node.inbox.popleft())
             if (event := node.lanes.take()) is not None:
                 self._handle_now(node, event)
-            if node.tick_by_us is None or (node.lanes.has_marked and self.now_us < node.tick_by_us):
+            if node.tick_by_us is None or (
+                node.lanes.has_marked and self.engine.now_us < node.tick_by_us
+            ):
                 continue
             node.tick_by_us = None
             node.alarm_us = None
@@ -329,14 +333,14 @@ class World:
                 cost_us += node.delta_cost_us
         if cost_us:
             node.cpu_us += cost_us
-            node.free_us = max(node.free_us, self.now_us) + cost_us
+            node.free_us = max(node.free_us, self.engine.now_us) + cost_us
 
     def _on_alarm(self, node: Node) -> None:
         if not node.is_draining:
             node.alarm_us = None
             self._wake(node)
         elif node.tick_by_us is None:
-            node.tick_by_us = self.now_us + TICK_WAIT_US_MAX
+            node.tick_by_us = self.engine.now_us + TICK_WAIT_US_MAX
             node.lanes.mark_datagrams()
 
     def _dispatch(self, node: Node, source: int, what: NodeEvent) -> None:
@@ -345,7 +349,7 @@ class World:
                 if what.boot == node.boot:
                     self.handle(node, what.event)
             case Alarm():
-                is_stale = node.alarm_us is None or node.alarm_us > self.now_us
+                is_stale = node.alarm_us is None or node.alarm_us > self.engine.now_us
                 if what.boot == node.boot and not is_stale:
                     self._on_alarm(node)
             case Synced():
@@ -390,7 +394,7 @@ class World:
 
     def _wake(self, node: Node) -> None:
         """Handles a timer: ticks the peer, the datagram machine or both, whichever is due."""
-        node.watch.wakes(node.machine, self.now_us, self.now(node).monotonic_us)
+        node.watch.wakes(node.machine, self.engine.now_us, self.now(node).monotonic_us)
         deadline = node.machine.deadline
         if deadline is None or deadline <= self.now(node).monotonic_us:
             self._handle_now(node, Ticked())
@@ -402,8 +406,8 @@ class World:
         """Sets the node's timer for the deadline, unless an earlier timer is set."""
         if deadline is None:
             return
-        delay_us = node.clock.delay_us(deadline, self.now_us)
-        due_us = self.now_us + delay_us
+        delay_us = node.clock.delay_us(deadline, self.engine.now_us)
+        due_us = self.engine.now_us + delay_us
         if node.alarm_us is None or due_us < node.alarm_us:
             node.alarm_us = due_us
             self.put(delay_us, node.number, node.number, Alarm(node.boot))
