@@ -217,3 +217,17 @@ def test_new_entries_are_not_announced_back_to_the_leader_that_sent_them():
     periodic_count = 2 * (30 // 10 + 1)
     assert entry_count > periodic_count
     assert traffic.frames["gov-update"] <= entry_count + periodic_count
+
+
+def test_logs_that_move_to_a_merged_branch_are_not_looked_up_again(monkeypatch):
+    hive = federation(3)
+    _, writer, other = hive.nodes
+    roots = hive.anchoring(other).roots
+    looked_up = []
+    monkeypatch.setattr(roots.index, "_stored_chain", lambda log, head: looked_up.append(log))
+    for number in range(4):
+        hive.ask(writer, write(writer, f"{NAMESPACE}/{number}", "a new log"))
+        hive.run(4)
+    assert 0 < len(roots.table.of(writer.machine.core.own.inception)) < 4
+    assert not looked_up
+    assert_final_within(hive, 15)

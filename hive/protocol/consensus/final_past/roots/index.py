@@ -45,6 +45,8 @@ MERGE_ATTEMPTS: Final = 4
 GAP_COUNT_MAX: Final = 256
 FETCH_ATTEMPTS_MAX: Final = 16
 """Requests for a dropped branch (about 100 s). After that, the time it was live becomes a `Gap`."""
+AWAITED_ATTEMPTS_MAX: Final = 6
+"""The requests for a new branch during which the branches that it replaces stay in the index."""
 
 
 @part
@@ -196,15 +198,24 @@ class RootIndex(LogCatalogue):
 
     def advance(self, entry_index: int) -> bool:
         """Indexes some of the queued branches. Returns whether further ones are ready."""
-        count, before = 0, len(self.jobs)
-        for job in list(self.jobs.values()):
+        count = 0
+        before = len(self.jobs)
+        # A branch ends after its replacement is indexed. Otherwise all its logs would seem to have
+        # lost their anchors, and the other owners would anchor them again.
+        replaced_from_ms: dict[tuple[bytes, str], int] = {}
+        for job in sorted(self.jobs.values(), key=lambda job: job.is_open):
             branch = job.branch
             if count >= ANCHORS_PER_STEP:
                 break
+            from_ms = replaced_from_ms.get((branch.node, branch.scope))
+            if job.is_open and from_ms is not None and from_ms <= job.until_ms:
+                continue
             anchors = self._branches.anchors(branch)
             is_needed = job.is_open or branch.from_ms < job.until_ms
             if anchors is None and is_needed:
                 self._branches.want(branch)
+                if not job.is_open and self._branches.attempts(branch) <= AWAITED_ATTEMPTS_MAX:
+                    replaced_from_ms.setdefault((branch.node, branch.scope), branch.from_ms)
                 is_lost = self._branches.attempts(branch) > FETCH_ATTEMPTS_MAX
                 if job.until_ms == OPEN or job.is_open or not is_lost:
                     continue
@@ -248,14 +259,20 @@ class RootIndex(LogCatalogue):
         spans = [each for each in stored.spans if each is not same]
         spans += [span] if from_ms < until_ms else []
         self.own_log_count += self._has_own(spans) - self._has_own(stored.spans)
-        chain, horizon_ms = None, stored.horizon_ms
-        if until_ms != OPEN or any(each.until_ms != OPEN for each in spans):
+        # Finding the stored log verifies trust records. A head that has only moved to another
+        # branch is merged without that.
+        self._merge(spans, None)
+        open_spans = [other for other in spans if other.until_ms == OPEN]
+        is_covered = any(
+            other.node == branch.node and other.head.sequence >= anchor.head.sequence
+            for other in open_spans
+        )
+        horizon_ms = stored.horizon_ms
+        if not is_covered or len(open_spans) < len(spans):
             chain = self._stored_chain(anchor.log, anchor.head)
             horizon_ms = max(horizon_ms, self._compact(spans, chain))
-        sequence = anchor.head.sequence
-        successors = (x for x in spans if x.until_ms == OPEN and x.head.sequence >= sequence)
-        if chain and not any(each.node == branch.node for each in successors):
-            self.uncovered[chain] = None
+            if chain and not is_covered:
+                self.uncovered[chain] = None
         if not listing.count:
             self._storage.put(f"{self.NAME}/{listing.number}", replace(listing, count=1))
         self._storage.put(f"{self.NAME}/{listing.number}/spans", Spans(tuple(spans), horizon_ms))
@@ -272,19 +289,22 @@ class RootIndex(LogCatalogue):
 
     def _compact(self, spans: list[Span], chain: Digest | None) -> int:
         """Merges and trims the ended spans in place. Returns the latest end that was discarded."""
-        ended = [each.branch for each in spans if each.until_ms != OPEN]
-        for number in reversed(ended[-MERGE_ATTEMPTS:]):
-            old = next(each for each in spans if each.branch == number)
-            for at, new in enumerate(spans):
-                if new is not old and self._absorbs(new, old, chain):
-                    spans[at] = replace(new, from_ms=min(new.from_ms, old.from_ms))
-                    spans.remove(old)
-                    break
+        self._merge(spans, chain)
         oldest = sorted((x for x in spans if x.until_ms != OPEN), key=lambda x: x.until_ms)
         excess = oldest[: -(ENDED_SPAN_COUNT_MAX if chain else UNHELD_SPAN_COUNT_MAX)]
         for each in excess:
             spans.remove(each)
         return excess[-1].until_ms if excess else 0
+
+    def _merge(self, spans: list[Span], chain: Digest | None) -> None:
+        ended = [span.branch for span in spans if span.until_ms != OPEN]
+        for number in reversed(ended[-MERGE_ATTEMPTS:]):
+            old = next(span for span in spans if span.branch == number)
+            for at, new in enumerate(spans):
+                if new is not old and self._absorbs(new, old, chain):
+                    spans[at] = replace(new, from_ms=min(new.from_ms, old.from_ms))
+                    spans.remove(old)
+                    break
 
     def _absorbs(self, new: Span, old: Span, chain: Digest | None) -> bool:
         """Whether `new` gives the same answers as `old` if it starts as early."""
