@@ -115,6 +115,11 @@ class IngressPipeline:
                 waiting.extendleft(reversed(split_run(judgement)))
             else:
                 outputs += self._on_verdict(judgement, verdict)
+            if waiting and isinstance(verdict, Refusal) and verdict.reason is refusals.NO_SESSION:
+                # A frame that crossed the end of its stream is one fault, however large it is.
+                outputs.append(DeltaRefused(verdict, arrival.sender, b"", len(waiting)))
+                outputs += map(_not_taken, waiting)
+                break
         return [*outputs, *self._verify(batch)] if batch.judgements else outputs
 
     def is_judging(self, sender: PeerId) -> bool:

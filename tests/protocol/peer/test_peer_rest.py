@@ -12,7 +12,7 @@ import pytest
 from hive.protocol import events as ev
 from hive.protocol import refusals
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
-from hive.protocol.dissemination.messages import Prune
+from hive.protocol.dissemination.messages import Prune, Push
 from hive.protocol.messages import Records, StatementsWanted, WantRecords, WantRevocations
 from hive.protocol.reconciliation.messages import Probe
 from hive.trust.envelope import parse_untrusted
@@ -176,6 +176,19 @@ def test_a_frame_by_datagram_without_a_link_is_refused() -> None:
         (refused,) = here.peer.handle(each, world.now(here))
         assert isinstance(refused, ev.RefusedNews)
         assert refused.refusal.reason == refusals.NO_SESSION
+
+
+def test_a_large_push_that_crosses_the_end_of_its_stream_does_not_ban_the_sender():
+    world, (here, there, _) = mesh(3)
+    sender = there.peer.core.own.peer
+    now = world.now(here)
+    here.peer.handle(ev.StreamClosed(sender), now)
+    push = Push(1, 0, b"", tuple(b"delta %d" % number for number in range(50)))
+    effects = here.peer.handle(ev.FrameReceived(sender, push.to_body()), now)
+    refused = [effect for effect in effects if isinstance(effect, ev.RefusedNews)]
+    assert {news.refusal.reason for news in refused} == {refusals.NO_SESSION}
+    assert sum(news.count for news in refused) == 50
+    assert not here.peer.metering.is_shunned(sender, now)
 
 
 @pytest.mark.parametrize("kind", [ev.SMALL_TALK, ev.DISSEMINATION])
