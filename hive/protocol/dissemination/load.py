@@ -100,7 +100,7 @@ class LoadMeter:
         if doublings and can_merge and self._demand_percent >= HIGH_DEMAND_PERCENT:
             from_us = max(self.spacing_us, SPACING_US_MIN // 2)
             self.spacing_us = min(from_us << doublings, SPACING_US_MAX)
-        is_busy = 8 * self._busy_us > sample_us and self.payload_count > 0
+        is_busy = 8 * self._busy_us > sample_us and (self.payload_count > 0 or self.has_queued)
         if is_busy and self._demand_percent >= LOW_DEMAND_PERCENT:
             self._idle_since_us = now_us
         elif halvings := (now_us - self._idle_since_us) // FALL_US:

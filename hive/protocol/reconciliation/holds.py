@@ -38,6 +38,12 @@ OFFER_WAIT_US: Final = {
     Pushes.BEHIND: 120 * SECOND_US,
 }
 """How long a namespace's offers are skipped before one is fetched."""
+SESSION_SPACING_US: Final = {
+    Pushes.FLOWING: 8 * SECOND_US,
+    Pushes.BEHIND: 60 * SECOND_US,
+}
+"""A busy node starts one routine comparison in this time. Each reads the heads of all changed
+namespaces on both sides, and behind a backlog its findings would only wait."""
 REVIEW_US: Final = SECOND_US
 NAMESPACE_COUNT_MAX: Final = 1_024
 

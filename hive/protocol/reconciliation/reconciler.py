@@ -75,7 +75,7 @@ from hive.protocol.reconciliation.slices import Jobs, Work
 from hive.protocol.state.stalls import Stalls
 from hive.protocol.state.stalls import Work as StalledWork
 from hive.trust.records import chain_digest
-from hive.wire.clock import SECOND_US, MonotonicUs, Now
+from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.randomness import Stream
 
@@ -83,8 +83,6 @@ Charge = Callable[[PeerId, int, MonotonicUs], bool]
 """Charges a number of signature checks to a peer's budget. Returns False if it is used up."""
 
 _NO_ROOT = Digest(b"")
-BUSY_SESSION_US = 8 * SECOND_US
-"""A node that is busy with pushes starts one routine session in this time."""
 PROBE_BURST = 8
 CACHED_PER_READ = 32
 """Comparing this many namespaces of a cached view costs about as much as reading one."""
@@ -112,7 +110,7 @@ class Reconciler:
         gives_way: Callable[[], bool] = lambda: False,
         stalls: Stalls | None = None,
         pushes: Callable[[str], Pushes] = lambda namespace: Pushes.IDLE,
-        is_busy: Callable[[], bool] = lambda: False,
+        session_spacing_us: Callable[[], int] = lambda: 0,
     ) -> None:
         self._stalls = stalls or Stalls()
         self._config = config
@@ -127,7 +125,8 @@ class Reconciler:
         self._replica = Replica(
             reader, admissible, self._digests, is_standing, prefixes_for, view_key
         )
-        self._is_busy = is_busy
+        self._session_spacing_us = session_spacing_us
+        """The least time between two routine sessions."""
         self._opened_at_us = 0
         self.uncompared: dict[PeerId, None] = {}
         """Peers with which no session has ended since they connected."""
@@ -334,8 +333,8 @@ class Reconciler:
                 self._open_in_turn(peer, now_us)
 
     def _open_in_turn(self, peer: PeerId, now_us: MonotonicUs) -> None:
-        is_early = now_us < self._opened_at_us + BUSY_SESSION_US
-        if is_early and peer not in self.uncompared and self._is_busy():
+        is_early = now_us < self._opened_at_us + self._session_spacing_us()
+        if is_early and peer not in self.uncompared:
             self._due[peer] = MonotonicUs(now_us + REVIEW_US - now_us % REVIEW_US)
         else:
             self._opened_at_us = now_us

@@ -204,9 +204,7 @@ def unpack_head(chain: Digest, value: bytes) -> tuple[int, Head]:
     """A chain's number and head."""
     number, sequence, delta, hlc, author, writer = _HEAD.unpack_from(value)
     namespace = value[_HEAD.size :].decode()
-    return number, Head(
-        chain, namespace, Inception(author), Inception(writer), sequence, DeltaId(delta), Hlc(hlc)
-    )
+    return number, Head(chain, namespace, author, writer, sequence, delta, hlc)
 
 
 def time_key(space: bytes, hlc: int, delta: DeltaId) -> bytes:
