@@ -194,6 +194,7 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"real", "peers", "fleet"}, "pytest tests/network/test_network_levels.py", _levels),
     ({"goal_met"}, "hive bench", _benchmark),
     ({"stream_count", "topic_count"}, "python tests/node/api/watches/watch_cost.py", _watch_cost),
+    ({"stream_count", "missed_count"}, "python tests/node/api/watches/resume_cost.py", _watch_cost),
     ({"runs"}, "hive simulate run", _runs),
 )
 """The keys that identify each command's output."""

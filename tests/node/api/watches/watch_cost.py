@@ -224,6 +224,9 @@ async def main():
         async for name, value in measure(run, control, *map(int, sys.argv[1:])):
             figures[name] = value
             print(name, value, file=sys.stderr)
+        for writer, task in run.tasks + control.tasks:
+            writer.close()
+            await task
     print(json.dumps(figures, indent=1))
 
 
