@@ -70,14 +70,14 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
 """Each section's commands are in the folder of the same name."""
 EVERYDAY: Final = {
     "init": "Create a home for memories on this machine.",
-    "remember": "Store a memory.",
-    "recall": "Search memories by keyword and meaning.",
+    "remember, recall": "Store a memory, or search by keyword and meaning.",
     "forget": "Erase memories on every node.",
     "import": "Import notes, tables or another product's export.",
-    "mcp": "Serve memory tools to an MCP host.",
+    "mcp install": "Give a coding agent a memory.",
+    "mcp share": "Share a project's memories with a colleague.",
     "up, down": "Start or stop the node.",
     "invite, join": "Add a machine or an organisation.",
-    "doctor": "Find problems, and say how to fix them.",
+    "status, doctor": "Show the node's state, or its problems and their remedies.",
     "demo": "Run a federation of three organisations locally.",
 }
 """What `hive --help` lists. It must fit 24 lines of 80 characters."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sys
 from typing import Final
 
 import click
@@ -35,6 +36,16 @@ class HintingGroup(click.Group):
             example = f"{ctx.command_path} COMMAND {error.option_name}"
             message = f"Put {error.option_name} after the command: `{example}`."
             raise click.UsageError(message, ctx) from None
+
+    def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Wraps a long summary, which click would truncate."""
+        rows = [
+            (name, command.get_short_help_str(sys.maxsize))
+            for name in self.list_commands(ctx)
+            if (command := self.get_command(ctx, name)) and not command.hidden
+        ]
+        with formatter.section("Commands"):
+            formatter.write_dl(rows)
 
     def resolve_command(
         self, ctx: click.Context, args: list[str]

@@ -109,7 +109,14 @@ def test_help_fits_one_screen_and_leads_to_every_command():
     assert "--help-all" in short
     listed = re.findall(r"^  ([a-z-]+)  ", CliRunner().invoke(main, ["--help-all"]).stdout, re.M)
     assert listed == main.list_commands(click.Context(main))
-    assert set(", ".join(EVERYDAY).split(", ")) < set(listed)
+    for name in ", ".join(EVERYDAY).split(", "):
+        assert f" {name} " in help_of(("hive", *name.split())).splitlines()[0]
+
+
+def test_a_group_shows_the_whole_summary_of_each_command():
+    commands = help_of(("hive", "org")).partition("Commands:")[2]
+    assert "admit" in commands
+    assert "..." not in commands
 
 
 def test_the_help_of_a_benchmark_lists_its_settings():
