@@ -59,6 +59,7 @@ LONGEST_FILES = (
     "test_dashboard_browser.py",
     "test_frameworks.py",
     "test_simulation_clients.py",
+    "test_consensus_load.py",
     "test_simulation_mutants.py",
     "test_docs_examples.py",
     "test_install.py",
@@ -121,9 +122,9 @@ def session_folder(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def shared_templates(request, session_folder):
-    """The workers enrol each simulated federation once, except in tests that may patch hive."""
-    may_patch = "monkeypatch" in request.fixturenames or request.path.parent.name == "simulations"
-    with shared_in(None if may_patch else session_folder):
+    """The workers enrol each simulated federation once. A test that may patch hive stores none."""
+    folder = None if request.path.parent.name == "simulations" else session_folder
+    with shared_in(folder, is_read_only="monkeypatch" in request.fixturenames):
         yield
 
 

@@ -3,87 +3,30 @@
 Imports are most of a command's CPU time, and the tests run hundreds of commands. Each is still a
 process of its own, with the caller's arguments, environment, folder, descriptors and signals.
 
-Usage: fork_server.py serve FD PYTHON LEDGER | fork_server.py call SOCKET ARGUMENT...
+Usage: fork_server.py FD PYTHON LEDGER
 """
 
+import atexit
 import gc
 import marshal
 import os
+import runpy
 import select
 import signal
 import socket
 import sys
+import threading
+from pathlib import Path
 
-FORWARDED = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 MESSAGE_BYTES_MAX = 1 << 20
 DESCRIPTORS = range(250)
 """Those that a command can inherit. Late in a long test run, a new pipe has a high number."""
-LOADED_ON_DEMAND = (
-    "cryptography.x509",
-    "hive.cli.memory.recall",
-    "hive.cli.memory.remember",
-    "hive.client.client",
-    "hive.search.index",
-    "hive.search.page",
-    "hive.search.ranking.page",
-    "hnswlib",
-    "lmdb",
-    "pydantic_core",
-    "simsimd",
-    "tantivy",
-)
-"""Each version of hive has only some of these."""
-
-
-def is_open(descriptor):
-    try:
-        os.fstat(descriptor)
-    except OSError:
-        return False
-    return True
-
-
-def call(path, *arguments):
-    descriptors = [each for each in DESCRIPTORS if is_open(each)]
-    request = arguments, dict(os.environ), os.getcwd(), os.umask(0o077), descriptors
-    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as server:
-        server.connect(path)
-        socket.send_fds(server, [marshal.dumps(request)], descriptors)
-        for each in descriptors:
-            if each > 2:  # or a pipe would stay open after the command has closed it
-                os.close(each)
-        pid = int(server.recv(16))
-        for number in FORWARDED:
-            signal.signal(number, lambda number, _: os.kill(pid, number))
-        code = int(server.recv(16))
-    sys.exit(code if code >= 0 else 128 - code)
-
-
-def warm_up():
-    """Does once what hive does on first use, and every command would otherwise repeat."""
-    from contextlib import suppress
-    from importlib import import_module
-
-    # Released paths, because this also serves the releases.
-    for name in ("cli.main", "cli.session", "client.embedded", "node.control"):
-        import_module(f"hive.{name}")
-    if "hive.api" in sys.modules:  # release 0.1 has none
-        import_module("hive.api.registry").operations()
-    if "hive.lazy_dataclass" not in sys.modules:  # the releases load everything at once
-        return
-    for name in LOADED_ON_DEMAND:
-        with suppress(ModuleNotFoundError):
-            import_module(name)
-    for name, module in list(sys.modules.items()):
-        for each in list(vars(module).values()) if name.startswith("hive.") else ():
-            if isinstance(each, type):
-                getattr(each, "__dataclass_fields__", each.__init__)
 
 
 def serve(descriptor, python, ledger):
     """Serves until stdin closes. Commands get `python` as their `sys.executable`."""
     gc.disable()
-    warm_up()
+    runpy.run_path(str(Path(__file__).with_name("preloading.py")))["preload_commands"]()
     gc.freeze()
     gc.enable()
     sys.executable = python
@@ -134,8 +77,25 @@ def become_command(received, arguments, environment, folder, umask, descriptors)
     os.chdir(folder)
     os.umask(umask)
     sys.argv = ["hive", *arguments]
-    sys.exit(sys.modules["hive.cli.main"].main(prog_name="hive"))
+    try:
+        sys.exit(sys.modules["hive.cli.main"].main(prog_name="hive"))
+    except SystemExit as ended:
+        if isinstance(ended.code, int | None):
+            exit_without_freeing(ended.code or 0)
+        raise
+
+
+def exit_without_freeing(code):
+    """Exits as Python does, except that freeing the modules would copy most of the shared pages."""
+    threading._shutdown()  # as in a child of `multiprocessing`
+    atexit._run_exitfuncs()
+    try:
+        sys.stdout.flush()
+        sys.stderr.flush()
+    except (OSError, ValueError):  # a broken or closed stream is left to the ordinary exit
+        return
+    os._exit(code)
 
 
 if __name__ == "__main__":
-    {"serve": serve, "call": call}[sys.argv[1]](*sys.argv[2:])
+    serve(*sys.argv[1:])

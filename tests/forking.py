@@ -12,6 +12,7 @@ from functools import cache
 from pathlib import Path
 
 _SERVER = str(Path(__file__).with_name("fork_server.py"))
+_CLIENT = str(Path(__file__).with_name("fork_client.py"))
 _LEDGERS = []
 """For each server, a file with the CPU seconds of every command that has ended."""
 
@@ -29,7 +30,7 @@ def forking_hive(build=None, prefix=()):
     hive, python = folder / "bin/hive", shlex.quote(sys.executable)
     if sys.platform != "linux":
         return _script(hive, f'exec {python} -P -m hive.cli "$@"')
-    call = shlex.join([sys.executable, "-IS", _SERVER, "call", f"{folder}/socket"])
+    call = shlex.join([sys.executable, "-IS", _CLIENT, f"{folder}/socket"])
     # `hive up --detach` runs `python -P -m hive.cli up ... --ready-fd N`, which can fork too.
     interpreter = _script(
         folder / "python",
@@ -41,7 +42,7 @@ def forking_hive(build=None, prefix=()):
     with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
         listener.bind(f"{folder}/socket")
         listener.listen()
-        arguments = "serve", str(listener.fileno()), interpreter, ledger
+        arguments = str(listener.fileno()), interpreter, ledger
         server = subprocess.Popen(
             [*prefix, sys.executable, "-P", _SERVER, *arguments],
             # Pipes, so that Python does not take a command's streams for seekable.

@@ -1,7 +1,7 @@
 """Lets the processes of one test session share the federations that they have enrolled.
 
 Enrolment is deterministic, so a stored template equals a new one while the source is unchanged.
-The folder must therefore not outlive the session, and code that patches hive must not use it.
+The folder must therefore not outlive the session, and code that patches hive must not add to it.
 """
 
 from __future__ import annotations
@@ -24,15 +24,18 @@ Template: TypeAlias = tuple[Mapping[str, "Image"], int]
 """The homes of a stopped federation, and the wall time at which it had stopped."""
 
 _FOLDER: Final = ContextVar[Path | None]("template_folder", default=None)
+_IS_READ_ONLY: Final = ContextVar("templates_are_read_only", default=False)
 
 
 @contextmanager
-def shared_in(folder: Path | None) -> Iterator[None]:
+def shared_in(folder: Path | None, *, is_read_only: bool = False) -> Iterator[None]:
     """Within the block, templates are kept in `folder`. None turns sharing off."""
     token = _FOLDER.set(folder)
+    read_only_token = _IS_READ_ONLY.set(is_read_only)
     try:
         yield
     finally:
+        _IS_READ_ONLY.reset(read_only_token)
         _FOLDER.reset(token)
 
 
@@ -43,6 +46,8 @@ def load_or_build(shape: object, setup: object, build: Callable[[], Template]) -
     if folder is None or setup_name is None:
         return build()
     path = folder / f"world-{hashlib.sha256(repr((shape, setup_name)).encode()).hexdigest()}"
+    if _IS_READ_ONLY.get() and not path.exists():
+        return build()
     with path.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not path.exists():

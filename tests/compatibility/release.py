@@ -1,6 +1,8 @@
 """Runs a release, taken from git history, beside the working tree."""
 
+import io
 import json
+import lzma
 import os
 import runpy
 import shlex
@@ -93,9 +95,14 @@ def recorded(commit, name):
     return json.loads((FIXTURES / commit / f"{name}.json").read_bytes())
 
 
+@cache
+def _decompressed(commit, archive):
+    return lzma.decompress((FIXTURES / commit / f"{archive}.tar.xz").read_bytes())
+
+
 def unpack(commit, archive, folder):
     """Unpacks files that `make_fixtures.py` had a release make."""
-    with tarfile.open(FIXTURES / commit / f"{archive}.tar.xz") as files:
+    with tarfile.open(fileobj=io.BytesIO(_decompressed(commit, archive))) as files:
         files.extraction_filter = lambda member, path: member  # keyrings need their modes
         files.extractall(folder)
     for git in Path(folder).rglob(".git"):  # some have only the files that the release read

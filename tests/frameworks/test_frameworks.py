@@ -17,13 +17,13 @@ from hive.testbed.loopback import free_addresses
 from tests.compatibility.release import PROTOCOL_7, running, since, unpack
 from tests.custody.key_stores import require
 from tests.docs.docs_pages import blocks
+from tests.forking import forking_hive
 
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).parents[2]
 RELEASED_PROGRAM = ROOT / "tests/compatibility/adapter_items.py"
 UV = (sys.executable, "-m", "uv", "--quiet")
-HIVE = (sys.executable, "-P", "-m", "hive.cli")
 NO_TELEMETRY = {
     "LANGSMITH_TRACING": "false",
     "OPENAI_AGENTS_DISABLE_TRACING": "1",
@@ -66,10 +66,12 @@ def python(wheel, tmp_path_factory):
 @pytest.fixture(scope="module")
 def node(tmp_path_factory):
     home = tmp_path_factory.mktemp("node") / "home"
-    run(*HIVE, "init", "--upgraded", "--home", home, "--listen", "127.0.0.1:0")
-    started = run(*HIVE, "up", "--detach", "--home", home, "--http", "127.0.0.1:0", "--json")
+    run(forking_hive(), "init", "--upgraded", "--home", home, "--listen", "127.0.0.1:0")
+    started = run(
+        forking_hive(), "up", "--detach", "--home", home, "--http", "127.0.0.1:0", "--json"
+    )
     yield home, json.loads(started)["http"]
-    run(*HIVE, "down", "--home", home)
+    run(forking_hive(), "down", "--home", home)
 
 
 @pytest.fixture(scope="module")
@@ -80,7 +82,10 @@ def home(node):
 @pytest.fixture(scope="module")
 def http(node):
     home, url = node
-    return {"HIVE_URL": url, "HIVE_TOKEN": run(*HIVE, "token", "create", "--home", home).strip()}
+    return {
+        "HIVE_URL": url,
+        "HIVE_TOKEN": run(forking_hive(), "token", "create", "--home", home).strip(),
+    }
 
 
 def test_the_client_alone_is_small_and_works_over_http(wheel, http, tmp_path):
@@ -149,13 +154,24 @@ def test_adapters_on_two_nodes_lose_no_write_in_silence(python, tmp_path):
     one, two = tmp_path / "one", tmp_path / "two"
     first, second = free_addresses(2)
     try:
-        run(*HIVE, "init", "--upgraded", "--home", one, "--org", "acme", "--listen", first, "--up")
-        invite = run(*HIVE, "invite", "two", "--writer", "--home", one).strip()
-        run(*HIVE, "join", invite, "--home", two, "--listen", second, "--up")
+        run(
+            forking_hive(),
+            "init",
+            "--upgraded",
+            "--home",
+            one,
+            "--org",
+            "acme",
+            "--listen",
+            first,
+            "--up",
+        )
+        invite = run(forking_hive(), "invite", "two", "--writer", "--home", one).strip()
+        run(forking_hive(), "join", invite, "--home", two, "--listen", second, "--up")
         run(python, Path(__file__).with_name("checks") / "two_nodes_checks.py", one, two)
     finally:
         for home in (two, one):
-            subprocess.run([*HIVE, "down", "--home", home], capture_output=True)
+            subprocess.run([forking_hive(), "down", "--home", home], capture_output=True)
 
 
 @pytest.mark.release

@@ -13,6 +13,7 @@ import gc
 import json
 import os
 import resource
+import runpy
 import select
 import signal
 import sys
@@ -141,6 +142,9 @@ def main() -> None:
     signal.signal(signal.SIGCHLD, lambda *_: None)
     operations()  # imports them once for all nodes
     gc.set_threshold(10_000)  # as in `hive up`
+    preloading = runpy.run_path(str(Path(__file__).parents[1] / "preloading.py"))
+    if preloading["is_working_tree"]():
+        preloading["preload_node"]()
     gc.freeze()
     say("launcher")
     pending = b""

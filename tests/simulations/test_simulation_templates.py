@@ -22,6 +22,13 @@ def test_only_a_template_with_the_same_shape_and_global_setup_is_reused(tmp_path
     assert build.call_count == len(requests) + 1
 
 
+def test_a_read_only_user_gets_stored_templates_and_stores_none(tmp_path):
+    build = Mock(side_effect=[({}, 1), ({}, 2)])
+    for is_read_only, wall_us in [(True, 1), (False, 2), (True, 2)]:
+        with shared_in(tmp_path, is_read_only=is_read_only):
+            assert load_or_build(1, None, build) == ({}, wall_us)
+
+
 def test_a_stored_template_gives_the_same_run_as_a_new_one(tmp_path, monkeypatch):
     monkeypatch.setattr(worlds, "_template", worlds._template.__wrapped__)
     fingerprints = set()
