@@ -104,8 +104,16 @@ def _fill(table: Values, values: Values) -> Table:
         rows,
         _text(table.get("remark", ""), values),
         missed,
-        [tuple(_text(cell, values) for cell in row) for row in table.get("readme", ())],
+        _readme_rows(table, values),
     )
+
+
+def _readme_rows(table: Values, values: Values) -> list[tuple[str, ...]]:
+    release = f" (release {table['release']})" if "release" in table else ""
+    return [
+        (_text(label, values) + release, _text(result, values))
+        for label, result in table.get("readme", ())
+    ]
 
 
 def _origin(table: Values) -> str:

@@ -55,6 +55,11 @@ def test_a_goal_is_compared_with_the_unrounded_value(fill, bound, cell, missed):
     assert (table.rows, table.missed) == ([("Recall", cell)], missed)
 
 
+def test_a_readme_row_names_the_earlier_release_that_it_describes(fill):
+    table = fill(readme=TABLE["rows"], release="0.6")
+    assert table.readme_rows == [("Recall, p95 (release 0.6)", "10 ms")]
+
+
 def test_a_transcribed_table_says_so(fill):
     table = fill(source=None, transcribed=SAVED, release="0.4")
     assert "Transcribed from release 0.4" in table.origin
