@@ -78,6 +78,30 @@ def resident_bytes() -> int:
         return peak_resident_bytes()
 
 
+def memory_limit_bytes(root: Path = Path("/")) -> int:
+    """The machine's memory, or the lowest limit of this process's container or systemd unit."""
+    limits = [os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")]
+    for line in _text_if_readable(root / "proc/self/cgroup").splitlines():
+        _, controllers, group = line.split(":", 2)
+        if controllers and "memory" not in controllers.split(","):
+            continue
+        # Only version 1 names controllers. A container may have its own group at the mount point.
+        mount = root / "sys/fs/cgroup" / controllers
+        names = ("memory.limit_in_bytes",) if controllers else ("memory.max", "memory.high")
+        path = Path(group.lstrip("/"))
+        for folder in (path, *path.parents):
+            values = (_text_if_readable(mount / folder / name).strip() for name in names)
+            limits += (int(value) for value in values if value.isdigit())
+    return min(limits)
+
+
+def _text_if_readable(path: Path) -> str:
+    try:
+        return os.fsdecode(path.read_bytes())
+    except OSError:  # the system has no control groups, or this group has no such limit
+        return ""
+
+
 def version() -> str:
     """The installed version of hive."""
     return VERSION

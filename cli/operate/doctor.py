@@ -28,6 +28,8 @@ def doctor(session: Session) -> None:
     if paths := found.get("paths"):
         counts = ", ".join(f"{count} by {path}" for path, count in paths.items())
         session.say(f"Peers reached: {counts}.")
+    if any("reads" in finding.get("stops", ()) for finding in found["findings"]):
+        session.say("This node is not ready for reads.")
     if found["refuses_writes"]:
         session.say("This node refuses writes.")
     if any(each["severity"] == "error" for each in found["findings"]):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -18,10 +19,15 @@ def metrics(session: Session, prometheus: bool) -> None:
     """Print this node's counters, one `name value` pair per line."""
     if prometheus:
         told = session.call("exposition")
-        session.emit(told, told["text"].rstrip("\n"))
+        session.emit(told, _for_textfile(told["text"]).rstrip("\n"))
         return
     found = session.call("metrics")
     session.emit(found, "\n".join(unbroken(f"{name} {value}") for name, value in _flat(found)))
+
+
+def _for_textfile(text: str) -> str:
+    """Prefixes the `process_*` metrics, which a textfile collector exports for its own process."""
+    return re.sub(r"^(# HELP |# TYPE |)process_", r"\1hive_process_", text, flags=re.MULTILINE)
 
 
 def _flat(data: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -29,7 +29,7 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, severity: critical}
             exp_annotations:
-              summary: The node refuses writes, or is in its first catch-up. Run `hive status`.
+              summary: The node refuses writes, cannot search, or is in its first catch-up. Run `hive doctor`.
 
   - interval: 1m
     input_series:
@@ -268,3 +268,29 @@ tests:
           - exp_labels: {instance: bad, severity: warning}
             exp_annotations:
               summary: The organisation uses 80% or more of its node quota. Retire lost nodes, or run `hive org grant`.
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_health_findings{instance="bad", code="postgres_failed", dependency="postgres"}', values: "1+0x60"}
+      - {series: 'hive_health_findings{instance="good", code="postgres_failed", dependency="postgres"}', values: "0+0x58 1 1"}
+      - {series: 'hive_health_findings{instance="good", code="voter_lost", dependency="voters"}', values: "1+0x60"}
+    alert_rule_test:
+      - alertname: HiveDependencyFailing
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, code: postgres_failed, dependency: postgres}
+            exp_annotations:
+              summary: "The node has a problem with its postgres. See postgres_failed in `hive doctor`."
+
+  - interval: 1m
+    input_series:
+      - {series: 'hive_health_findings{instance="bad", code="erasure_failed", dependency="none"}', values: "1+0x60"}
+      - {series: 'hive_health_findings{instance="good", code="erasure_failed", dependency="none"}', values: "0+0x58 1 1"}
+      - {series: 'hive_health_findings{instance="good", code="leases_stalled", dependency="none"}', values: "1+0x60"}
+    alert_rule_test:
+      - alertname: HiveDoctorWarns
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, code: erasure_failed, dependency: none}
+            exp_annotations:
+              summary: "`hive doctor` reports erasure_failed, and has the remedy."

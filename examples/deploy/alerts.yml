@@ -13,7 +13,23 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: The node refuses writes, or is in its first catch-up. Run `hive status`.
+          summary: The node refuses writes, cannot search, or is in its first catch-up. Run `hive doctor`.
+
+      # Postgres, a key device, the embedder, the disk, the voters or the issuer.
+      - alert: HiveDependencyFailing
+        expr: hive_health_findings{dependency!="none", code!~"renewal_overdue|voter_lost"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The node has a problem with its {{ $labels.dependency }}. See {{ $labels.code }} in `hive doctor`."
+
+      # Every other finding. The codes that this rule and the last one leave out have their own alerts.
+      - alert: HiveDoctorWarns
+        expr: hive_health_findings{dependency="none", code!~".*_stalled|.*_ending|behind|connections_near_limit|first_catch_up|node_quota_filling|org_held_back|partner_expiring|store_full"} > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "`hive doctor` reports {{ $labels.code }}, and has the remedy."
 
       - alert: HiveIsolated
         expr: >-

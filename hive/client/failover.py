@@ -1,5 +1,9 @@
 """Spreads a client over several nodes: it stays with one until that one fails.
 
+A node has failed if it does not answer, if a call fails for a reason that lies with the node, or if
+`/readyz?for=reads` says so. The probe finds a node whose answers succeed but are incomplete, as in
+its first catch-up or after it was retired. If no other node is ready, the client stays.
+
 A call is repeated on the next node only if it was never sent or only reads. Nodes do not share
 idempotency keys, so repeating a write whose response was lost could store it twice.
 
@@ -28,11 +32,26 @@ from hive.errors import (
     NotYetDurable,
     NotYetReplicated,
     Refused,
+    ResourceError,
     TransportError,
 )
+from hive.node import clocks
+from hive.wire.clock import SECOND_US
 
 CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
 """Refusals by a node that has lost contact with the others."""
+NODE_REFUSALS: Final = (
+    *CUT_OFF,
+    "clock_ahead",
+    "durability_not_met",
+    "log_ahead",
+    "log_handed_over",
+    "store_failed",
+    "store_full",
+    "writer_not_valid",
+)
+"""The refusals that make a node not ready for writes. Another node may accept the same write."""
+PROBE_INTERVAL_US: Final = 5 * SECOND_US
 
 L = TypeVar("L")
 
@@ -50,6 +69,9 @@ class _Rotation(Generic[L]):
     def __init__(self, links: Sequence[L], patience_s: float | None = None) -> None:
         self._links: Sequence[L] = links
         self._current = 0
+        self._probe_at_us = 0
+        self._last_write_passed = True
+        """While False, probes also ask about writes: an error may not show whose fault it is."""
         self._wait_s = min(MUST_SEE_TIMEOUT_S, patience_s / 2) if patience_s else MUST_SEE_TIMEOUT_S
         self._unseen: dict[L, dict[str, None]] = {link: {} for link in links}
         """For each node, the ids of the latest writes through the others, oldest first."""
@@ -63,6 +85,23 @@ class _Rotation(Generic[L]):
     def _in_turn(self) -> Iterator[L]:
         first = self._current
         return iter((*self._links[first:], *self._links[:first]))
+
+    def _due_for_probe(self, arguments: Mapping[str, Any]) -> list[L]:
+        """The links to probe before a call, the current one first. Usually there are none."""
+        now_us = clocks.read().monotonic_us
+        is_bound = len(self._links) == 1 or arguments.get("cursor")  # valid on one node only
+        if is_bound or now_us < self._probe_at_us:
+            return []
+        self._probe_at_us = now_us + PROBE_INTERVAL_US
+        return list(self._in_turn())
+
+    def _settle_on(self, link: L, is_ready: bool | None) -> bool:
+        """Takes a probe's answer. Returns False if the next link must be probed."""
+        if link is self.direct:
+            return is_ready is not False  # a proxy may hide the route, so the call itself decides
+        if is_ready:
+            self._current = self._links.index(link)
+        return bool(is_ready)
 
     def _barrier(self, link: L, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """The arguments of a `changes` call that waits for unseen writes; empty if none is due."""
@@ -93,8 +132,9 @@ class _Rotation(Generic[L]):
         except NotYetDurable as error:
             self._acknowledged(link, verb, {"ids": error.ids})
             raise
-        except (TransportError, Refused, NotYetReplicated) as error:
-            if isinstance(error, Refused) and error.reason not in CUT_OFF:
+        except HiveError as error:
+            if not _is_fault_of_node(error):
+                self._last_write_passed &= verb not in WRITES
                 raise
             self._current = (self._links.index(link) + 1) % len(self._links)
             errors[link] = error
@@ -108,6 +148,7 @@ class _Rotation(Generic[L]):
         """Records a result's writes as unseen by the other nodes, and returns the result."""
         if verb not in WRITES:
             return result
+        self._last_write_passed = True
         written = [each["id"] for each in (result, *result.get("forgets", ())) if each.get("id")]
         ids = dict.fromkeys((*written, *result.get("ids", ())))
         with self._lock:
@@ -127,9 +168,20 @@ class _Rotation(Generic[L]):
                     self._unseen[link].clear()
                 self._current = self._links.index(link)
                 return error
+        for link, error in errors.items():
+            is_cut_off = isinstance(error, Refused) and error.reason in CUT_OFF
+            if not (isinstance(error, TransportError) or is_cut_off):
+                self._current = self._links.index(link)  # it answers, so it may serve other calls
+                return error
         failures = list(errors.values())
         causes = "; ".join(map(str, failures))
         return TransportError(f"no node answered: {causes}", hint=failures[0].hint)
+
+
+def _is_fault_of_node(error: HiveError) -> bool:
+    if isinstance(error, Refused):
+        return error.reason in NODE_REFUSALS
+    return isinstance(error, ResourceError)
 
 
 def _depends_on_memories(verb: str, arguments: Mapping[str, Any]) -> bool:
@@ -148,6 +200,9 @@ class FailoverLink(_Rotation[HttpLink]):
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
+        for link in self._due_for_probe(arguments):
+            if self._settle_on(link, link.is_ready(for_reads=self._last_write_passed)):
+                break
         errors: dict[HttpLink, HiveError] = {}
         for link in self._in_turn():
             with self._attempt(link, verb, errors):
@@ -168,6 +223,9 @@ class AsyncFailoverLink(_Rotation[AsyncHttpLink]):
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
+        for link in self._due_for_probe(arguments):
+            if self._settle_on(link, await link.is_ready(for_reads=self._last_write_passed)):
+                break
         errors: dict[AsyncHttpLink, HiveError] = {}
         for link in self._in_turn():
             with self._attempt(link, verb, errors):

@@ -30,6 +30,8 @@ KEEP_ALIVE_S: Final = 2
 """Shorter than the server's idle timeout, so that no request races a closing connection."""
 STREAM_COUNT_MAX: Final = 16
 """Half of the pool. Further watches poll, so that calls still get a connection."""
+PROBE_S: Final = 1
+_READINESS: Final = {200: True, 503: False}
 _TOKEN: Final = re.compile(r"\w+|[\w-]+\.[\w-]+\.[\w-]*", re.ASCII)
 """One of hive's own, or a JWT."""
 _WORD: Final = re.compile(r"\w+", re.ASCII)
@@ -75,6 +77,16 @@ class HttpLink:
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             time.sleep(pause_s)
+
+    def is_ready(self, *, for_reads: bool) -> bool | None:
+        """Whether the node is ready; None if its probe gives no answer."""
+        path = "/readyz?for=reads" if for_reads else "/readyz"
+        try:
+            with _transport_errors(self._http):
+                response = self._http.get(path, auth=None, timeout=PROBE_S)
+        except TransportError:
+            return None
+        return _READINESS.get(response.status_code)
 
     def stream(self, arguments: Mapping[str, Any]) -> Pages | None:
         """The pages of the change stream; None if the watch must poll."""
@@ -123,6 +135,16 @@ class AsyncHttpLink:
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             await anyio.sleep(pause_s)
+
+    async def is_ready(self, *, for_reads: bool) -> bool | None:
+        """Whether the node is ready; None if its probe gives no answer."""
+        path = "/readyz?for=reads" if for_reads else "/readyz"
+        try:
+            with _transport_errors(self._http):
+                response = await self._http.get(path, auth=None, timeout=PROBE_S)
+        except TransportError:
+            return None
+        return _READINESS.get(response.status_code)
 
     def stream(self, arguments: Mapping[str, Any]) -> AsyncPages | None:
         """The pages of the change stream; None if the watch must poll."""

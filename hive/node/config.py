@@ -10,10 +10,12 @@ import dataclasses
 import os
 import tomllib
 from collections.abc import Iterable, Mapping
+from functools import cache
 from pathlib import Path
 from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
+from hive import system
 from hive.custody import outside
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError
@@ -46,6 +48,10 @@ ERASE_WITHIN_S_MAX: Final = 365 * 86_400
 MIB: Final = 1 << 20
 MAP_MIB_MAX: Final = 1 << 24
 """16 TiB. On some machines, a process's address space holds only eight maps of this size."""
+PROCESS_MIB: Final = 256
+"""The memory that the default limit of the search index leaves for an empty node and its model."""
+SEARCH_DEFAULT_MIB_MIN: Final = 32
+SEARCH_DEFAULT_MIB_MAX: Final = 4_096
 QUOTAS: Final = (
     "quota_namespace_mib_max",
     "quota_namespace_logs_max",
@@ -164,9 +170,10 @@ class NodeConfig:
     model_directory: str = ""
     """A directory with the optional models, absolute or relative to the home. If empty, they are
     downloaded from the Hugging Face hub on first use."""
-    search_memory_mib_max: int = 4_096
+    search_memory_mib_max: int = 0
     """The estimated memory in MiB of the embedded search index. Partners are held back before it is
-    full. If the own organisation alone fills it, searches fail while writes go on."""
+    full. If the own organisation alone fills it, searches fail while writes go on. 0 means half of
+    the machine's or container's memory beyond 256 MiB, but at least 32 and at most 4,096."""
     governance_archive: bool = False
     """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
     `postgres_url` always do; the others prune it after `hive upgrade`."""
@@ -215,8 +222,9 @@ class NodeConfig:
             raise ConfigError(
                 f"rerank_count is {self.rerank_count}", hint=f"use 0 to {RERANK_COUNT_MAX}"
             )
-        if self.search_memory_mib_max < 1:
-            raise ConfigError("search_memory_mib_max is too small", hint="use at least 1")
+        if self.search_memory_mib_max < 0:
+            hint = "use at least 1, or 0 to follow the machine's memory"
+            raise ConfigError("search_memory_mib_max is too small", hint=hint)
         if (
             not self.postgres_zone.isprintable()
             or len(self.postgres_zone.encode()) > NAME_BYTES_MAX
@@ -363,6 +371,18 @@ class NodeConfig:
     def map_bytes_max(self) -> int:
         """`map_mib_max` in bytes."""
         return self.map_mib_max * MIB
+
+    @property
+    def search_limit_mib(self) -> int:
+        """The limit of the embedded search index that is in force."""
+        return self.search_memory_mib_max or _default_search_limit_mib()
+
+
+@cache
+def _default_search_limit_mib() -> int:
+    """Half, because the own organisation can take the index to twice its limit."""
+    half_mib = (system.memory_limit_bytes() // MIB - PROCESS_MIB) // 2
+    return max(SEARCH_DEFAULT_MIB_MIN, min(SEARCH_DEFAULT_MIB_MAX, half_mib))
 
 
 def _by_prefix(rules: Iterable[tuple[str, T]]) -> dict[str, T]:

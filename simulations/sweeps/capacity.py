@@ -5,12 +5,11 @@ The estimate is fitted to the peak memory of measured runs.
 
 from __future__ import annotations
 
-import os
 from collections import Counter
-from pathlib import Path
 from typing import Final
 
 from hive.errors import ConfigError
+from hive.system import memory_limit_bytes
 from hive.wire.clock import SECOND_US
 
 from .scenario import NODE_COUNT_MAX, Scenario
@@ -26,17 +25,11 @@ COPY_BYTES: Final = 6_000
 AGENT_BYTES: Final = 1_000
 """For one agent of `[agents]` at one node."""
 FAULT_BYTES: Final = 1_000
-CONTAINER_LIMITS: Final = (
-    Path("/sys/fs/cgroup/memory.max"),
-    Path("/sys/fs/cgroup/memory/memory.limit_in_bytes"),
-)
 
 
 def memory_bytes() -> int:
     """The memory of this machine, or its container's limit."""
-    installed = os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES")
-    limits = (path.read_text().strip() for path in CONTAINER_LIMITS if os.access(path, os.R_OK))
-    return min([installed, *(int(limit) for limit in limits if limit.isdigit())])
+    return memory_limit_bytes()
 
 
 def require_room(scenario: Scenario, run_count: int = 1) -> None:

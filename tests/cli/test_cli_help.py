@@ -29,7 +29,7 @@ from hive.errors import (
     StoreError,
     TransportError,
 )
-from hive.node.monitoring.status import REMEDIES
+from hive.node.monitoring.federation.expiry import REMEDIES
 
 ROOT = Path(__file__).resolve().parents[2]
 HEAVY = ("lmdb", "tantivy", "hnswlib", "numpy", "nacl", "cryptography", "trio", "rich")

@@ -10,8 +10,8 @@ from hive.api.erasure.requests import SubjectRequest, request_view, stored_reque
 from hive.federation.file import newest
 from hive.federation.renewal import WARNING_MS, ends_of, is_ending
 from hive.node.monitoring.federation import partners, renewals
+from hive.node.monitoring.federation.expiry import REMEDIES
 from hive.node.monitoring.resources import erasure
-from hive.node.monitoring.status import REMEDIES
 from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.store.lmdb.erasure.rewrite import erased_count
 from hive.trust.records import DAY_MS, OrgRecord

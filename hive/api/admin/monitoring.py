@@ -8,20 +8,16 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
-from hive.node.hosts import capture_failures
 from hive.node.monitoring import (
-    backlog,
-    coordination,
+    health,
     network_checks,
-    outbox,
-    progress,
     prometheus,
     topology,
 )
 from hive.node.monitoring import status as reports
+from hive.node.monitoring.doctor import diagnose
 from hive.node.monitoring.federation import fleet, partners, renewals
-from hive.node.monitoring.resources.embedder import embedder_advice, embedder_findings
-from hive.node.monitoring.resources.search import trial_findings
+from hive.node.monitoring.resources.embedder import embedder_advice
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
 from hive.node.reporting.metrics import ARRIVAL_COUNT_MAX
@@ -76,6 +72,8 @@ async def metrics(call: Call) -> View:
 @operation(read_only=True)
 async def exposition(call: Call) -> View:
     """Report every counter in the Prometheus text format."""
+    await health.retry_disk(call.node)
+    health.watch_endpoint(call.node)
     return {"text": prometheus.exposition(call.node)}
 
 
@@ -92,20 +90,11 @@ async def doctor(call: Call) -> View:
     await becomes_fresh(call)
     await await_first_lease(call.node)
     await call.node.driver.ask(MeasureLag(may_connect=True))
-    writes = reports.write_findings(call.node)
     is_new = call.node.networking.first_catch_up.is_pending()  # it may not know of an upgrade yet
     advice = [UPGRADE_ADVICE] if not is_new and call.node.governance.is_ready_to_upgrade() else []
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
-    on_backlog = backlog.findings(call.node)
-    on_search = await trial_findings(call.node)  # first: it shows whose rows do not fit the index
-    found = await trio.to_thread.run_sync(reports.doctor, call.node, writes)
-    found["findings"] += on_search + on_backlog
-    found["findings"] += await embedder_findings(call.node)
-    found["findings"] += outbox.findings(call.node) + progress.findings(call.node)
-    found["findings"] += fleet.findings(call.node)
-    found["findings"] += capture_failures.findings(call.node.home.path)
-    found["findings"] += coordination.findings(call.node)
+    found = await diagnose(call.node)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 

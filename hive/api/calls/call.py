@@ -54,7 +54,7 @@ from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
 from hive.node.memories.admission import is_denial, require_admissible
-from hive.node.monitoring.status import agent_remedy
+from hive.node.monitoring.refused_writes import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.outbox.reader import OutboxReader

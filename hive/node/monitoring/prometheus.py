@@ -7,6 +7,7 @@ from fixed sets, or are the names of member organisations.
 from __future__ import annotations
 
 import resource
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import accumulate
 from typing import Final
@@ -15,16 +16,16 @@ from hive import system
 from hive.federation.renewal import ends_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.monitoring import backlog, progress
+from hive.node.config import MIB
+from hive.node.monitoring import backlog, health, progress
 from hive.node.monitoring.federation import fleet, partners, renewals
 from hive.node.monitoring.resources import custody
 from hive.node.monitoring.resources.shares import held_back_flags
-from hive.node.monitoring.writes import default_writes
 from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics
 from hive.protocol import events as ev
 from hive.protocol.membership.place import Level
-from hive.protocol.refusals import REASONS, Fault
+from hive.protocol.refusals import REASONS
 from hive.transport.datagrams.events import Drop
 from hive.transport.tls.streams import StreamEnd
 
@@ -96,28 +97,15 @@ def exposition(node: Node) -> str:
     return "".join(family.text() for part in _PARTS for family in part(node))
 
 
-def is_ready_for_reads(node: Node) -> bool:
-    """Whether the node has finished its first catch-up, is a member, and is not stopping."""
-    is_pending = node.networking.first_catch_up.is_pending()
-    return not (is_pending or fleet.is_removed(node) or node.stop.is_set())
-
-
-def is_ready(node: Node) -> bool:
-    """Whether the node is ready for reads, and can accept writes now."""
-    is_blocked = not node.network.is_fresh()
-    for refusal in default_writes(node, 1).values():
-        # A fault of the default agent alone does not stop the other agents.
-        is_blocked = refusal is not None and (is_blocked or refusal.reason.fault is Fault.OURSELVES)
-    return is_ready_for_reads(node) and not (
-        is_blocked or node.is_copy or node.store.usage().is_full
-    )
-
-
 def _health(node: Node) -> Iterator[MetricFamily]:
     is_up = node.driver.datagrams is not None  # False if a command opened the store itself
     yield one("hive_up", "gauge", "1 if the node is running and listens for peers.", int(is_up))
-    ready = int(is_up and is_ready(node))
+    ready = int(is_up and health.is_ready(node))
     yield one("hive_ready", "gauge", "1 if the node is up and /readyz succeeds.", ready)
+    reads = int(is_up and health.is_ready_for_reads(node))
+    description = "1 if the node is up and /readyz?for=reads succeeds."
+    yield one("hive_ready_for_reads", "gauge", description, reads)
+    yield _findings(node)
     yield by(
         "hive_progress_stalled_seconds",
         "gauge",
@@ -125,6 +113,19 @@ def _health(node: Node) -> Iterator[MetricFamily]:
         "work",
         progress.stalled_seconds(node),
     )
+
+
+def _findings(node: Node) -> MetricFamily:
+    """`defect` and the dependencies' codes are always exported, the others while they apply."""
+    dependencies = {code: name for name, codes in health.DEPENDENCIES.items() for code in codes}
+    counts = Counter(dict.fromkeys([*dependencies, "defect"], 0))
+    counts.update(found["code"] for found in health.findings(node) if found["severity"] != "info")
+    samples = tuple(
+        ((("code", code), ("dependency", dependencies.get(code, "none"))), count)
+        for code, count in sorted(counts.items())
+    )
+    description = "The warnings and errors of `hive doctor`, by code."
+    return MetricFamily("hive_health_findings", "gauge", description, samples)
 
 
 def _roster(node: Node) -> Iterator[MetricFamily]:
@@ -248,9 +249,9 @@ def _membership(node: Node) -> Iterator[MetricFamily]:
         ("level", "reason"),
         {name: group.dropped for name, group in groups.items()},
     )
-    health = {name: group.health_score for name, group in groups.items()}
+    scores = {name: group.health_score for name, group in groups.items()}
     yield by(
-        "hive_membership_health", "gauge", "Local health score; 0 is healthy.", "level", health
+        "hive_membership_health", "gauge", "Local health score; 0 is healthy.", "level", scores
     )
 
 
@@ -534,6 +535,8 @@ def _indexes(node: Node) -> Iterator[MetricFamily]:
     if node.storage.postgres:
         backlogs["postgres"] = node.storage.postgres.backlog_count
     yield by("hive_index_backlog_rows", "gauge", "Stored rows not yet indexed.", "index", backlogs)
+    limit_bytes = node.settings.search_limit_mib * MIB
+    yield one("hive_index_limit_bytes", "gauge", "Memory limit of the search index.", limit_bytes)
     sizes = {"search": node.indexer.size_bytes, "graph": node.graph.size_bytes}
     yield by(
         "hive_index_bytes",

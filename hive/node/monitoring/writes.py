@@ -5,7 +5,7 @@ write path's own checks on a memory that is never signed or stored.
 
 `hive doctor` puts an unsigned sample through the checks of a real write, as the default agent, in
 up to 32 namespaces: the default one, the agent's prefixes and those with a policy. `writes` in
-`hive status` and the dashboard show the same result. Only `doctor` also tests the disk.
+`hive status` and the dashboard show the same result.
 """
 
 from __future__ import annotations

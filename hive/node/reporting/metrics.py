@@ -34,6 +34,8 @@ class Metrics:
         """By the name of a declared operation."""
         self.failed_read: FailedRead | None = None
         """The latest read that failed because of this node, not its caller."""
+        self.next_trial_us: dict[str, int] = {}
+        """By dependency, the monotonic time from which a probe or a scrape may try it again."""
         self.arrivals: deque[tuple[bytes, int]] = deque(maxlen=ARRIVAL_COUNT_MAX)
         """The ids of the newest deltas, each with the wall time in µs at which it was durable."""
 

@@ -85,7 +85,7 @@ class Embedding:
             from hive.search.deferred import Deferred
 
             embedder = Deferred(embedder)
-        return embedder, replace(config, memory_mib_max=settings.search_memory_mib_max)
+        return embedder, replace(config, memory_mib_max=settings.search_limit_mib)
 
     def _source(self) -> Source:
         settings = self._settings

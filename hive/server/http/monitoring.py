@@ -10,7 +10,7 @@ from starlette.routing import Route
 
 from hive.api.service import Api
 from hive.errors import NotPermitted, ResourceError
-from hive.node.monitoring.prometheus import is_ready, is_ready_for_reads
+from hive.node.monitoring import health
 
 if TYPE_CHECKING:
     from fastapi import APIRouter
@@ -31,15 +31,13 @@ def routes(api: Api) -> list[Route]:
         return JSONResponse({"status": "ok"})
 
     async def readyz(request: Request) -> Response:
-        if node.networking.first_catch_up.is_pending():
-            hint = "`hive status` shows its progress"
-            raise ResourceError("the node has not finished its first catch-up", hint=hint)
-        if request.query_params.get("for") == "reads":
-            if not is_ready_for_reads(node):
-                state = "stopping" if node.stop.is_set() else "retired or revoked"
-                raise ResourceError(f"the node is {state}", hint="use another node")
-        elif not is_ready(node):
-            raise ResourceError("the node cannot accept writes now", hint="run `hive doctor`")
+        for_reads = request.query_params.get("for") == "reads"
+        if not for_reads:
+            await health.retry_disk(node)
+        if outages := health.outages(node, for_reads=for_reads):
+            # The route needs no token, so it leaves out the details, which name hosts and nodes.
+            causes = " ".join(f"{finding['code']}: {finding['cause']}" for finding in outages)
+            raise ResourceError(f"the node is not ready. {causes}", hint="run `hive doctor`")
         return JSONResponse({"status": "ok"})
 
     async def metrics(request: Request) -> Response:

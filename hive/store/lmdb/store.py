@@ -118,6 +118,9 @@ class LmdbStore(LmdbReader):
     """
 
     is_read_only = False
+    write_failure: StoreError | None = None
+    """Why the disk last refused a commit. Only a health check clears it, because a small commit
+    can succeed on a full disk."""
 
     def __init__(self, directory: Path, config: LmdbStoreConfig | None = None) -> None:
         self.config = config or LmdbStoreConfig()
@@ -264,16 +267,18 @@ class LmdbStore(LmdbReader):
 
     def _write(self, batches: Sequence[Sequence[Write]]) -> None:
         if self._has_disk_failed:
-            raise StoreError("the disk failed during a commit", hint="restart hive")
+            self.write_failure = StoreError("the disk failed during a commit", hint="restart hive")
+            raise self.write_failure
         try:
             with self._file.env.begin(write=True) as txn:
                 changed = self._apply_batches(txn, batches)
         except HiveError:
             raise
-        except lmdb.PanicError as error:
-            self._has_disk_failed = True
-            raise fault_of(error) from None
         except (lmdb.Error, OSError) as error:
+            self._has_disk_failed = isinstance(error, lmdb.PanicError)
+            self.write_failure = fault_of(
+                error
+            )  # not the raised one: its traceback holds the batch
             raise fault_of(error) from None
         except (ArithmeticError, LookupError, TypeError, ValueError, struct.error) as error:
             raise StateError(

@@ -32,6 +32,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from hive.errors import StoreError
 from hive.store.postgres.deadlines import Deadline, Deadlines
+from hive.store.postgres.safeguards import INCOMPLETE_HINT
 from hive.store.postgres.schema import Connection, migrate
 from hive.store.postgres.url import invalid_url, require_usable
 
@@ -70,7 +71,8 @@ _SETTINGS: Final = f"""
 _WRITE: Final = f"SET TRANSACTION ISOLATION LEVEL READ COMMITTED; {_SETTINGS}"
 _READ: Final = f"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_SETTINGS}"
 _OWNER: Final = """
-    SELECT (SELECT node FROM owner {lock}), pg_postmaster_start_time(), 'owner'::regclass::oid
+    SELECT (SELECT node FROM owner {lock}), (SELECT count(*) FROM log_state, search_state),
+        pg_postmaster_start_time(), 'owner'::regclass::oid
 """
 _STUCK_COMMITS: Final = """
     SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND datname = current_database()
@@ -98,10 +100,17 @@ _MAY_VACUUM: Final = """
     FROM pg_class c, pg_database WHERE datname = current_database()
         AND c.oid = ANY(%s::text[]::regclass[])
 """
-_NEEDS_NEW_CONNECTION: Final = (
+_BROKEN_SCHEMA: Final = (
+    psycopg.errors.CardinalityViolation,
+    psycopg.errors.DuplicateColumn,
+    psycopg.errors.DuplicateTable,
+    psycopg.errors.InvalidColumnReference,
+    psycopg.errors.UndefinedColumn,
     psycopg.errors.UndefinedTable,
-    psycopg.errors.ReadOnlySqlTransaction,
+    psycopg.errors.UniqueViolation,
 )
+"""What a partial or repeated restore causes. Waiting does not always help."""
+_NEEDS_NEW_CONNECTION: Final = (*_BROKEN_SCHEMA, psycopg.errors.ReadOnlySqlTransaction)
 OWNER_HINT: Final = (
     "make hive's role the database's owner (ALTER DATABASE name OWNER TO role), "
     "then run `hive compact`"
@@ -138,6 +147,8 @@ class Database:
         self.rewriting = threading.Lock()
         """Held while `entries` is rewritten. A cancelled erasure pass may still be running."""
         self._instance: object = None
+        self._needs_check = False
+        """True if the tables changed under the open connections, and must be migrated again."""
         self._idle: list[Connection] = []
         self._is_closed = False
         self._lock = threading.Lock()
@@ -166,10 +177,15 @@ class Database:
             _transaction(connection, deadline, writes=writes, is_long=is_long),
         ):
             sql = _OWNER.format(lock="FOR SHARE" if writes and not any_owner else "")
-            [(owner, *instance)] = connection.execute(sql)
+            [(owner, state_count, *instance)] = connection.execute(sql)
             with self._lock:  # connections survive a loaded dump, and a failover behind a pooler
-                self.loss_count += self._instance not in (None, instance)
+                is_replaced = self._instance not in (None, instance)
+                is_broken = state_count != 1 or (owner is None and bool(self.node))
+                self.loss_count += is_replaced or is_broken
+                self._needs_check |= is_replaced or is_broken
                 self._instance = instance
+            if is_broken:
+                raise StoreError("Postgres has lost the node's position", hint=INCOMPLETE_HINT)
             if owner != self.node and not any_owner:
                 raise foreign_database()
             yield connection
@@ -254,7 +270,7 @@ class Database:
                 )
             except psycopg.Error as error:
                 raise _translated(error) from None
-            is_usable = idle is not None
+            is_usable = idle is not None and not self._needs_check
             try:
                 with self._deadlines.watch(connection.fileno()) as deadline:
                     try:
@@ -283,6 +299,7 @@ class Database:
                     "INSERT INTO owner SELECT %s, %s WHERE NOT EXISTS (SELECT FROM owner)",
                     [self.org, self.node],
                 )
+        self._needs_check = False
 
     def _release(self, connection: Connection) -> None:
         with self._lock:
@@ -361,8 +378,11 @@ def _translated(error: psycopg.Error) -> StoreError:
     hint = _SERVER_HINT
     if '"vector"' in reason or "halfvec" in reason or "hnsw." in reason:
         hint = "install pgvector 0.8 or newer, and run `CREATE EXTENSION vector` as a superuser"
-    elif isinstance(error, psycopg.errors.InsufficientPrivilege):
+    elif isinstance(error, psycopg.errors.InsufficientPrivilege) or "replica identity" in reason:
         hint = "make hive's role the owner of the database and of the tables in the schema `hive`"
+        hint += ", and restart the node" if "replica identity" in reason else ""
+    elif isinstance(error, _BROKEN_SCHEMA):
+        hint = INCOMPLETE_HINT
     elif isinstance(error, psycopg.errors.LockNotAvailable):
         hint = "an erasure pass may be rewriting the tables; try again later"
     return StoreError(f"Postgres: {reason}", hint=hint)

@@ -24,12 +24,13 @@ from typing import Final
 
 from psycopg import Rollback
 
-from hive.errors import StateError, StoreError
+from hive.errors import StateError
 from hive.memory.deltas.log import Held
 from hive.protocol.ports import Row
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.database import Database, foreign_database
 from hive.store.postgres.halves import rewrite_entries
+from hive.store.postgres.progress import CopyPaused
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
 
 BATCH_ROWS: Final = 512
@@ -56,12 +57,20 @@ class Mirror:
             newest = connection.execute(
                 "SELECT row_id, id FROM deltas WHERE row_id > 0 ORDER BY row_id DESC LIMIT 1"
             ).fetchall()
-        if last_row > self._store.last_row() or any(
+        newest_row = newest[0][0] if newest else 0
+        if max(last_row, newest_row) > self._store.last_row() or any(
             held.row == row and held.delta.id != id
             for row, id in newest
             for held in self._store.rows_after(Row(row - 1), 1)
         ):
             raise foreign_database()
+        if any(held.row <= last_row for held in self._store.rows_after(Row(newest_row), 1)):
+            # The table was emptied, or a restore left its rows out.
+            with self._database.transaction(writes=True) as connection:
+                connection.execute(
+                    "UPDATE log_state SET last_row = %s, last_record = 0", [newest_row]
+                )
+            return int(newest_row)
         return int(last_row)
 
     def copy_batch(self) -> int:
@@ -72,25 +81,20 @@ class Mirror:
             )
             if fsync != "on":
                 hint = "set fsync = on; services that cannot, such as Neon, are not supported"
-                raise StoreError("Postgres runs without fsync", hint=hint)
+                raise CopyPaused("Postgres runs without fsync", hint=hint)
             last = self._store.last_row()  # read first: later writes belong to the next batch
             batch = self._store.rows_after(row, BATCH_ROWS)
             row = batch[-1].row if batch else last
             # Read after the batch, so that it has every policy and approval that the batch needs.
             if not self._copy_governance(connection) and batch:
-                raise StoreError(
+                raise CopyPaused(
                     "copying to Postgres waits until this node has the whole governance log",
                     hint="let the node reach its peers; see `hive governance status`",
                 )
             _put(connection, batch)
             while page := self._store.record_page(record):
                 record = page[-1][0]
-                connection.execute(
-                    """INSERT INTO records (digest, envelope)
-                    SELECT sha256(each), each FROM unnest(%b::bytea[]) each
-                    ON CONFLICT DO NOTHING""",
-                    [[envelope for _, envelope in page]],
-                )
+                _put_records(connection, [envelope for _, envelope in page])
             if row >= last:
                 connection.execute("DELETE FROM deltas WHERE row_id IS NULL")
             connection.execute(
@@ -220,6 +224,26 @@ def record_pages(database: Database) -> Iterator[list[bytes]]:
             return
         position = page[-1][0]
         yield [envelope for _, envelope in page]
+
+
+def _put_records(connection: Connection, envelopes: list[bytes]) -> None:
+    """Numbers the records without the column's sequence, which can be behind the table.
+
+    A loaded dump sets a sequence back, and logical replication does not copy it. It is still
+    advanced, because release 0.7 uses it after a roll-back.
+    """
+    connection.execute(
+        """INSERT INTO records (digest, position, envelope) OVERRIDING SYSTEM VALUE
+        SELECT sha256(envelope), (SELECT coalesce(max(position), 0) FROM records) + number, envelope
+        FROM unnest(%b::bytea[]) WITH ORDINALITY AS page (envelope, number)
+        ON CONFLICT (digest) DO NOTHING""",
+        [envelopes],
+    )
+    connection.execute(
+        """SELECT setval(name, (SELECT max(position) FROM records))
+        FROM pg_get_serial_sequence('records', 'position') name
+        WHERE has_sequence_privilege(name, 'UPDATE')"""
+    )
 
 
 def _put(connection: Connection, batch: Sequence[Held]) -> None:

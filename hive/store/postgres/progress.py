@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from hive.errors import StoreError
 from hive.store.lmdb.erasure.rewrite import erased_count
 from hive.store.lmdb.store import LmdbStore
 
@@ -15,6 +16,10 @@ FILE_META: Final = "postgres-file"
 """The value of `Mirror.file` after the last rewrite of the tables."""
 STALE_META: Final = "postgres-stale"
 """Set while the last rewrite must be repeated because the server lacks it, as after a failover."""
+
+
+class CopyPaused(StoreError):
+    """Nothing may be copied for now, although the database answers and searches work."""
 
 
 def is_attached(store: LmdbStore) -> bool:

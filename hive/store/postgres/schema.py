@@ -3,7 +3,7 @@
 Columns derived from bodies have no planner statistics, which would keep samples of erased data.
 
 Migrations are numbered and run in one transaction when the node connects. A newer schema than hive
-knows is refused.
+knows is refused. `safeguards` adds the keys and triggers that need no new number.
 
 The search table has two partitions. An erasure pass moves the rows from one to the other, whereas
 `VACUUM FULL` would lock searches out.
@@ -16,6 +16,7 @@ from typing import Any, Final
 import psycopg
 
 from hive.errors import StoreError
+from hive.store.postgres import safeguards
 
 Connection = psycopg.Connection[tuple[Any, ...]]
 
@@ -148,6 +149,7 @@ MIGRATIONS: Final = (
 
 def migrate(connection: Connection) -> None:
     """Applies the missing migrations in the caller's transaction, which then holds the lock."""
+    safeguards.require_no_restore(connection)
     connection.execute("SELECT pg_advisory_xact_lock(%s)", [MIGRATION_LOCK])
     connection.execute(
         """CREATE SCHEMA IF NOT EXISTS hive;
@@ -161,5 +163,9 @@ def migrate(connection: Connection) -> None:
             hint="upgrade hive",
         )
     for number, statements in enumerate(MIGRATIONS[version:], version + 1):
+        safeguards.keep_single_rows(connection)  # a publication refuses updates without the keys
         connection.execute(statements)
         connection.execute("INSERT INTO migrations VALUES (%s)", [number])
+    safeguards.require_complete(connection)
+    safeguards.keep_single_rows(connection)
+    safeguards.refuse_dumps(connection)

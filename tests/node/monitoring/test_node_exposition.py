@@ -74,6 +74,7 @@ def test_every_component_of_a_node_exports_metrics(tmp_path: Path) -> None:
                 "connections",
                 "calls",
                 "disk",
+                "health",
                 "index",
                 "progress",
                 "transport",

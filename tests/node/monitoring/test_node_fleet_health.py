@@ -9,7 +9,7 @@ import trio
 from hive.errors import NotFound
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.federation import fleet
-from hive.node.monitoring.prometheus import is_ready, is_ready_for_reads
+from hive.node.monitoring.health import is_ready, is_ready_for_reads
 from simulations.nodes import operators
 from simulations.nodes.coordination.templates import VOTERS, coordinate_with_three_voters
 

@@ -15,6 +15,9 @@ class Diagnostics:
     def holder_findings(self) -> list[View]:
         return holders.findings(self._peer)
 
+    def fork_findings(self) -> list[View]:
+        return holders.fork_findings(self._peer)
+
     def policy_status(self) -> View:
         return policy.policy_status(self._peer, clocks.read())
 

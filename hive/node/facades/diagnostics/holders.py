@@ -32,17 +32,7 @@ def findings(peer: Peer) -> list[View]:
                 f"{sum(foreign.values())} deltas in {names}{more}",
             )
         )
-    if index := peer.governance.log.sync.forked_at:
-        found.append(
-            _warning(
-                "governance_forked",
-                "The voters certified two different logs, as happens when the only voter is "
-                "reverted to a snapshot. Nodes on the other branch cannot write under a policy.",
-                "Run `hive governance reset` on the voter, then repeat the policy changes that "
-                "its log lacks.",
-                f"the logs differ at entry {index}",
-            )
-        )
+    found += fork_findings(peer)
     outdated = sorted(
         contact.chain.name
         for _, contact in peer.handshakes.known.items()
@@ -80,6 +70,23 @@ def findings(peer: Peer) -> list[View]:
                 "This node keeps them, so the replicas differ.",
                 "Remember again those that you want to keep, then run `hive forget` on these ids.",
                 " ".join(id.hex()[:16] for id in disputed[:IDS_SHOWN]) + more,
+            )
+        )
+    return found
+
+
+def fork_findings(peer: Peer) -> list[View]:
+    """The part of `findings` that does not read the store."""
+    found = []
+    if index := peer.governance.log.sync.forked_at:
+        found.append(
+            _warning(
+                "governance_forked",
+                "The voters certified two different logs, as happens when the only voter is "
+                "reverted to a snapshot. Nodes on the other branch cannot write under a policy.",
+                "Run `hive governance reset` on the voter, then repeat the policy changes that "
+                "its log lacks.",
+                f"the logs differ at entry {index}",
             )
         )
     return found

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from hive.federation.file import newest, orgs_of
 from hive.node import clocks
+from hive.node.monitoring.findings import READS, WRITES, stopping
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
@@ -97,7 +98,7 @@ def _is_in_own_cell(node: Node, entry: RosterEntry) -> bool:
 
 def lost_voters(node: Node) -> list[Voter]:
     """The voters without a link to this node, and this node if it is listed but cannot vote."""
-    if not _has_looked(node):
+    if not has_looked(node):
         return []
     log = node.governance.status()
     return [
@@ -108,7 +109,8 @@ def lost_voters(node: Node) -> list[Voter]:
     ]
 
 
-def _has_looked(node: Node) -> bool:
+def has_looked(node: Node) -> bool:
+    """Whether this member has been online for long enough to have found its peers."""
     return _is_watching(node) and clocks.read().monotonic_us - node.opened_us >= START_US
 
 
@@ -123,10 +125,11 @@ def quota_use(node: Node) -> QuotaUse:
 
 def findings(node: Node) -> list[View]:
     use = quota_use(node)
+    members = absent(node) if has_looked(node) else []
     return [
-        *_catch_up_findings(node),
         *_voter_findings(node),
-        *_absence_findings(node, use.org_name),
+        *_absence_findings(members, use.org_name),
+        *_issuer_findings(node, members),
         *_quota_findings(use),
     ]
 
@@ -136,20 +139,29 @@ def _finding(code: str, severity: str, cause: str, remedy: str, detail: str) -> 
     return {"code": code, "step": 0, "severity": severity, **texts}
 
 
-def _catch_up_findings(node: Node) -> list[View]:
-    if not (_has_looked(node) and node.networking.first_catch_up.is_pending()):
-        return []
-    return [
-        _finding(
-            "first_catch_up",
+def outage_findings(node: Node) -> list[View]:
+    """Reports a replica that is not complete yet, or is no longer kept up to date."""
+    if is_removed(node):
+        found = _finding(
+            "node_removed",
             "warning",
-            "This node has not finished its first catch-up. It is not ready, and reads may be "
-            "incomplete.",
-            "`hive status` shows the progress. If there is none, start a node that has the data, "
-            "such as the one that made the invite, or check the route to it.",
-            f"linked peers that have caught up: {len(node.network.caught_up_peers())}",
+            "This node is retired or revoked, so it receives no more writes or forgets.",
+            "Use another node. To return, run `hive join` with a new invite in a new home.",
+            "",
         )
-    ]
+        return [stopping(found, READS, WRITES)]
+    if not node.networking.first_catch_up.is_pending():
+        return []
+    found = _finding(
+        "first_catch_up",
+        "warning",
+        "This node has not finished its first catch-up. It is not ready, and reads may be "
+        "incomplete.",
+        "`hive status` shows the progress. If there is none, start a node that has the data, "
+        "such as the one that made the invite, or check the route to it.",
+        f"linked peers that have caught up: {len(node.network.caught_up_peers())}",
+    )
+    return [stopping(found, READS)]
 
 
 def _voter_findings(node: Node) -> list[View]:
@@ -178,9 +190,9 @@ def _voter_findings(node: Node) -> list[View]:
     ]
 
 
-def _absence_findings(node: Node, org_name: str) -> list[View]:
+def _absence_findings(members: list[View], org_name: str) -> list[View]:
     """A warning only if this organisation's operator can act on it."""
-    if not (_has_looked(node) and (members := absent(node))):
+    if not members:
         return []
     members.sort(key=lambda each: each["org_name"] != org_name)
     return [
@@ -192,6 +204,30 @@ def _absence_findings(node: Node, org_name: str) -> list[View]:
             "Start them, or check the route; `hive peers` lists them all. Retire one that is gone "
             "for good on its organisation's issuer: `hive revoke NAME --reason retired`.",
             listed_names(f"{each['org_name']}/{each['label']}" for each in members),
+        )
+    ]
+
+
+def _issuer_findings(node: Node, absent_members: list[View]) -> list[View]:
+    """Other organisations' issuers may keep this node fresh, so that nothing is refused yet."""
+    if not absent_members or node.identity.issuer_service.is_open:
+        return []
+    labels = {member["inception"]: member["label"] for member in absent_members}
+    issuers = [
+        member.node.hex()
+        for member in node.roster.members()
+        if member.org == node.own.org and member.may_issue and member.node != node.own.inception
+    ]
+    if not issuers or not all(issuer in labels for issuer in issuers):
+        return []
+    return [
+        _finding(
+            "issuer_unreachable",
+            "warning",
+            "This node has no contact with an issuer of its organisation. Unless a relay reaches "
+            "one, its record expires within a day, and its writes then stop.",
+            "Start the issuer's node, or make this node a standby: `hive org standby --dir DIR`.",
+            listed_names(labels[issuer] for issuer in issuers),
         )
     ]
 

@@ -17,6 +17,7 @@ _CONSEQUENCES: Final = (
     refusals.NO_LEASE.code,
     refusals.SEAL_UNKNOWN.code,
     "alone",
+    "node_removed",
     "org_ending",
     "root_ending",
 )

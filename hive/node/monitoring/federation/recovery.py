@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shlex
+from itertools import islice
 
 from hive.federation.file import current_orgs, holds_root
 from hive.memory.deltas.delta import Kind
@@ -133,10 +134,13 @@ def void_record_findings(node: Node) -> list[View]:
     ]
 
 
-def cut_off_findings(node: Node) -> list[View]:
-    """A warning while acknowledged writes or forgets are beyond a seal."""
+def cut_off_findings(node: Node, count_max: int | None = None) -> list[View]:
+    """A warning while acknowledged writes or forgets are beyond a seal.
+
+    It reads at most `count_max` cut-off entries.
+    """
     history = node.history
-    kept = list(filter(history.awaits_restore, all_cut_offs(node.store)))
+    kept = list(filter(history.awaits_restore, islice(all_cut_offs(node.store), count_max)))
     writes = [each for each in kept if each.delta.header.kind != Kind.FORGET]
     forgets = [each for each in kept if history.open_targets(each.delta)]
     if not (writes or forgets):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from contextlib import suppress
 from typing import TYPE_CHECKING, Final
 
 import trio
@@ -35,14 +36,15 @@ def embedder_status(node: Node) -> View:
     }
 
 
-async def embedder_findings(node: Node) -> list[View]:
+async def try_model(node: Node) -> None:
     """Tries an endpoint or a folder's model. A built-in model is not downloaded for this."""
-    failure = node.storage.vectoriser.failure
-    if failure is None and node.settings.embedder in CUSTOM:
-        try:
+    if node.storage.vectoriser.failure is None and node.settings.embedder in CUSTOM:
+        with suppress(ModelUnavailable):  # the vectoriser logs it, and keeps it as its `failure`
             await node.storage.vectoriser.check()
-        except ModelUnavailable as error:
-            failure = error
+
+
+def findings(node: Node) -> list[View]:
+    failure = node.storage.vectoriser.failure
     if failure is None:
         return []
     return [

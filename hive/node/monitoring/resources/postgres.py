@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from hive.errors import ConfigError
+from hive.node.monitoring.findings import READS, sentence, stopping
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.store.postgres.progress import is_attached
+from hive.store.postgres.progress import CopyPaused, is_attached
 
 
 def status(node: Node) -> View | None:
@@ -21,6 +22,14 @@ def status(node: Node) -> View | None:
     }
 
 
+def stops_reads(node: Node) -> bool:
+    """Whether the search index is in a database that cannot be used."""
+    follower = node.storage.postgres
+    if follower is None or not follower.searches:
+        return False
+    return follower.failure is not None and not isinstance(follower.failure, CopyPaused)
+
+
 def findings(node: Node) -> list[View]:
     """Warnings while the database cannot be used or erased."""
     failure = node.storage.postgres.failure if node.storage.postgres else None
@@ -32,7 +41,10 @@ def findings(node: Node) -> list[View]:
     found = []
     if failure is not None:
         cause = "Postgres is not receiving this node's writes and erasures."
-        found.append(_finding("postgres_failed", "warning", cause, failure.hint, str(failure)))
+        finding = _finding("postgres_failed", "warning", cause, failure.hint, str(failure))
+        if stops_reads(node):
+            finding = stopping({**finding, "cause": f"{cause} Searches and listings fail."}, READS)
+        found.append(finding)
     if node.storage.postgres is None:
         return found
     from hive.store.postgres.database import OWNER_HINT
@@ -50,6 +62,6 @@ def _finding(code: str, severity: str, cause: str, hint: str, detail: str) -> Vi
         "step": 13,
         "severity": severity,
         "cause": cause,
-        "remedy": f"{hint[:1].upper()}{hint[1:]}.",
+        "remedy": sentence(hint),
         "detail": detail,
     }

@@ -1,32 +1,59 @@
-"""Reports searches that fail, and a search index that is over its limit."""
+"""Reports indexes that fail, and a search index that is near or over its limit."""
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Final
 
 import trio
 
 from hive.errors import HiveError
 from hive.node.config import MIB
+from hive.node.monitoring.findings import READS, sentence, stopping, warning
+from hive.node.monitoring.resources import postgres
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.wire.clock import iso_time
 
+FILLING_PERCENT: Final = 80
 TRIAL_S_MAX: Final = 3
 """An index that takes longer is still catching up, which is no failure."""
 
 
-async def trial_findings(node: Node) -> list[View]:
-    """Tries a search in the embedded index. Postgres has findings of its own."""
-    if not node.indexer.is_local:
-        return _past_findings(node)
+async def try_search(node: Node) -> None:
+    """Searches the index and records the outcome, unless Postgres is known to be down."""
+    if postgres.stops_reads(node):
+        return
     try:
         with trio.move_on_after(TRIAL_S_MAX):
-            await node.indexer.search("trial", (node.settings.namespace,), 1, is_exact=False)
+            if node.indexer.is_local:
+                await node.indexer.search("trial", (node.settings.namespace,), 1, is_exact=False)
+            elif not node.indexer.pass_failure:
+                return  # the follower checks Postgres every second
             await node.indexer.catch_up()
+            node.indexer.pass_failure = None
     except (HiveError, OSError) as error:
-        return [_failure_finding(node, error)]
-    return _size_findings(node) + _past_findings(node)
+        node.indexer.note_failure(error)
+
+
+def outage_findings(node: Node) -> list[View]:
+    """Reads go on if an open, embedded index only lacks a partner's rows or cannot be saved."""
+    indexer = node.indexer
+    if indexer.pass_failure is None or postgres.stops_reads(node):
+        return []
+    cause = "Searches fail or are incomplete in some or all namespaces."
+    found = _failure_finding("search_failing", cause, indexer.pass_failure, node.home.recall)
+    is_full = node.own.org in node.storage.index_shares.refused
+    is_usable = indexer.is_local and indexer.is_open and not is_full
+    return [found if is_usable else stopping(found, READS)]
+
+
+def findings(node: Node) -> list[View]:
+    found = [] if node.indexer.pass_failure else _size_findings(node) + _past_findings(node)
+    if failure := node.graph.pass_failure:
+        cause = "The graph index cannot be updated, so reads of links, keys and versions may fail."
+        found.append(_failure_finding("graph_index_failing", cause, failure, node.home.graph))
+    return found
 
 
 def _past_findings(node: Node) -> list[View]:
@@ -45,23 +72,22 @@ def _past_findings(node: Node) -> list[View]:
     ]
 
 
-def _failure_finding(node: Node, error: Exception) -> View:
-    hint = error.hint if isinstance(error, HiveError) else ""
-    hint = hint or f"stop the node and delete {node.home.recall} to have the index rebuilt"
-    return {
-        "code": "search_failing",
-        "step": -1,
-        "severity": "warning",
-        "cause": "Searches fail or are incomplete in some or all namespaces.",
-        "remedy": f"{hint[0].upper()}{hint[1:]}.",
-        "detail": str(error),
-    }
+def _failure_finding(code: str, cause: str, error: HiveError, folder: Path) -> View:
+    hint = error.hint or f"stop the node and delete {folder} to have the index rebuilt"
+    return warning(code, cause, sentence(hint), str(error))
 
 
 def _size_findings(node: Node) -> list[View]:
     size_mib = node.indexer.size_bytes / MIB
-    if size_mib <= node.settings.search_memory_mib_max:
-        return []
+    limit_mib = node.settings.search_limit_mib
+    remedy = "Raise `search_memory_mib_max` in config.toml and restart the node."
+    detail = f"{size_mib:.1f} of {limit_mib} MiB"
+    if size_mib <= limit_mib:
+        own_mib = node.storage.index_shares.org_bytes[node.own.org] / MIB
+        if 100 * own_mib < FILLING_PERCENT * limit_mib:
+            return []
+        cause = "This organisation's memories nearly fill the search index. Then searches fail."
+        return [warning("search_index_filling", cause, remedy, detail)]
     return [
         {
             "code": "search_index_over_limit",
@@ -69,7 +95,7 @@ def _size_findings(node: Node) -> list[View]:
             "severity": "warning",
             "cause": "The search index uses more memory than its limit. This organisation's "
             "memories are still added, until they alone reach the limit.",
-            "remedy": "Raise `search_memory_mib_max` in config.toml and restart the node.",
-            "detail": f"{size_mib:.1f} of {node.settings.search_memory_mib_max} MiB",
+            "remedy": remedy,
+            "detail": detail,
         }
     ]

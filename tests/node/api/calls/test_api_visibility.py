@@ -64,6 +64,9 @@ class WorldLink:
     def __init__(self, world, node):
         self.world, self.node, self.is_down = world, node, False
 
+    async def is_ready(self, for_reads):
+        return None
+
     async def call(self, verb, arguments):
         if self.is_down:
             raise NotSent("down")

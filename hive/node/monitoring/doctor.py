@@ -1,0 +1,75 @@
+"""The report of `hive doctor`: the findings of `health` after fresh trials, and full scans."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+import trio
+
+from hive.node.monitoring import (
+    health,
+    network_checks,
+)
+from hive.node.monitoring.federation import (
+    membership,
+    recovery,
+)
+from hive.node.monitoring.findings import from_reason
+from hive.node.monitoring.refused_writes import write_findings
+from hive.node.monitoring.resources import (
+    disk,
+    embedder,
+    search,
+    store,
+)
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.protocol import refusals
+
+_SEVERITIES: Final = ("error", "warning", "info")
+
+
+async def diagnose(node: Node) -> View:
+    """Every finding, worst first."""
+    await search.try_search(node)
+    await embedder.try_model(node)
+    await trio.to_thread.run_sync(disk.try_write, node)
+    common = health.common_findings(node, write_findings(node))
+    return await trio.to_thread.run_sync(_report, node, common)
+
+
+def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
+    """A blocking `diagnose`, which tries neither the index nor the embedder.
+
+    A caller in a worker thread passes the result of `write_findings` as `on_writes`.
+    """
+    disk.try_write(node)
+    on_writes = write_findings(node) if on_writes is None else on_writes
+    return _report(node, health.common_findings(node, on_writes))
+
+
+def _report(node: Node, common: Sequence[View]) -> View:
+    findings = [
+        *common,
+        *store.scan_findings(node),
+        *node.facades.diagnostics.holder_findings(),
+        *recovery.cut_off_findings(node),
+        *_past_refusals(node),
+    ]
+    findings = membership.with_findings(node, findings)
+    findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
+    refuses = any(
+        finding["severity"] == "error" and finding["code"] != "inconsistent" for finding in findings
+    )
+    report = {"refuses_writes": refuses, "findings": findings}
+    return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
+
+
+def _past_refusals(node: Node) -> list[View]:
+    routine = refusals.DUPLICATE, refusals.CHAIN_UNKNOWN  # every new node meets both
+    return [
+        from_reason("info", reason, f"{count} times since this process started")
+        for code, reason in refusals.REASONS.items()
+        if (count := node.metrics.refused[code]) and reason not in routine
+    ]

@@ -1,0 +1,197 @@
+"""The one definition of a node's health: its findings. Call these on the event loop.
+
+Each reader gets as many of them as it can afford, and each set includes the one before:
+
+- `outages` are the findings that stop reads or writes. `/readyz` and `hive_ready` follow them, and
+  load balancers and clients with several URLs follow `/readyz`.
+- `findings` are all that need no scan of the store. Each is a sample of `hive_health_findings`,
+  on which the shipped alerts fire.
+- `hive.node.monitoring.doctor` adds the scans, and checks every agent.
+
+The checks only read what the node has recorded, so a dependency that hangs cannot block them. The
+Postgres follower and the device monitor poll; `retry_disk` and `watch_endpoint` cover the rest.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Final
+
+import trio
+
+from hive.node import clocks
+from hive.node.hosts import capture_failures
+from hive.node.monitoring import (
+    backlog,
+    coordination,
+    network_checks,
+    outbox,
+    progress,
+    projects,
+)
+from hive.node.monitoring.federation import (
+    clones,
+    expiry,
+    fleet,
+    membership,
+    partners,
+    policy_checks,
+    recovery,
+    renewals,
+    seals,
+)
+from hive.node.monitoring.findings import READS, WRITES, stopping, warning
+from hive.node.monitoring.refused_writes import write_findings
+from hive.node.monitoring.resources import (
+    connections,
+    custody,
+    disk,
+    embedder,
+    erasure,
+    postgres,
+    search,
+    shares,
+    store,
+)
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.wire.clock import SECOND_US
+
+DEPENDENCIES: Final[Mapping[str, tuple[str, ...]]] = {
+    "disk": ("disk_low", "disk_full", "store_failed"),
+    "embedder": ("embedder_unavailable",),
+    "issuer": ("issuer_unreachable", "not_fresh", "renewal_overdue"),
+    "key_device": ("custody_locked", "custody_token_expiring", "custody_unavailable"),
+    "postgres": ("postgres_cannot_erase", "postgres_failed"),
+    "voters": ("no_lease", "voter_lost"),
+}
+"""What a node depends on, with the codes of the findings about each."""
+CUT_OFF_COUNT_MAX: Final = 256
+DISK_TRIAL_US: Final = SECOND_US
+ENDPOINT_TRIAL_US: Final = 60 * SECOND_US
+
+
+def outages(node: Node, *, for_reads: bool = False) -> list[View]:
+    """The findings that make the node not ready; with `for_reads`, only those that stop reads."""
+    found = _read_checks(node)
+    if not for_reads:
+        found += write_findings(node, namespace_count_max=1, all_agents=False)
+        found += _storage_checks(node)
+    return [finding for finding in found if "stops" in finding]
+
+
+def is_ready(node: Node) -> bool:
+    """Whether the node serves both reads and writes."""
+    return not outages(node)
+
+
+def is_ready_for_reads(node: Node) -> bool:
+    return not outages(node, for_reads=True)
+
+
+def findings(node: Node) -> list[View]:
+    """What a scrape reports. Where `hive doctor` scans, this has a bounded check instead."""
+    found = [
+        *common_findings(node, write_findings(node, all_agents=False)),
+        *store.known_damage_findings(node),
+        *node.facades.diagnostics.fork_findings(),
+        *recovery.cut_off_findings(node, CUT_OFF_COUNT_MAX),
+    ]
+    return membership.with_findings(node, found)
+
+
+def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
+    """The checks of both a scrape and `hive doctor`. A new check belongs here."""
+    now_ms = clocks.read().wall_us // 1_000
+    on_reads = _read_checks(node)
+    if not fleet.has_looked(node):  # a first catch-up is expected in a node's first seconds
+        on_reads = [finding for finding in on_reads if finding["code"] != "first_catch_up"]
+    return [
+        *expiry.ending_findings(node, now_ms),
+*expiry.overdue_findings(node, now_ms),
+        *on_writes,
+        *partners.findings(node),
+        *renewals.findings(node, now_ms),
+        *_storage_checks(node),
+        *on_reads,
+        *disk.space_findings(node),
+        *shares.findings(node),
+        *connections.findings(node),
+        *erasure.findings(node),
+        *custody.findings(node),
+        *policy_checks.findings(node),
+        *policy_checks.held_findings(node),
+        *clones.findings(node),
+        *recovery.clock_findings(node),
+        *recovery.revocation_findings(node),
+        *recovery.contact_findings(node),
+        *projects.findings(node),
+        *recovery.void_record_findings(node),
+        *seals.findings(node),
+        *network_checks.findings(node),
+        *_defect_findings(node),
+        *search.findings(node),
+        *backlog.findings(node),
+        *embedder.findings(node),
+        *outbox.findings(node),
+        *progress.findings(node),
+        *fleet.findings(node),
+        *capture_failures.findings(node.home.path),
+        *coordination.findings(node),
+    ]
+
+
+async def retry_disk(node: Node) -> None:
+    """Tries a failed disk again. A node that is not ready may get no write that would do so."""
+    if node.store.write_failure and _take_trial(node, "disk", DISK_TRIAL_US):
+        await trio.to_thread.run_sync(disk.try_write, node)
+
+
+def watch_endpoint(node: Node) -> None:
+    """Tries the embeddings endpoint in the background, so that an idle node notices its outage.
+
+    Only scrapes call this: a node that nobody monitors should not pay for requests.
+    """
+    is_watched = node.address is not None and node.storage.embedding.is_remote
+    if is_watched and _take_trial(node, "embedder", ENDPOINT_TRIAL_US):
+        node.nursery.start_soon(embedder.try_model, node)
+
+
+def _take_trial(node: Node, dependency: str, interval_us: int) -> bool:
+    now_us = clocks.read().monotonic_us
+    if now_us < node.metrics.next_trial_us.get(dependency, 0):
+        return False
+    node.metrics.next_trial_us[dependency] = now_us + interval_us
+    return True
+
+
+def _read_checks(node: Node) -> list[View]:
+    """The checks that can stop reads."""
+    found = [*fleet.outage_findings(node), *postgres.findings(node), *search.outage_findings(node)]
+    if node.stop.is_set():
+        finding = warning("stopping", "This node is stopping.", "Use another node.")
+        found.append(stopping(finding, READS, WRITES))
+    return found
+
+
+def _storage_checks(node: Node) -> list[View]:
+    return store.size_findings(node) + disk.outage_findings(node)
+
+
+def _defect_findings(node: Node) -> list[View]:
+    count = node.metrics.counts["events_failed"]
+    if not count:
+        return []
+    return [
+        {
+            "code": "defect",
+            "step": 0,
+            "severity": "warning",
+            "cause": (
+                "An internal error occurred while handling a peer message or a user request; the "
+                "node kept running."
+            ),
+            "remedy": "Report the `event_failed` lines in the node's log, and restart the node.",
+            "detail": f"{count} times since this process started",
+        }
+    ]

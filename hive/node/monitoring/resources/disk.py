@@ -1,0 +1,62 @@
+"""Findings about the home's volume: failed commits, and too little free space."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.errors import StoreError
+from hive.memory.deltas.delta import DELTA_BYTES_MAX
+from hive.node.config import MIB
+from hive.node.monitoring.findings import WRITES, from_reason, sentence, stopping, warning
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.protocol import refusals
+from hive.protocol.ports import PutMeta
+from hive.store.lmdb import read_only
+from hive.store.lmdb.erasure.rewrite import spare_bytes
+
+TRIAL_META: Final = "trial"
+LOW_PERCENT: Final = 5
+LOW_BYTES_MAX: Final = 1_024 * MIB
+"""On a large volume, `LOW_PERCENT` would be far more than a small store needs."""
+_REMEDY: Final = "Free space on the home's volume, or enlarge it."
+
+
+def try_write(node: Node) -> None:
+    """Writes a value of the largest delta size, empties it, and records the outcome. Blocks."""
+    try:
+        if node.store.is_read_only:
+            raise read_only.refusal()
+        for value in (bytes(DELTA_BYTES_MAX), b""):
+            node.store.apply([PutMeta(TRIAL_META, value)])
+    except StoreError as error:
+        node.store.write_failure = error
+    else:
+        node.store.write_failure = None
+
+
+def outage_findings(node: Node) -> list[View]:
+    """A full volume counts even while some commits still fit into the store's free pages."""
+    if error := node.store.write_failure:
+        found = from_reason("error", refusals.STORE_FAILED, str(error))
+        return [stopping({**found, "remedy": sentence(error.hint)}, WRITES)]
+    free_bytes = node.store.volume_space().free_bytes
+    if free_bytes >= DELTA_BYTES_MAX:
+        return []
+    cause = "The disk is full, so writes fail as soon as the store has to grow."
+    found = warning("disk_full", cause, _REMEDY, f"{free_bytes} bytes free")
+    return [stopping({**found, "severity": "error"}, WRITES)]
+
+
+def space_findings(node: Node) -> list[View]:
+    """Warns before an erasure pass fails. A pass copies the store and the indexes."""
+    size_bytes, free_bytes = node.store.volume_space()
+    store_bytes = node.store.usage().bytes_used
+    index_bytes = node.indexer.size_bytes + node.graph.size_bytes
+    pass_bytes = store_bytes + spare_bytes(store_bytes) + index_bytes
+    wanted_bytes = max(pass_bytes, min(LOW_BYTES_MAX, size_bytes * LOW_PERCENT // 100))
+    if free_bytes >= wanted_bytes or outage_findings(node):
+        return []
+    cause = "The disk is nearly full. Erasure passes fail first, and then writes."
+    detail = f"{free_bytes / MIB:,.1f} MiB free; keep at least {wanted_bytes / MIB:,.1f} MiB free"
+    return [warning("disk_low", cause, _REMEDY, detail)]

@@ -1,0 +1,109 @@
+"""Findings about the store's size and contents."""
+
+from __future__ import annotations
+
+from hive.node.monitoring.findings import WRITES, from_reason, stopping
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.protocol import refusals
+from hive.protocol.persistence.damage import damaged_records
+from hive.store.lmdb.consistency import Finding, check
+from hive.store.lmdb.reindex import UNREADABLE
+
+
+def size_findings(node: Node) -> list[View]:
+    usage = node.store.usage()
+    if usage.is_full:
+        found = from_reason("error", refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
+        return [stopping(found, WRITES)]
+    if usage.is_warning:
+        detail = f"{usage.bytes_used * 100 // usage.bytes_max} % used"
+        return [from_reason("warning", refusals.STORE_FULL, detail)]
+    return []
+
+
+def known_damage_findings(node: Node) -> list[View]:
+    """Reports the corrupt entries that reads and background scrubbing have met."""
+    count = node.store.damaged_count
+    return [_damage_finding(f"{count} found")] if count else []
+
+
+def scan_findings(node: Node) -> list[View]:
+    """Reads the whole store. Call it in a worker thread."""
+    found = _residency_findings(node) + _replaced_store_findings(node)
+    try:
+        disagreeing = check(node.store)
+        records = damaged_records(node.store, node.federation)
+    except UNREADABLE as error:
+        disagreeing, records = (Finding("index", f"it does not decode: {error}"),), {}
+    if disagreeing or records:
+        node.storage.scrubber.request()
+    faults = [each.text for each in disagreeing if each.table == "log"]
+    faults += [f"trust record {id.hex()}" for id in records]
+    if faults:
+        found.append(_damage_finding(f"{len(faults)} found, the first: {faults[0]}"))
+    found += [
+        {
+            "code": "inconsistent",
+            "step": 13,
+            "severity": "error",
+            "cause": f"The table {each.table} is inconsistent with the log.",
+            "remedy": "Run `hive repair`.",
+            "detail": each.text,
+        }
+        for each in disagreeing[:10]
+        if each.table != "log"
+    ]
+    return found
+
+
+def _damage_finding(detail: str) -> View:
+    """Corrupt entries are skipped, while the rest of the store stays usable."""
+    return {
+        "code": "damaged_entries",
+        "step": 13,
+        "severity": "warning",
+        "cause": "Some log entries are corrupted on disk and are being skipped.",
+        "remedy": "Run `hive repair`, and check the disk.",
+        "detail": detail,
+    }
+
+
+def _residency_findings(node: Node) -> list[View]:
+    """Reports stored namespaces that a later residency rule forbids on this node."""
+    outside = [n for n in node.store.namespaces() if not node.access.may_reside(node.own.peer, n)]
+    if not outside:
+        return []
+    return [
+        {
+            "code": "held_outside_residency",
+            "step": 5,
+            "severity": "warning",
+            "cause": (
+                "This store holds data that is restricted to other regions; recall excludes it."
+            ),
+            "remedy": "Under a policy it is handed over and erased: see `hive status`. Otherwise "
+            "run `hive policy propose --from-settings`, or replace this node.",
+            "detail": ", ".join(outside[:8]),
+        }
+    ]
+
+
+def _replaced_store_findings(node: Node) -> list[View]:
+    """Reports stores that a restore set aside, since they may still hold forgotten text."""
+    replaced = node.home.replaced_stores
+    if not replaced:
+        return []
+    return [
+        {
+            "code": "replaced_stores",
+            "step": 13,
+            "severity": "warning",
+            "cause": (
+                "A restore, a move or an interrupted backup left data in this home that forgets "
+                "do not reach."
+            ),
+            "remedy": "Remove these paths when you no longer need them.",
+            "detail": ", ".join(map(str, replaced)),
+        }
+    ]
