@@ -46,6 +46,13 @@ def test_a_stopped_node_does_not_look_healthy(laptop):
     assert {"hive_up 0", "hive_ready 0", "hive_freshness_age_seconds -1.0"} <= set(lines)
 
 
+def test_the_command_prints_no_metric_that_a_textfile_collector_has_itself(laptop):
+    lines = laptop.type("metrics", "--prometheus").stdout.splitlines()
+    names = {line.split()[2 if line.startswith("#") else 0] for line in lines}
+    assert "hive_process_resident_memory_bytes" in names
+    assert all(name.startswith("hive_") for name in names)
+
+
 @pytest.mark.slow
 def test_promtool_accepts_the_rules_and_each_alert_fires():
     output(tool("promtool"), "check", "rules", DEPLOY / "alerts.yml")

@@ -162,7 +162,10 @@ def test_broken_tables_of_0_7_are_repaired_and_0_7_still_uses_them(release, url,
 
 
 def test_a_client_leaves_a_node_without_postgres_at_its_first_failed_read(server, url, tmp_path):
-    with serving(tmp_path / "first", postgres_url=url) as first, serving(tmp_path / "second") as second:
+    with (
+        serving(tmp_path / "first", postgres_url=url) as first,
+        serving(tmp_path / "second") as second,
+    ):
         second.operator.remember("on the second node")
         await_texts(first)
         with connect({first.url: first.token, second.url: second.token}) as client:

@@ -108,7 +108,7 @@ def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
         on_reads = [finding for finding in on_reads if finding["code"] != "first_catch_up"]
     return [
         *expiry.ending_findings(node, now_ms),
-*expiry.overdue_findings(node, now_ms),
+        *expiry.overdue_findings(node, now_ms),
         *on_writes,
         *partners.findings(node),
         *renewals.findings(node, now_ms),
