@@ -29,7 +29,7 @@ def warning(code: str, cause: str, remedy: str, detail: str = "") -> View:
 
 def stopping(finding: View, *calls: str) -> View:
     """Marks a finding as the reason why `READS` or `WRITES` fail on this node."""
-    return {**finding, "stops": list(calls)}
+    return {**finding, "stops": [*finding.get("stops", ()), *calls]}
 
 
 def sentence(hint: str) -> str:

@@ -106,6 +106,8 @@ def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
     on_reads = _read_checks(node)
     if not fleet.has_looked(node):  # a first catch-up is expected in a node's first seconds
         on_reads = [finding for finding in on_reads if finding["code"] != "first_catch_up"]
+    if any(READS in finding.get("stops", ()) for finding in on_writes):  # `revoked` says more
+        on_reads = [finding for finding in on_reads if finding["code"] != "node_removed"]
     return [
         *expiry.ending_findings(node, now_ms),
         *expiry.overdue_findings(node, now_ms),

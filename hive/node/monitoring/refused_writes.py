@@ -9,7 +9,8 @@ from typing import Final
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
 from hive.node.monitoring import writes
-from hive.node.monitoring.findings import WRITES, from_reason, sentence, stopping
+from hive.node.monitoring.federation.fleet import is_removed
+from hive.node.monitoring.findings import READS, WRITES, from_reason, sentence, stopping
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol import refusals
@@ -52,7 +53,8 @@ def write_findings(
     if node.records.live_chain(node.own.record, now) is None:
         expired_agent = replace(expired_agent, remedy=refusals.RENEW_NODE_FIRST)
         reason = _ended_by(node, node.own.record, refusals.WRITER_NOT_VALID)
-        found.append(from_reason("error", reason, f"the node {node.own.name}"))
+        finding = from_reason("error", reason, f"the node {node.own.name}")
+        found.append(stopping(finding, READS) if is_removed(node) else finding)
     if node.is_copy and not node.store.is_read_only:
         found.append(from_reason("error", writes.COPIED_STORE, ""))
     found = [
