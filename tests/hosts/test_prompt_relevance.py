@@ -3,6 +3,7 @@
 import pytest
 
 from hive.search.ranking.relevance import SCORE_MIN, Candidate, matches
+from tests.hosts.prompt_quality import measure
 
 SUMMARY = """Overview of the warehouse service, which reserves stock and prints shipping labels.
 - Added retry limits
@@ -32,3 +33,14 @@ GERMAN = (
 )
 def test_one_common_word_does_not_make_a_strong_hit_relevant(text, prompt, is_relevant):
     assert bool(matches(prompt, [Candidate("", text, True)], SCORE_MIN)) == is_relevant
+
+
+@pytest.mark.slow
+def test_minilm_serves_a_task_that_shares_no_word_with_its_memory(tmp_path):
+    pytest.importorskip("onnxruntime")
+    pairs = [
+        ("Pictures are resized before they are stored.", "shrink the images when saving them"),
+        ("", "What is the capital of Peru?"),
+    ]
+    found = measure(tmp_path / "home", "minilm", pairs)
+    assert (found["served_count"], found["noisy_count"]) == (1, 0)

@@ -10,6 +10,8 @@ therefore compared with the other hits, in two ways that are added:
 It must also share a word with the prompt. The vectors are always the default model's, so that the
 threshold holds with any embedder. For a prompt in a language that this model lacks, strong hits are
 relevant. For an English prompt, a strong hit in such a language must reach the score by its words.
+
+With the embedder `minilm`, the first hits are also relevant if that model alone finds them close.
 """
 
 from __future__ import annotations
@@ -20,6 +22,8 @@ from collections import Counter
 from collections.abc import Sequence
 from functools import cache
 from typing import Final, NamedTuple
+
+import numpy as np
 
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
@@ -43,6 +47,9 @@ ITEM_COUNT_MAX: Final = 3
 ITEM_WORD_COUNT: Final = 9
 MISSING_WORD_PENALTY: Final = 0.05
 """For each word that an item has fewer. One word dominates both cosines of a short item."""
+MINILM_HIT_COUNT: Final = 3
+"""Each costs a run of the model, and the recall has already ranked them with it."""
+MINILM_COSINE_MIN: Final = 0.5
 
 _SENTENCE_END: Final = re.compile(r"\n|(?<=[.?!:])\s")
 _BULLET: Final = r"(?:[-*+•]|\d{1,3}[.)])[ \t]"
@@ -111,6 +118,17 @@ def matches(query: str, candidates: Sequence[Candidate], score_min: float) -> li
             if is_other_language or overlap >= score_min:
                 found.append(Match(0, at, ""))
     return found
+
+
+def minilm_matches(query: bytes, vectors: Sequence[bytes]) -> list[Match]:
+    """The vectors that are close to the query's. A text that the model cannot read has none."""
+    wanted = np.frombuffer(query, np.int8) / VECTOR_LENGTH**2
+    margins = {
+        position: float(np.frombuffer(vector, np.int8) @ wanted) - MINILM_COSINE_MIN
+        for position, vector in enumerate(vectors)
+        if query and vector
+    }
+    return [Match(margin, position, "") for position, margin in margins.items() if margin >= 0]
 
 
 def _words(text: str) -> set[int]:
