@@ -102,8 +102,11 @@ async def _open_graph(node: OnlineNode) -> None:
         node.log.write("error", "graph_index_failed", reason=str(error), hint=error.hint)
 
 
-def _file_sizes(folder: Path) -> Iterator[int]:
-    for parent, _, names in os.walk(folder):
-        for name in names:
+def _file_sizes(folder: Path | str) -> Iterator[int]:
+    with suppress(OSError), os.scandir(folder) as entries:  # an index may not exist yet
+        for entry in entries:
             with suppress(OSError):  # another thread may just have replaced the file
-                yield Path(parent, name).stat().st_size
+                if entry.is_dir(follow_symlinks=False):
+                    yield from _file_sizes(entry.path)
+                elif entry.is_file():
+                    yield entry.stat().st_size
