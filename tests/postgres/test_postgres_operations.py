@@ -17,7 +17,7 @@ from tests.cli.shell import Laptop
 from tests.compatibility.release import eventually
 from tests.postgres.postgres_world import is_in_files, sql
 
-pytestmark = pytest.mark.slow
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("forked_nodes")]
 psycopg = pytest.importorskip("psycopg")
 database = pytest.importorskip("hive.store.postgres.database")
 SECRET = "ZEBRASECRET is the gate code"

@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.cli.shell import Laptop
+
 HIVE = (sys.executable, "-P", "-m", "hive.cli")
 TIMEOUT_S = 60
 
@@ -34,9 +36,9 @@ def typed(home: Path, *words: str, folder: Path | None = None) -> subprocess.Com
 @pytest.fixture
 def home(tmp_path: Path) -> Iterator[Path]:
     home = tmp_path / "home"
-    assert typed(home, "init", "--upgraded", "--listen", "127.0.0.1:0").returncode == 0
+    Laptop(home).ask("init", "--upgraded", "--listen", "127.0.0.1:0")
     yield home
-    typed(home, "down")
+    Laptop(home).type("down")
 
 
 def process_of(home: Path) -> int:
