@@ -12,8 +12,8 @@ from hive.memory.queries.ranking import Candidate
 from hive.memory.queries.where import flatten
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.index import SearchIndex
+from hive.search.merging import merge, merged_page
 from hive.search.ranking.folding import subject_of
-from hive.search.ranking.merging import merge, merged_page
 from hive.search.ranking.page import build_page
 from tests.search.test_search_queries import EMBEDDER, FILLER, Memories, backend  # noqa: F401
 

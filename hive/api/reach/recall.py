@@ -20,7 +20,7 @@ from hive.protocol.reach.kinds import WhereQuestion
 from hive.protocol.recall import select_hits
 from hive.search.backend import EXTRA_COUNT_MAX, Entry, Query, Role
 from hive.search.entries import entry_of
-from hive.search.ranking.merging import depth_for, merged_page
+from hive.search.merging import depth_for, merged_page
 from hive.wire.ids import RecordId
 
 

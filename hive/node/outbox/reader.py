@@ -25,7 +25,7 @@ from hive.protocol.commands import Hit, Recall, Recalled
 from hive.protocol.policy.queued_writes import Queued
 from hive.search.backend import Query, key_order, key_order_end
 from hive.search.entries import entry_of
-from hive.search.ranking.merging import merge
+from hive.search.merging import merge
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import DeltaId, RecordId
 

@@ -18,7 +18,7 @@ from hive.memory.queries.ranking import Candidate
 from hive.search.backend import Entry, Query
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex
-from hive.search.ranking.merging import depth_for, merge
+from hive.search.merging import depth_for, merge
 from hive.testbed.docstrings import docstrings
 
 from .quality import CUTOFF, known_items
