@@ -48,8 +48,8 @@ def enact(host, source):
     eventually(lambda: host.call("policy_action", id=id)["state"] == "active")
 
 
-def write(host, namespace):
-    return host.call("remember", text="an otter", namespace=namespace)["id"]
+def write(host, namespace, **options):
+    return host.call("remember", text="an otter", namespace=namespace, **options)["id"]
 
 
 def recalled(host, prefix, **options):
@@ -74,7 +74,7 @@ def test_eu_data_leaves_the_us_and_does_not_return(hosts):
 
 def test_healthcare_needs_the_assertion_in_every_region(hosts):
     enact(hosts["acme-1"], example("healthcare"))
-    id = write(hosts["acme-1"], "acme/healthcare/patients")
+    id = write(hosts["acme-1"], "acme/healthcare/patients", agent="doctor")
     eventually(lambda: hosts.holds(hosts["acme-2"], id))
     for host in (hosts["acme-1"], hosts["acme-2"]):
         assert recalled(host, "acme/healthcare", agent="doctor") == [id]

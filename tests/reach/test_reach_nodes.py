@@ -229,9 +229,13 @@ def test_the_example_policies_hold_across_regions_and_organisations(tmp_path):
             invite = await eu.call("invite", kind="agent", name=name, capabilities=rights)
             await us.call("agent_join", invite=invite["invite"])
         health, published = "acme/healthcare/patients", "acme/published/news"
+        certified = {"actions": ["remember", "link"], "assertions": ["hipaa_compliant=true"]}
+        await eu.call("agent_issue", name="nurse", capabilities=[{"prefix": "acme", **certified}])
         for space in (health, published, "acme/eu/customers", "acme/notes"):
-            await write(eu, space)
-            await eu.call("link", subject="A", relation="in", object=space, namespace=space)
+            await write(eu, space, agent="nurse")
+            await eu.call(
+                "link", subject="A", relation="in", object=space, namespace=space, agent="nurse"
+            )
         common = {"acme": "ok", "acme/published": "ok", "acme/eu": "residency"}
         for node, agent, readable, expected in (
             (us, "doctor", {health, published, "acme/notes"}, common | {"acme/healthcare": "ok"}),
