@@ -81,3 +81,46 @@ def test_a_repeated_request_closes_a_temporary_gap_but_not_a_narrow_interest(in_
 def test_a_kept_gap_does_not_contain_the_term():
     gap = Gap("acme/eu/bruno-meier/notes", Cause.OTHER_REGION)
     assert gap.without(Term("Bruno Meier")).prefix == "acme/eu"
+
+
+@pytest.mark.integration
+def test_a_case_remembers_an_absent_holder_until_its_entries_are_searched(in_world):
+    async def scenario(world):
+        await world.call("acme-1", "remember", text="Bruno ordered", namespace="acme")
+        world.partition("bell-1")
+        await world.call("bell-1", "remember", text="Pump seven leaks", namespace="commons")
+        await world.stop("bell-1")
+        await world.advance(30)
+        first, outstanding = await erase_and_certify(world, "acme-1", "Bruno")
+        assert "out of contact: bell-1" in str(first["warnings"])
+        assert outstanding == ["not searched: the store, holder_absent"]
+        private = await world.call("acme-1", "subject_find", term="Bruno", prefix="acme")
+        assert not private.get("warnings")
+
+        await world.stop("acme-1")
+        await world.settle()
+        issued = await world.call("acme-1", "subject_certificate", case=first["case"])
+        assert issued["outstanding"] == ["not searched: the store, arrived_later"]
+        again = await world.call("acme-1", "subject_erase", term="Bruno")
+        assert again["case"] == first["case"]
+        await world.call("acme-1", "remember", text="A later write is no gap")
+        issued = await world.call("acme-1", "subject_certificate", case=first["case"])
+        assert issued["certificate"]["is_complete"]
+        assert (await world.call("acme-1", "subject_erase", term="Bruno"))["case"] is None
+
+    in_world(scenario)
+
+
+@pytest.mark.integration
+def test_a_node_names_a_namespace_for_which_it_had_no_room(in_world):
+    async def scenario(world):
+        config.amend(world.node("acme-2").home.config_file, quota_namespace_mib_max=1)
+        await world.stop("acme-2")
+        await world.settle()
+        items = [{"text": "filler".ljust(12_000), "indexed": False}] * 90
+        await world.call("acme-1", "remember_many", items=items, namespace="acme/bulk")
+        await world.advance(5)
+        found = await world.call("acme-2", "subject_find", term="Bruno")
+        assert found["warnings"] == [Gap("acme/bulk", Cause.OVER_QUOTA).warning]
+
+    in_world(scenario)

@@ -150,6 +150,8 @@ class SharedState:
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
         self.editing = node.editing
+        self.search_marks: dict[int, bytes] = {}
+        """By subject case, the marks that `hive.api.erasure.late_entries` does not store."""
 
     def require_valid(self, node: Node, caller: Caller, now_ms: int) -> None:
         """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked."""

@@ -5,7 +5,8 @@ match a repeated request to its case, and reveal nothing once the bodies are era
 
 A pending write whose node was unreachable has no known body. Until a repeated request has checked
 it, the case keeps a short hash of the term with its action's id. It does the same for a gap in the
-scope that a repeated request on this node can close.
+scope that a repeated request on this node can close, and for a search by a node that may have been
+behind (`late_entries`).
 
 The short hash has 24 bits.
 """
@@ -20,8 +21,9 @@ from typing import Final
 import trio
 
 from hive.api.calls.call import Call
+from hive.api.erasure.late_entries import marks_of, replace_marks
 from hive.api.erasure.receipts import org_names
-from hive.api.erasure.scope_gaps import Gap, gap_with_id
+from hive.api.erasure.scope_gaps import Gap, ancestor_without, gap_with_id
 from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
@@ -112,6 +114,10 @@ async def record_case(
             for each in cases
             if not tags.isdisjoint(each.tags)
             or any(unsearched_tag(id) == kept for id, (_, kept) in each.unsearched.items())
+            or any(
+                mark.is_doubted and mark.tag == unsearched_tag(each.id)
+                for mark in marks_of(call, each.number).values()
+            )
         ]
         if not (same or matches or selection.unsearched):
             return None
@@ -135,10 +141,24 @@ async def record_case(
             case.unsearched[gap.id] = [gap.prefix, kept_tag]
         # Earlier releases refuse a field that they do not know, so empty ones are left out.
         fields = {name: value for name, value in asdict(case).items() if value != {}}
-        store.apply([PutMeta(_key(case.number), json.dumps(fields).encode())])
+        marks = _mark_writes(call, case, selection, prefix, unsearched_tag(case.id))
+        store.apply([PutMeta(_key(case.number), json.dumps(fields).encode()), *marks])
         return case
 
     return await trio.to_thread.run_sync(record)
+
+
+def _mark_writes(
+    call: Call, case: Case, selection: Selection, prefix: str, tag: str
+) -> list[PutMeta]:
+    """Replaces the marks that this search covers with its own."""
+    earlier = marks_of(call, case.number)
+    prefix = ancestor_without(selection.term, prefix)
+    marks = {name: mark for name, mark in earlier.items() if not covers_namespace(prefix, name)}
+    if selection.mark:
+        mark = selection.mark._replace(tag=tag)
+        marks[prefix] = mark.repeating(earlier[prefix]) if prefix in earlier else mark
+    return replace_marks(call, case.number, marks)
 
 
 def _matching_proposals(matches: Sequence[Match]) -> dict[str, str]:

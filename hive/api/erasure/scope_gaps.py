@@ -7,6 +7,7 @@ proves nothing, so the search warns, and the case's certificate is incomplete.
 
 from __future__ import annotations
 
+import posixpath
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -23,6 +24,9 @@ class Cause(StrEnum):
     OUTSIDE_INTEREST = "outside_interest"
     CATCHING_UP = "catching_up"
     DAMAGED = "damaged"
+    OVER_QUOTA = "over_quota"
+    HOLDER_ABSENT = "holder_absent"
+    ARRIVED_LATER = "arrived_later"
 
 
 _EXPLANATIONS: Final = {
@@ -33,6 +37,12 @@ _EXPLANATIONS: Final = {
     Cause.CATCHING_UP: "this node is still catching up; repeat the request when `hive status` "
     "shows that it has finished",
     Cause.DAMAGED: "some entries are damaged; run `hive repair`, and repeat the request",
+    Cause.OVER_QUOTA: "this node had no room for some entries; raise the limit that `hive doctor` "
+    "names, and repeat the request",
+    Cause.HOLDER_ABSENT: "a node that may have further entries is out of contact; start or retire "
+    "the absent nodes of `hive peers`",
+    Cause.ARRIVED_LATER: "entries from before the request have reached this node since; repeat "
+    "`hive subject erase`, which continues the case",
 }
 
 
@@ -47,37 +57,46 @@ class Gap(NamedTuple):
 
     @property
     def is_temporary(self) -> bool:
-        return self.cause in (Cause.CATCHING_UP, Cause.DAMAGED)
+        return self.cause not in (Cause.OTHER_REGION, Cause.OUTSIDE_INTEREST)
 
     @property
     def warning(self) -> str:
         return f"{self.prefix or 'the store'} was not fully searched: {_EXPLANATIONS[self.cause]}"
 
     def without(self, term: Term) -> Gap:
-        """The gap at the nearest ancestor whose name lacks the term, which a case must not keep."""
-        prefix = self.prefix
-        while prefix and term.is_in_namespace(prefix):
-            prefix = prefix.rpartition("/")[0]
-        return Gap(prefix, self.cause)
+        return Gap(ancestor_without(term, self.prefix), self.cause)
+
+
+def ancestor_without(term: Term, prefix: str) -> str:
+    """The prefix or its nearest ancestor whose name lacks the term, which a case must not keep."""
+    while prefix and term.is_in_namespace(prefix):
+        prefix = prefix.rpartition("/")[0]
+    return prefix
 
 
 def gap_with_id(id: str, prefix: str) -> Gap | None:
     return next((gap for cause in Cause if (gap := Gap(prefix, cause)).id == id), None)
 
 
-def scope_gaps(call: Call, prefix: str) -> list[Gap]:
-    """The gaps that are known before any entry is read."""
+def held_boundaries(call: Call, prefix: str) -> list[str]:
+    """The prefixes within the scope at which the holders or the regions can change."""
     node = call.node
     access = node.access
     boundaries = {prefix, *access.holders.prefixes(node.own.org), *access.rules.region_prefixes()}
-    held = [
+    return [
         name
         for name in sorted(boundaries)
         if name and covers_namespace(prefix, name)
         if access.is_holder(name) and not access.policies.is_retired(name)
     ]
+
+
+def scope_gaps(call: Call, prefix: str) -> list[Gap]:
+    """The gaps that are known before any entry is read."""
+    node = call.node
+    access = node.access
     gaps: list[Gap] = []
-    for name in held:
+    for name in held_boundaries(call, prefix):
         if not admits(access.rules.regions(name), node.own.region):
             cause = Cause.OTHER_REGION
         elif not _is_covered(name, node.settings.interest or ("",)):
@@ -88,6 +107,10 @@ def scope_gaps(call: Call, prefix: str) -> list[Gap]:
             gaps.append(Gap(name, cause))
     if node.networking.first_catch_up.is_pending() or access.policies.is_incomplete():
         gaps.append(Gap(prefix, Cause.CATCHING_UP))
+    refused = sorted(node.facades.statistics.over_quota_namespaces())
+    names = [name for name in refused if covers_namespace(prefix, name)]
+    if names := [name for name in names if not access.policies.is_retired(name)]:
+        gaps.append(Gap(posixpath.commonpath(names), Cause.OVER_QUOTA))
     return gaps
 
 

@@ -21,6 +21,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry
 from hive.api.cut_off.lookup import relatives_of
+from hive.api.erasure.late_entries import SearchMark, mark_search
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
@@ -92,6 +93,7 @@ class Selection:
     unsearched: list[Action] = field(default_factory=list)
     """This organisation's pending writes whose drafts could not be fetched."""
     gaps: list[Gap] = field(default_factory=list)
+    mark: SearchMark | None = None
 
     @property
     def matches(self) -> list[Match]:
@@ -101,7 +103,7 @@ class Selection:
 async def select(call: Call, term: Term, prefix: str) -> Selection:
     """Everything readable at or below a prefix that concerns the term; raises `StateError` if that
     is more than `MATCH_COUNT_MAX`."""
-    selection = Selection(term, gaps=scope_gaps(call, prefix))
+    selection = Selection(term, gaps=scope_gaps(call, prefix), mark=mark_search(call, prefix))
     # First, so that a write that is approved meanwhile is found in the store instead.
     pending = await pending_matches(call, selection, open_writes(call, prefix))
     found = await _in_scope(call, term, prefix)
@@ -410,7 +412,7 @@ def _live_count(store: LmdbStore, namespace: str, enough: int) -> int:
 
 
 async def unerasable_places(call: Call, term: Term, prefix: str) -> list[str]:
-    """Warnings about the places outside deltas that contain the term."""
+    """Warnings about the places outside deltas that contain, or may contain, the term."""
     node = call.node
     names = await paced_map(
         lambda name: name if term.is_in_namespace(name) else "", call.namespaces(prefix)
@@ -424,6 +426,10 @@ async def unerasable_places(call: Call, term: Term, prefix: str) -> list[str]:
             f"the term, or see `hive forget --namespace {name}`"
         )
         for name in islice(filter(None, names), BROAD_COUNT_MIN)
+    ]
+    found += [
+        f"{path} was not searched, and no forget reaches it: delete it once nothing is missing"
+        for path in node.home.replaced_stores
     ]
     live = node.claim_names.live(call.now_ms)
     claimed = await paced_map(lambda x: x[0] if term.is_in(x[1]) else "", live)

@@ -18,6 +18,7 @@ from hive.api.calls.strict_interest import notice_for
 from hive.api.erasure.cases import record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
+from hive.api.erasure.late_entries import late_gaps, marks_of, update_marks
 from hive.api.erasure.names import erase_names
 from hive.api.erasure.pending import as_target
 from hive.api.erasure.projects import project_warnings
@@ -55,6 +56,7 @@ from hive.memory.erasure.terms import Term
 from hive.node.approvals.pending_writes import written_by
 from hive.node.erasure.former_holders import former_holder_warnings
 from hive.node.presentation import views
+from hive.node.presentation.labels import listed_names
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import forget_of
@@ -310,6 +312,7 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     store, eraser = call.node.store, call.node.storage.eraser
     cases = await trio.to_thread.run_sync(stored_cases, store)
     found = _find("case", case, cases, lambda each: each.id)
+    marks = marks_of(call, found.number)
     ids, drafts = _ids(found.ids), []
     for action, proposal in found.proposals.items():
         if written := await written_by(store, proposal):  # it was approved before the forget came
@@ -326,7 +329,9 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     ids += [each.delta.id for each in drafts]
     sent = [await request_view(call, x) for x in await sent_requests(call, bytes.fromhex(found.id))]
     requests = [CertifiedRequest(id=x["id"], to_org=x["to_org"], state=x["state"]) for x in sent]
-    gaps = found.gaps
+    listed = {holder for rows in receipts.values() for holder in rows}
+    late = await late_gaps(call, marks, listed, wait_s)
+    gaps = found.gaps | {gap.id: gap for gap in late}
     call.warnings += [gap.warning for gap in gaps.values()]
     unsearched = [id for id in found.unsearched if id not in gaps]
     certificate = await issue_certificate(
@@ -338,6 +343,8 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
         unsearched=unsearched,
         gaps=list(gaps.values()),
     )
+    if late or certificate["is_complete"]:
+        await update_marks(call, found.number, marks, is_complete=certificate["is_complete"])
     return {"certificate": certificate, "outstanding": outstanding(certificate)}
 
 
@@ -366,6 +373,11 @@ async def _select(
     call.warnings += project_warnings(call.node, term, prefix)
     # The search itself has warned of damage.
     call.warnings += [gap.warning for gap in selection.gaps if gap.cause is not Cause.DAMAGED]
+    if selection.mark and selection.mark.absent:
+        call.warnings.append(
+            "entries that have not reached this node were not searched; out of contact: "
+            + listed_names(selection.mark.absent.values())
+        )
     if call.node.settings.strict_interest:
         call.warnings += filter(None, [notice_for(call, prefix)])
     if prefix and not (selection.groups or call.namespaces(prefix, 1)):

@@ -101,6 +101,11 @@ class Statistics:
         """The organisations whose deltas are refused, with the resource that is short."""
         return self._peer.ingress.held_back.resources()
 
+    def over_quota_namespaces(self) -> set[str]:
+        """The namespaces that lack deltas because of any quota, not only a share."""
+        refused = self._peer.ingress.held_back.refused_namespaces(self._peer.core.reader.has)
+        return refused | self.held_back_namespaces()
+
     def held_back_namespaces(self) -> set[str]:
         """The namespaces that lack deltas of those organisations. For the event loop only."""
         return self._peer.ingress.held_back.incomplete_namespaces(self._peer.core.reader.has)

@@ -106,6 +106,8 @@ class HeldBack:
         self._quotas = quotas
         self._orgs: dict[Inception, _Org] = {}
         self._reports: dict[Inception, _Report] = {}
+        self._over_limit: BoundedMap[Digest, _Tip] = BoundedMap(LOG_COUNT_MAX)
+        """The latest delta of each log that a fixed limit refused."""
 
     def resources(self) -> dict[Inception, Resource]:
         """The resource that is short, for each organisation that is held back. Thread-safe."""
@@ -116,11 +118,17 @@ class HeldBack:
         reports = self._reports.values()
         return {name for report in reports for name in report.incomplete_namespaces(is_stored)}
 
+    def refused_namespaces(self, is_stored: Callable[[DeltaId], bool]) -> set[str]:
+        """The namespaces that lack deltas because of a fixed limit, such as a namespace's size."""
+        return {tip.namespace for _, tip in self._over_limit.items() if not is_stored(tip.delta)}
+
     def refused(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
-        """Records a refusal by the quota check, if a share was the cause."""
+        """Records a refusal by the quota check. Only a share holds the organisation back."""
         size = size_of_run(run)
         resource = self._quotas.short_resource(org, run.kinds, size)
         if resource is None:
+            tip = _Tip(run.last_sequence, run.ids[-1], run.first.namespace)
+            self._over_limit.put(run.chain, tip)
             return
         report = self._reports.setdefault(org, _Report(resource, sender, BoundedMap(LOG_COUNT_MAX)))
         report.resource = resource

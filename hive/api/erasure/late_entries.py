@@ -1,0 +1,174 @@
+"""Checks, when a certificate is made, a search that ran while its node may have been behind.
+
+For example, acme-2 stores a memory about Bruno behind a partition, and acme-1 then erases Bruno.
+When the partition ends, acme-2 confirms every entry of the case, but its own memory remains.
+
+So a search leaves a `SearchMark`. The certificate has a gap while a holder that was absent is
+still away, or if an entry from before the search has arrived since. A case does not keep its term,
+so any such entry counts, and only a repeated request can search it. A complete certificate removes
+the marks.
+
+A mark has a short hash of the term, so it is stored only if the node has a reason to doubt its
+search. A partition takes some seconds to detect, so the other marks are kept in memory.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Mapping
+from typing import Final, NamedTuple
+
+import trio
+
+from hive.api.calls.call import Call
+from hive.api.erasure.requests import is_message
+from hive.api.erasure.scope_gaps import Cause, Gap, held_boundaries
+from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
+from hive.memory.reissue import first_signed_ms
+from hive.node.concurrency.waiting import until
+from hive.node.monitoring.federation import fleet
+from hive.node.monitoring.topology import state_of
+from hive.node.node import Node
+from hive.protocol.consensus.nodes.roster import RosterEntry
+from hive.protocol.ports import PutMeta, Row, StoreReader, noted
+from hive.trust.capability import covers_namespace
+
+PAGE_COUNT: Final = 1_024
+POLL_S: Final = 0.1
+
+
+class SearchMark(NamedTuple):
+    at_ms: int
+    """When the prefix was first searched. Later writes are not part of the request."""
+    row: int
+    """The store's last row before the latest search."""
+    node: str
+    """This node's inception. A restore changes it, and the numbering of the rows."""
+    absent: dict[str, str]
+    """By inception, the names of the holders that were away during every search."""
+    is_doubted: bool
+    """Whether the node lacked a link to a holder, or had something to fetch."""
+    tag: str = ""
+    """A short hash of the term, by which a repeated request finds the case."""
+
+    def repeating(self, earlier: SearchMark) -> SearchMark:
+        absent = {id: name for id, name in self.absent.items() if id in earlier.absent}
+        return self._replace(at_ms=earlier.at_ms, absent=absent)
+
+
+def mark_search(call: Call, prefix: str) -> SearchMark:
+    """Call it before the search."""
+    node = call.node
+    unlinked = _unlinked_holders(call, prefix)
+    return SearchMark(
+        at_ms=call.now_ms,
+        row=node.store.last_row(),
+        node=node.own.inception.hex(),
+        absent=_absent(node, unlinked),
+        is_doubted=bool(unlinked) or node.is_copy or _is_fetching(node),
+    )
+
+
+def _unlinked_holders(call: Call, prefix: str) -> list[RosterEntry]:
+    node = call.node
+    names = held_boundaries(call, prefix)
+    return [
+        entry
+        for entry in node.roster.entries()
+        if not entry.is_removed
+        if not node.network.is_connected(entry.peer)
+        or state_of(node, entry.peer) in ("suspect", "dead")
+        if any(
+            entry.member.org in node.access.holders.of(name)
+            and node.access.may_be_in((entry.member.region,), name)
+            for name in names
+        )
+    ]
+
+
+def _absent(node: Node, unlinked: Collection[RosterEntry]) -> dict[str, str]:
+    """A node has no link to most members of a large federation, which are not absent for that."""
+    names = {entry.member.node.hex(): entry.member.name for entry in unlinked}
+    if not node.network.connected_count:
+        return names
+    reported = {view["inception"] for view in fleet.absent(node)}
+    return {id: name for id, name in names.items() if id in reported}
+
+
+def _is_fetching(node: Node) -> bool:
+    network = node.network
+    return network.is_comparing or bool(network.catch_up()[1] or network.held_push_count())
+
+
+def _key(case_number: int) -> str:
+    return f"subject-case/marks/{case_number}"
+
+
+def marks_of(call: Call, case_number: int) -> dict[str, SearchMark]:
+    """By the prefix that was searched."""
+    unstored = call.shared.search_marks.get(case_number)
+    kept = (
+        json.loads(unstored) if unstored else noted(call.node.store, _key(case_number), json.loads)
+    )
+    return {prefix: SearchMark(*fields) for prefix, fields in (kept or {}).items()}
+
+
+def replace_marks(call: Call, case_number: int, marks: Mapping[str, SearchMark]) -> list[PutMeta]:
+    """Returns the writes for the store. Hold the editing lock until they are applied.
+
+    Marks are stored beside their case, in which earlier releases would refuse a new field.
+    """
+    key = _key(case_number)
+    encoded = json.dumps(marks).encode()
+    call.shared.search_marks.pop(case_number, None)
+    if any(mark.is_doubted for mark in marks.values()):
+        return [PutMeta(key, encoded)]
+    if marks:
+        call.shared.search_marks[case_number] = encoded
+    return [PutMeta(key, b"{}")] if call.node.store.meta(key) else []
+
+
+async def update_marks(
+    call: Call, case_number: int, checked: Mapping[str, SearchMark], *, is_complete: bool
+) -> None:
+    """Removes the marks after a complete certificate, and stores them after one with a gap."""
+    doubted = {prefix: mark._replace(is_doubted=True) for prefix, mark in checked.items()}
+    async with call.shared.editing:
+        if marks_of(call, case_number) != checked:  # a request has continued the case meanwhile
+            return
+        if writes := replace_marks(call, case_number, {} if is_complete else doubted):
+            await trio.to_thread.run_sync(call.node.store.apply, writes)
+
+
+async def late_gaps(
+    call: Call, marks: Mapping[str, SearchMark], listed: Collection[str], wait_s: int
+) -> list[Gap]:
+    """`listed` are the holders whose receipts the certificate has or waits for."""
+    node = call.node
+    if marks and not await until(lambda: not _is_fetching(node), POLL_S, wait_s):
+        return [Gap(prefix, Cause.CATCHING_UP) for prefix in marks]
+    gaps = []
+    for prefix, mark in marks.items():
+        is_restored = mark.node != node.own.inception.hex()
+        absent = _absent(node, _unlinked_holders(call, prefix))
+        if is_restored or await trio.to_thread.run_sync(_has_late_entry, node.store, prefix, mark):
+            gaps.append(Gap(prefix, Cause.ARRIVED_LATER))
+        elif any(id in absent and id not in listed for id in mark.absent):
+            gaps.append(Gap(prefix, Cause.HOLDER_ABSENT))
+    return gaps
+
+
+def _has_late_entry(store: StoreReader, prefix: str, mark: SearchMark) -> bool:
+    def is_late(delta: Delta) -> bool:
+        header = delta.header
+        if not delta.body or header.kind in (*PERMANENT_KINDS, Kind.READS):
+            return False
+        is_earlier = first_signed_ms(header) <= mark.at_ms
+        return is_earlier and covers_namespace(prefix, header.namespace) and not is_message(delta)
+
+    row = Row(mark.row)
+    while page := store.rows_after(row, PAGE_COUNT):
+        if any(is_late(held.delta) for held in page):
+            return True
+        row = Row(page[-1].row)
+    return False
