@@ -26,13 +26,22 @@ from .ceremonies import present_ms, read_founded, write_made
 
 
 def draft(
-    session: Session, action: str, directories: Sequence[Path], output: Path | None, **options: Any
+    session: Session,
+    action: str,
+    directories: Sequence[Path],
+    output: Path | None,
+    *,
+    is_confirmed: bool = True,
+    **options: Any,
 ) -> None:
     """Drafts a charter, signs it with the keys at hand, and applies or writes it."""
     # Keyrings open first: a reset must be applied before the log moves on.
     keyrings = {directory: opened(session, directory) for directory in directories}
     with session.client() as client:
         drafted = client.call("governance_draft", action=action, **options)
+        session.warn(drafted)
+        if drafted.get("warnings") and not is_confirmed and output is None:
+            session.confirm("Continue anyway?")
         file = CharterFile.read(drafted["charter"].encode())
         for directory, keyring in keyrings.items():
             file = _require_signed(file.signed_by(keyring, present_ms()), directory)

@@ -113,7 +113,7 @@ def reset(session: Session, yes: bool, **options: Any) -> None:
 
     if not yes and options["output"] is None:
         session.confirm("Replace all voters, and discard any entries that this node lacks?")
-    draft(session, "reset", **options)
+    draft(session, "reset", is_confirmed=yes, **options)
 
 
 @command(

@@ -42,7 +42,7 @@ UNREPAIRED_HINT: Final = (
     "--from",
     "backup",
     type=click.Path(path_type=Path, file_okay=False, exists=True),
-    help="Also take copies from this backup.",
+    help="Also take copies from this backup, and your organisation's writes that only it has.",
 )
 @click.option(
     "--peer",
@@ -101,7 +101,9 @@ def repair(
             found = session.call("repair", **arguments) | {"rebuilt": False, "next_steps": []}
         else:
             found = _repair_stopped(session, arguments, peers, listen, discard)
-    shown = ("checked", "damaged", "repaired", "index_faults", "remaining", "rebuilt")
+    shown = ["checked", "damaged", "repaired", "index_faults", "remaining", "rebuilt"]
+    if found.get("recovered"):
+        shown.append("recovered")
     lost = [" ".join(each.values()) for each in found["unrepaired"]]
     session.emit(found, "\n".join([outline({key: found[key] for key in shown}), *lost]))
     for step in found["next_steps"]:

@@ -111,6 +111,9 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
         in (each.name, f"{orgs.get(each.org)}/{each.name}", full_label(each.name, each.node))
         or any(id.hex().startswith(digits) for id in (each.node, each.peer))
     ]
+    # A replaced voter is still in `kept`, and usually has the name of its replacement.
+    removed = {entry.member.node for entry in node.roster.entries() if entry.is_removed}
+    found = [voter for voter in found if voter.node not in removed] or found
     # The roster has no keys, so its other nodes cannot be nominated. They make a name ambiguous.
     unmet = [
         member

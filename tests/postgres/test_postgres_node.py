@@ -332,6 +332,19 @@ def test_a_restore_continues_the_governance_log_of_a_backup(home, audited, tmp_p
     assert audited.ask("governance", "status")["generation"] == 2
 
 
+def test_a_reset_before_the_restore_keeps_the_writes_under_a_later_policy(home, audited, tmp_path):
+    audited.ask("backup", backup := str(tmp_path / "backup"))
+    policy = tmp_path / "later.toml"
+    policy.write_text('namespace = "home/trades"\nretention_days = 3650\n')
+    audited.ask("policy", "propose", str(policy), "--approve")
+    id = audited.ask("remember", "a trade", "-n", "home/trades")["id"]
+    shutil.rmtree(home.store)
+    audited.ask("restore", backup)
+    audited.ask("governance", "reset", "--yes")
+    audited.ask("postgres", "restore")
+    assert listed(audited) == {id}
+
+
 def test_no_receipt_is_given_without_the_whole_governance_log(home, audited, postgres_url):
     async def main():
         async with living(home) as node:

@@ -8,9 +8,11 @@ from typing import Annotated, Final, Literal, NotRequired, TypedDict
 
 import trio
 
+from hive.api.admin.postgres import follow_archived_log
 from hive.api.calls.arguments import Encoded
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.charters import draft_charter, find_voter, org_names
 from hive.api.governance import ARCHIVE_HINT, POLL_S, decide, propose, read_index
@@ -23,7 +25,8 @@ from hive.federation.governance_files import (
     roots_of,
 )
 from hive.node.concurrency.waiting import until
-from hive.node.presentation.labels import NodeLabels
+from hive.node.monitoring.federation.clones import absent_holders
+from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.trust import signing
 from hive.protocol.consensus.application import Probe
 from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
@@ -107,7 +110,7 @@ class ExportPage(TypedDict):
     lines: list[str]
 
 
-class Drafted(TypedDict):
+class Drafted(Warned):
     """The text of a charter file."""
 
     charter: str
@@ -269,9 +272,21 @@ async def governance_draft(
 ) -> Drafted:
     """Draft a charter for the root's holders. It is signed if this node holds a root key."""
     if action == RESET:
-        await _is_available(call)  # brings this node level with the voters that still answer
+        await _prepare_reset(call)
     file = await signing.run(draft_charter, call.node, action, voters, faults, issuers)
     return {"charter": file.to_text().decode()}
+
+
+async def _prepare_reset(call: Call) -> None:
+    """A reset drops the entries that this node lacks, so it first fetches those that it can."""
+    await follow_archived_log(call)
+    if await _is_available(call):  # brings this node level with the voters that still answer
+        return
+    if absent := absent_holders(call.node):
+        call.warnings.append(
+            f"out of contact: {listed_names(absent)}. A reset drops the policies that only they "
+            "know, and writes under those stop replicating. Start them and this node first"
+        )
 
 
 @operation(destructive=True)

@@ -2,20 +2,21 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncGenerator
+from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import refused
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
+from hive.api.cut_off.recovering import recover
 from hive.api.governance import decide
-from hive.errors import ConfigError, StateError
+from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.deltas.log import State
 from hive.node.monitoring.resources.postgres import status
 from hive.node.presentation.views import View
-from hive.protocol.commands import Import, Imported, KeepSealed
 from hive.protocol.consensus.service import RestoreLog
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped
 from hive.store.postgres.progress import ATTACHED_META, is_attached
@@ -46,8 +47,6 @@ async def postgres_restore(
 ) -> View:
     """Verify and restore the database's contents, then make this node its owner."""
     follower, node = _follower(call), call.node
-    from hive.store.postgres.mirror import record_pages
-
     if node.is_copy:
         raise StateError(
             "this node needs a new identity before it can restore its memories",
@@ -55,16 +54,9 @@ async def postgres_restore(
         )
     async with follower.paused():
         count, last_row = await trio.to_thread.run_sync(follower.mirror.begin_restore)
-        pages = record_pages(follower.database)
-        while records := await trio.to_thread.run_sync(lambda: next(pages, None)):
-            await node.admit(records)
+        await _restore_records(call, follower)
         await _restore_governance(call, follower, discard_refused)
-        before = absent = await _import_missing(call, follower)
-        while absent and (left := await _import_missing(call, follower)) < absent:
-            absent = left  # a delta may depend on one that comes later
-        admitted = before - absent
-        cut_off = await _import_missing(call, follower, KeepSealed) if absent else 0
-        absent -= cut_off
+        admitted, cut_off, absent = await recover(call, partial(_missing_pages, call, follower))
         if absent and not discard_refused:
             raise StateError(
                 f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
@@ -78,10 +70,6 @@ async def postgres_restore(
     result: View = {"deltas": count, "admitted": admitted, "discarded": absent}
     if cut_off:
         result["cut_off"] = cut_off
-        call.warnings.append(
-            f"a revocation cut off {cut_off:,} of the deltas, which this node now keeps for a "
-            "limited time: read them with `hive cut-off list`, and run `hive cut-off restore --all`"
-        )
     return result
 
 
@@ -121,21 +109,38 @@ async def _restore_governance(call: Call, follower: PostgresFollower, may_discar
         )
 
 
-async def _import_missing(
-    call: Call, follower: PostgresFollower, command: type[Import | KeepSealed] = Import
-) -> int:
-    """Passes every delta that the logs lack to a command, and returns the sum of its counts."""
+async def follow_archived_log(call: Call) -> None:
+    """Applies the governance entries that only a lost node's database has.
+
+    A reset would otherwise drop its latest policies, and with them the writes under those.
+    """
+    follower = call.node.storage.postgres
+    if follower is None or follower.is_open:
+        return
+    try:
+        async with follower.paused():
+            await _restore_records(call, follower)
+            await _restore_governance(call, follower, may_discard=False)
+    except (StateError, StoreError) as error:
+        call.warnings.append(f"this reset drops any later entries that only Postgres has: {error}")
+
+
+async def _restore_records(call: Call, follower: PostgresFollower) -> None:
+    from hive.store.postgres.mirror import record_pages
+
+    pages = record_pages(follower.database)
+    while records := await trio.to_thread.run_sync(lambda: next(pages, None)):
+        await call.node.admit(records)
+
+
+async def _missing_pages(
+    call: Call, follower: PostgresFollower
+) -> AsyncGenerator[tuple[bytes, ...], None]:
     position: Position = (-1, b"")
-    count = 0
-    store = call.node.store
     while page := await trio.to_thread.run_sync(follower.mirror.deltas_after, position):
-        if missing := await trio.to_thread.run_sync(_missing, store, page):
-            answer = await call.node.driver.ask(command(missing))
-            if not isinstance(answer, Imported):
-                raise refused(answer)
-            count += answer.count
+        if missing := await trio.to_thread.run_sync(_missing, call.node.store, page):
+            yield missing
         position = page[-1][0]
-    return count
 
 
 def _missing(store: StoreReader, page: list[tuple[Position, bool, bytes]]) -> tuple[bytes, ...]:

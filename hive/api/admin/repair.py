@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncGenerator, Iterator
 from contextlib import ExitStack
+from itertools import chain, islice
 from pathlib import Path
 from typing import Annotated, Final
 
@@ -10,16 +12,21 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.cut_off.recovering import recover
 from hive.errors import ConfigError
+from hive.memory.deltas.delta import Delta
 from hive.node.node import Node
-from hive.node.presentation.views import View, is_damaged
+from hive.node.presentation.views import View, is_damaged, log_of
 from hive.protocol.commands import Import
 from hive.protocol.persistence.damage import Damage
+from hive.protocol.ports import all_cut_offs
 from hive.store.backups.backup import blaming_backup, opened_backup
 from hive.store.lmdb.reader import LmdbReader
+from hive.wire.ids import RecordId
 
 WAIT_S_MAX: Final = 3_600
 LISTED_COUNT_MAX: Final = 100
+PAGE_COUNT: Final = 256
 POLL_S: Final = 0.1
 QUIET_S: Final = 2
 """Without progress for this long, nothing more is expected from a backup or from reconciliation."""
@@ -56,11 +63,13 @@ async def repair(
             index_count += scan.index_fault_count
             if _ids(scan.damage).keys() <= before.keys():
                 break
+        recovered_count = await _recover_from(call, source) if source and not dry_run else 0
     remaining = _ids(scan.damage)
     return {
         "checked": scan.damage.checked_count,
         "damaged": len(found),
         "repaired": len(found) - len(remaining),
+        "recovered": recovered_count,
         "index_faults": index_count,
         "remaining": len(remaining),
         "unrepaired": list(remaining.values())[:LISTED_COUNT_MAX],
@@ -68,6 +77,49 @@ async def repair(
         "is_copy": node.is_copy,
         "dry_run": dry_run,
     }
+
+
+async def _recover_from(call: Call, source: LmdbReader) -> int:
+    """Takes the organisation's writes that only the backup has. Returns how many were admitted."""
+    node = call.node
+    if source.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
+        call.warnings.append("the backup belongs to another federation")
+        return 0
+
+    def absent() -> Iterator[Delta]:
+        heads = (head for name in source.namespaces() for head in source.heads(name))
+        logs = (log_of(source, head) for head in heads if not node.store.has(head.delta))
+        logged = (held.delta for log in logs for held in log)
+        cut_off = (kept.delta for kept in all_cut_offs(source) if kept.delta.body)
+        return (delta for delta in chain(logged, cut_off) if not node.store.has(delta.id))
+
+    async def missing() -> AsyncGenerator[tuple[bytes, ...], None]:
+        deltas = absent()
+        while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):
+            if wanted := tuple(delta.to_bytes() for delta in page if _is_wanted(node, delta)):
+                yield wanted
+
+    if await trio.to_thread.run_sync(next, absent(), None) is None:
+        return 0
+    records = (body for id, body in source.records_by_id() if node.store.record(id) is None)
+    while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):
+        await node.admit(page)
+    recovered = await recover(call, missing)
+    if recovered.refused_count:
+        call.warnings.append(
+            f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "
+            "repeat this when the node has reached its peers; `hive doctor` lists the refusals"
+        )
+    return recovered.admitted_count
+
+
+def _is_wanted(node: Node, delta: Delta) -> bool:
+    """A partner's writes return from its own nodes, and no forget would reach a copy outside a
+    strict interest. A write of an unknown author is tried, so that its refusal is reported."""
+    name = delta.header.namespace
+    if node.settings.is_outside_strict_interest(name) or node.access.policies.is_retired(name):
+        return False
+    return node.trust.org_of(RecordId(delta.header.leaf)) in (node.own.org, None)
 
 
 def _ids(damage: Damage) -> dict[bytes, View]:

@@ -105,6 +105,7 @@ def _announce_losses(newer: LmdbStore | None, backup: Path, say: Callable[[str],
     if lost:
         heading = "The restore drops the later changes to these, unless a peer sends them again:"
         say("\n  ".join([heading, *lost]))
+        say("To keep the later memories, run `hive repair --from` with the previous store.")
 
 
 def _keep_restrictions(

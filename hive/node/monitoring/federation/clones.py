@@ -30,7 +30,7 @@ def findings(node: Node) -> list[View]:
         )
         since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
         is_own = copy.inception == node.own.inception
-        if is_own and (absent := _absent_holders(node)):
+        if is_own and (absent := absent_holders(node)):
             keep = "" if node.identity.issuer_service.is_open else f" --keep {new}"
             found.append(_incomplete(old, keep, absent))
             continue
@@ -50,7 +50,7 @@ def findings(node: Node) -> list[View]:
     return found
 
 
-def _absent_holders(node: Node) -> list[str]:
+def absent_holders(node: Node) -> list[str]:
     """The nodes out of contact, and the organisations of which no node is known."""
     known, absent = node.roster.members(), []
     for each in known:
