@@ -19,6 +19,8 @@ RELEASE_CASES = {
         "life-cycle-away seconds=8640000",
         "backups_confirm",
         "covers no void record",
+        "keeps no sealed write",
+        "certifies despite",
     ],
     "test_a_namespace_that_nobody_in_a_cell_wants_does_not_enter_it": ["twin"],
     "test_a_released_node_stays_a_full_member_after_hive_upgrade": [

@@ -59,9 +59,10 @@ def org_join(machine: Machine, text: str, home: Path | None = None) -> OrgJoin:
     )
 
 
-async def enrol_node(issuer: Machine, machine: Machine, name: str = "") -> None:
+async def enrol_node(issuer: Machine, machine: Machine, name: str = "", region: str = "") -> None:
     """`hive invite --writer` and `hive join --up`. The name defaults to the machine's."""
-    text = (await _call(issuer, "invite", name=name or machine.name, writer=True))["invite"]
+    invited = await _call(issuer, "invite", name=name or machine.name, writer=True, region=region)
+    text = invited["invite"]
     await trio.to_thread.run_sync(
         partial(join, machine.home.path, text, listen=machine.listen, run=trio.from_thread.run)
     )

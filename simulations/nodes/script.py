@@ -12,6 +12,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import permutations
 from typing import Final
 
 from hive.errors import ConfigError
@@ -52,6 +53,9 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "prefix": ("acme", "acme/shop", "acme/conversations", "acme/conversations/diary"),
     "role": ("holders", "readers", "owner"),
     "load": ("lines", "documents", "metadata", "links", "namespaces"),
+    "order": tuple(map("-".join, permutations(("retire", "restore", "return")))),
+    "lost": ("writer", "standby"),
+    "cause": ("region", "outage"),
     "confirm": ("peer", "operator"),
     "to": ("acme", "bell", "cora"),
     "id": ("first", "middle", "last"),
@@ -170,6 +174,9 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "move": ("", ""),
     "remove-holder": ("days", ""),
     "expel-offline": ("", ""),
+    "recover": ("order lost", ""),
+    "erase-unseen": ("cause", ""),
+    "become-standby": ("", ""),
 }
 """The required options of each verb, and the optional ones."""
 

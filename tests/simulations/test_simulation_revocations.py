@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from hive.errors import ConfigError
-from simulations.nodes.script import parse_script
+from simulations.nodes.script import CHOICES, parse_script
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
 
@@ -42,6 +42,24 @@ MUTANTS = {
         False,
         "P4",
     ),
+    "keeps no sealed write of a backup": (
+        ["acme-1 recover order=retire-restore-return lost=writer"],
+        "hive.api.admin.repair._is_wanted",
+        False,
+        "P17",
+    ),
+    "certifies despite another region": (
+        ["acme-1 erase-unseen cause=region"],
+        "hive.api.erasure.selection.scope_gaps",
+        [],
+        "P11",
+    ),
+    "certifies despite a late entry": (
+        ["acme-1 erase-unseen cause=outage"],
+        "hive.api.erasure.late_entries._has_late_entry",
+        False,
+        "P11",
+    ),
 }
 
 
@@ -73,3 +91,18 @@ def test_a_node_follows_a_move_after_a_repeated_revocation():
     steps = [f"{number} bell-1 {verb}" for number, verb in enumerate(verbs, 1)]
     script = parse_script(steps, has_revocations=True)
     assert run(replace(case_of(load("revocations"), 91001), script=script)).violations == ()
+
+
+@pytest.mark.integration
+@pytest.mark.release
+@pytest.mark.parametrize("lost", CHOICES["lost"])
+@pytest.mark.parametrize("order", CHOICES["order"])
+def test_a_recovery_loses_nothing_in_any_order(order, lost):
+    script = parse_script([f"1 acme-1 recover order={order} lost={lost}"], has_revocations=True)
+    assert run(replace(case_of(load("revocations"), 0), script=script)).violations == ()
+
+
+@pytest.mark.integration
+def test_a_certificate_is_incomplete_after_a_partition_that_was_not_detected():
+    script = parse_script(["1 acme-1 erase-unseen cause=outage"], has_revocations=True)
+    assert run(replace(case_of(load("revocations"), 0), script=script)).violations == ()

@@ -24,6 +24,7 @@ from ..disk import Image
 from ..runner import run_checked
 from ..script import Step
 from ..session import Report, Session
+from .procedures import Procedure
 from .script import ISSUERS
 
 FOUNDER: Final = ISSUERS[0]
@@ -84,6 +85,18 @@ class RevocationRunner:
         token = (await self._as_operator(name, "token_create", agent=AGENT))["token"]
         self._laptops.append(Laptop(name, token, agent))
         await self._replicate(name, [step.node], step.org, agent=AGENT)
+        return True
+
+    async def _recover(self, step: Step) -> bool:
+        await Procedure(self._session, step).recover()
+        return True
+
+    async def _erase_unseen(self, step: Step) -> bool:
+        await Procedure(self._session, step).erase_unseen()
+        return True
+
+    async def _become_standby(self, step: Step) -> bool:
+        await Procedure(self._session, step).become_standby()
         return True
 
     async def _back_up_issuer(self, step: Step) -> bool:

@@ -15,7 +15,8 @@ ISSUERS: Final = ("acme-1", "bell-1", "cora-1")
 
 
 def draw_revocation_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
-    """A script has `length` episodes, and ends with a move, which takes an organisation away."""
+    """A script has the operators' procedures and then `length` episodes. The last is a move, which
+    takes an organisation away."""
     stream, steps = Stream(seed, "revocations"), list[Step]()
 
     def pick(options: Sequence[T]) -> T:
@@ -31,6 +32,15 @@ def draw_revocation_script(seed: bytes, settings: ClientSettings) -> tuple[Step,
                 add(node, "back-up-issuer")
             add(node, verb)
 
+    procedures = Stream(seed, "procedures")
+
+    def option(name: str) -> str:
+        return CHOICES[name][procedures.below(len(CHOICES[name]))]
+
+    add(ISSUERS[0], "become-standby")
+    add(ISSUERS[0], "recover", order=option("order"), lost=option("lost"))
+    add(ISSUERS[0], "erase-unseen", cause=option("cause"))
+    add(ISSUERS[0], "back-up-issuer")
     first = stream.below(3)
     for turn in range(first, first + settings.length - 1):
         if turn % 3 == 0:
