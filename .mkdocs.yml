@@ -51,6 +51,7 @@ nav:
       - agents/workloads.md
       - agents/own-key.md
   - Operate:
+      - operate/production.md
       - operate/federation.md
       - operate/root-holders.md
       - operate/leaving.md
@@ -62,7 +63,6 @@ nav:
       - operate/operations.md
       - operate/dashboard.md
       - operate/durability.md
-      - operate/standby.md
       - operate/postgres.md
       - operate/key-custody.md
       - operate/encryption.md

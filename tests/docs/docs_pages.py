@@ -21,12 +21,14 @@ from pathlib import Path
 from typing import NamedTuple
 
 from hive.testbed.loopback import free_addresses
+from tests.docs.docs_output import is_same_output
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = {
     path: path.read_text(encoding="utf-8")
     for path in [ROOT / "README.md", *sorted(ROOT.glob("docs/**/*.md"))]
 }
+PRODUCTION = ROOT / "docs/operate/production.md"
 SLOW = "<!-- docs-test: slow -->"
 THEN = re.compile(r"<!-- docs-test: then (\S+) -->")
 CONTINUATIONS = {page.parent / name for page, text in PAGES.items() for name in THEN.findall(text)}
@@ -125,6 +127,13 @@ def shown_and_real(page, stdout, stderr):
     shown = [step for step in _all_steps(page) if step.shown is not None]
     streams = (each.split(f"{MARK}\n")[1::2] for each in (stdout, stderr))
     return list(zip(shown, *streams, strict=True))
+
+
+def check_output(page, *streams):
+    for step, stdout, stderr in shown_and_real(page, *streams):
+        assert is_same_output(step.shown, stdout, stderr, step.any_order), (
+            f"{step.code}\nThe page shows:\n{step.shown}\nstdout:\n{stdout}\nstderr:\n{stderr}"
+        )
 
 
 class Shell:

@@ -10,14 +10,15 @@ from docs_output import is_same_output
 from docs_pages import (
     CONTINUATIONS,
     PAGES,
+    PRODUCTION,
     ROOT,
     SLOW,
     Shell,
     Step,
     blocks,
+    check_output,
     retried,
     script,
-    shown_and_real,
     steps,
 )
 
@@ -27,13 +28,6 @@ CEREMONIES = ROOT / "docs/operate/ceremonies.md"
 POSTGRES = ROOT / "docs/operate/postgres.md"
 GUIDE = [page for page in PAGES if page.parent.name in ("start", "agents", "operate", "compliance")]
 FOR_NEWCOMERS = ("README", "getting-started", "hosts")
-
-
-def check_output(page, *streams):
-    for step, stdout, stderr in shown_and_real(page, *streams):
-        assert is_same_output(step.shown, stdout, stderr, step.any_order), (
-            f"{step.code}\nThe page shows:\n{step.shown}\nstdout:\n{stdout}\nstderr:\n{stderr}"
-        )
 
 
 @pytest.fixture
@@ -49,7 +43,7 @@ def shell(tmp_path, request):
     [
         pytest.param(page, id=page.stem, marks=[pytest.mark.slow] if SLOW in text else [])
         for page, text in PAGES.items()
-        if script(page) and page not in {CEREMONIES, POSTGRES, *CONTINUATIONS}
+        if script(page) and page not in {CEREMONIES, POSTGRES, PRODUCTION, *CONTINUATIONS}
     ],
 )
 def test_page_runs(page, shell):
