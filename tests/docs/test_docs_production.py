@@ -2,8 +2,9 @@
 
 import json
 import shutil
+from contextlib import closing
+from http.client import HTTPConnection
 
-import httpx
 import pytest
 from docs_pages import PRODUCTION, ROOT, Shell, Step, check_output, retried, script
 
@@ -51,12 +52,8 @@ def test_the_guide_builds_a_federation_that_survives_any_loss(tmp_path, request)
         trades = shell.output("hive list -n acme/finance --json --home acme-1")
         assert len(json.loads(trades)["memories"]) == 2
         token = (tmp_path / "hive.token").read_text().strip()
-        scraped = httpx.get(
-            f"http://127.0.0.1:{shell.ports['7480']}/metrics",
-            headers={"Authorization": f"Bearer {token}"},
-            timeout=60,
-            trust_env=False,
-        )
-        assert "hive_up 1" in scraped.text
+        with closing(HTTPConnection("127.0.0.1", int(shell.ports["7480"]), timeout=60)) as scraper:
+            scraper.request("GET", "/metrics", headers={"Authorization": f"Bearer {token}"})
+            assert b"hive_up 1" in scraper.getresponse().read()
         for name, lost in OTHER_LOSSES.items():
             check_loss(shell, name, lost)
