@@ -115,7 +115,7 @@ async def follow_archived_log(call: Call) -> None:
     A reset would otherwise drop its latest policies, and with them the writes under those.
     """
     follower = call.node.storage.postgres
-    if follower is None or follower.is_open:
+    if follower is None or (follower.is_open and not follower.failure):
         return
     try:
         async with follower.paused():

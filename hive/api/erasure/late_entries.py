@@ -150,7 +150,10 @@ async def late_gaps(
     gaps = []
     for prefix, mark in marks.items():
         is_restored = mark.node != node.own.inception.hex()
-        absent = _absent(node, _unlinked_holders(call, prefix))
+        # As for receipts, an expired node is awaited only if it may hold an entry of the case.
+        unlinked = _unlinked_holders(call, prefix)
+        active = [entry for entry in unlinked if entry.state(call.now_ms) == "active"]
+        absent = _absent(node, active)
         if is_restored or await trio.to_thread.run_sync(_has_late_entry, node.store, prefix, mark):
             gaps.append(Gap(prefix, Cause.ARRIVED_LATER))
         elif any(id in absent and id not in listed for id in mark.absent):

@@ -31,6 +31,7 @@ class Procedure:
         self._step = step
         self._issuer = step.node
         self._name = f"{step.org}-{100 + step.number}"
+        self._person = f"customer{step.number:04}"
         self._texts: list[str] = []
 
     async def recover(self) -> None:
@@ -104,7 +105,7 @@ class Procedure:
     async def _erase(self, node: str) -> None:
         world = self._world
         call = self._session.call
-        case = (await call(node, "subject_erase", term=self._step.text))["case"]
+        case = (await call(node, "subject_erase", term=self._person))["case"]
         world.heal()
         await world.advance(2 * EXCHANGE_S)
         for holder in world.running:
@@ -150,7 +151,7 @@ class Procedure:
         await self._retire(identity)
 
     async def _write(self, node: str, namespace: str, **options: str) -> None:
-        text = f"{self._step.text} {len(self._texts)}"
+        text = f"{self._person} {len(self._texts)}"
         await self._session.call(node, "remember", text=text, namespace=namespace, **options)
         self._texts.append(text)
 
