@@ -1,5 +1,5 @@
 # Scrapes a node that has `http = "127.0.0.1:7480"` in its config.toml.
-# Paths are relative to this file. docs/operate/operations.md shows how to create the token.
+# Paths are relative to this file. docs/operate/production.md shows how to create the token.
 
 global:
   scrape_interval: 15s
