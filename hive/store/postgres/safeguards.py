@@ -12,12 +12,13 @@ tables, so a node can be rolled back. A role that does not own the tables goes o
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final
+
+import psycopg
 
 from hive.errors import StoreError
 
-if TYPE_CHECKING:
-    from hive.store.postgres.schema import Connection
+Connection = psycopg.Connection[tuple[Any, ...]]
 
 INCOMPLETE_HINT: Final = (
     "let a running restore finish. Otherwise run `DROP SCHEMA hive CASCADE`, and the node fills "
