@@ -22,7 +22,7 @@ CHANGES = {
 def as_in_release_7(monkeypatch):
     """Until `undo`, a continued project keeps two entries."""
     with monkeypatch.context() as patch:
-        patch.setattr("hive.api.admin.sharing.continued_by_binding", lambda *_: None)
+        patch.setattr("hive.api.admin.sharing.continued_by_binding", lambda *_: [])
         patch.setattr("hive.node.hosts.projects.next_repair", lambda *_: None)
         yield patch
 
@@ -69,6 +69,23 @@ def test_a_withdrawal_after_a_transfer_leaves_the_private_memories(team, as_in_r
         old_clone = Clone(world, bob.node)
         assert await bob.seen() == await old_clone.seen() == ["private first", "shared first"]
         assert not await ann.texts()
+
+
+def test_a_project_continues_after_two_transfers_and_resumes_in_a_fresh_clone(team):
+    @team
+    async def scenario(world, ann, bob):
+        shared = await ann.share_with(bob)
+        for digit in "12":
+            bob.repository |= {"origin": digit * 16}
+            await bob.store(digit)
+        assert f"--namespace {shared}` continues with all" in (await bob.call("project"))["stall"]
+        await bob.call("project_bind", namespace=shared)
+        await bob.call("project_unshare")
+        await bob.store("3")
+        bob.repository |= {"origin": "3" * 16, "path": "fresh"}
+        await bob.call("project_bind", namespace=shared)
+        await world.settle()
+        assert await ann.seen() == await bob.seen() == ["1", "2", "3"]
 
 
 def test_a_doubled_project_shares_no_more_until_the_person_confirms(team, as_in_release_7):

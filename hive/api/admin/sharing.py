@@ -250,9 +250,9 @@ async def project_bind(
     invited = await invitees(node, namespace)
     personal = before.personal
     previous = entry.sharing.chosen(personal)
-    old = continued_by_binding(entry, node.projects.current, personal, namespace)
+    earlier = continued_by_binding(entry, node.projects.current, personal, namespace)
     entry = _bound(call, entry, namespace, is_offered=bool(invited))
-    if old:
+    for old in earlier:
         entry = continued(_bound(call, old, namespace, is_offered=bool(invited)), entry, personal)
     if dry_run:
         layout = node.relocator.layout_of(entry)
@@ -260,7 +260,7 @@ async def project_bind(
             namespace=namespace,
             partners=_partners(node, namespace),
             invited=invited,
-            continues=old.name if old else "",
+            continues=earlier[-1].name if earlier else "",
             ends_with=[] if namespace == previous else _partners(node, previous),
             preview=await preview_of(call, layout, with_present=False),
         )

@@ -7,7 +7,7 @@ from typing import Annotated, Final, TypedDict
 from hive.api.calls.call import Call
 from hive.memory.projects import UNNAMED_ORG, Project
 from hive.memory.sharing import PRIVATE_SUFFIX
-from hive.node.hosts.continuation import predecessors
+from hive.node.hosts.continuation import earlier_projects
 from hive.node.node import Node
 from hive.transport.addresses import format_address
 from hive.trust.capability import RECALL
@@ -120,8 +120,9 @@ def earlier_project(call: Call, project: Project, *, unless_read: bool) -> str:
     """Offers to continue the project from before a change of origin or disk, until a decision."""
     projects = call.node.projects
     entry = projects.named(project.name)
-    for old in () if entry.sharing.changed_ms else predecessors(entry, projects.current):
-        namespace = old.sharing.chosen(project.personal)
+    for chain in () if entry.sharing.changed_ms else earlier_projects(entry, projects.current):
+        old = chain[0]
+        namespace, *older = (earlier.sharing.chosen(project.personal) for earlier in chain)
         is_read = namespace in project.read_namespaces
         if old.identity.origin:
             cause = "This repository's origin has changed"
@@ -130,12 +131,23 @@ def earlier_project(call: Call, project: Project, *, unless_read: bool) -> str:
         else:
             cause = "This repository was copied or moved to another disk"
         if _may_read(call, namespace):
-            return (
-                f"{cause}, so it is a new, private project. Its earlier memories are in "
-                f"{namespace}. In the repository, `hive mcp share --namespace {namespace}` "
-                "continues there, and `hive mcp share --undo` keeps the new project."
-            )
+            readable = [name for name in older if _may_read(call, name)]
+            return f"{cause}, so it is a new, private project. {_continuation(namespace, readable)}"
     return ""
+
+
+def _continuation(latest: str, older: list[str]) -> str:
+    """The remedy, given the namespaces of the repository's earlier projects."""
+    choices = f"`hive mcp share --namespace {latest}` continues there"
+    if older:
+        choices = (
+            f"`hive mcp share --namespace {older[-1]}` continues with all of them, "
+            f"`hive mcp share --namespace {latest}` with only that one"
+        )
+    return (
+        f"Its earlier memories are in {' and '.join((latest, *older))}. In the repository, "
+        f"{choices}, and `hive mcp share --undo` keeps the new project."
+    )
 
 
 def _old_writes(call: Call, project: Project) -> str:

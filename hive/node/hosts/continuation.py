@@ -29,17 +29,46 @@ def _is_copy(new: Entry, old: Entry) -> bool:
     return history == new.identity.history or old.name in new.sharing.read_names
 
 
+def _undecided_chain(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
+    """A project, then those of its earlier origins, back to the person's last decision."""
+    chain = [entry]
+    while not chain[-1].sharing.changed_ms:
+        earlier = (old for old in predecessors(chain[-1], entries) if old.identity.origin)
+        if (previous := next((old for old in earlier if old not in chain), None)) is None:
+            break
+        chain.append(previous)
+    return chain
+
+
+def earlier_projects(entry: Entry, entries: Sequence[Entry]) -> Iterator[list[Entry]]:
+    """The `_undecided_chain` of each predecessor."""
+    others = [other for other in entries if not entry.sharing.includes(other.name)]
+    return (_undecided_chain(old, others) for old in predecessors(entry, others))
+
+
 def continued_by_binding(
     entry: Entry, entries: Sequence[Entry], personal: str, namespace: str
-) -> Entry | None:
-    """The project that the repository continues if the person chooses this namespace."""
-    for old in predecessors(entry, entries):
-        resumes = namespace in old.sharing.left or _has_used(entry.sharing, old.sharing, personal)
-        is_private = old.sharing.decision == Decision.PRIVATE or not old.sharing.changed_ms
-        if namespace == old.sharing.chosen(personal) or (resumes and is_private):
-            return old
+) -> list[Entry]:
+    """The projects that the repository continues if the person chooses this namespace.
+
+    There are several, the latest first, if its origin has changed more than once.
+    """
+    for chain in earlier_projects(entry, entries):
+        for count, old in enumerate(chain, start=1):
+            is_double = _is_private(old.sharing) and _has_used(entry.sharing, old.sharing, personal)
+            if is_double or _continues_in(old.sharing, personal, namespace):
+                return chain[:count]
     namesakes = (old for old in entries if _is_namesake(old, entry))
-    return next((old for old in namesakes if old.sharing.chosen(personal) == namespace), None)
+    return [old for old in namesakes if _continues_in(old.sharing, personal, namespace)][:1]
+
+
+def _continues_in(old: Sharing, personal: str, namespace: str) -> bool:
+    """Whether the project is in the namespace, or would resume its sharing there."""
+    return namespace == old.chosen(personal) or (namespace in old.left and _is_private(old))
+
+
+def _is_private(sharing: Sharing) -> bool:
+    return sharing.decision == Decision.PRIVATE or not sharing.changed_ms
 
 
 def _is_namesake(old: Entry, new: Entry) -> bool:
