@@ -53,7 +53,7 @@ def _ask(setup: Setup, *requests: tuple[str, dict[str, Any]]) -> list[Any]:
     results = {each["id"]: each["result"] for each in replies if "result" in each}
     errors = [each["content"][0]["text"] for each in results.values() if each.get("isError")]
     if errors or len(results) < len(lines):
-        raise _failure("server", "\n".join(errors) or done.stderr)
+        raise _failure("server", "\n".join(errors) or done.stderr or "it did not answer in time")
     return [results[id] for id in range(1, len(lines))]
 
 

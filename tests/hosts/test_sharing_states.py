@@ -217,3 +217,11 @@ def test_nothing_private_is_shared_or_erased_and_no_dispute_is_lost(first_seed):
         entries = [Entry(history.sharing)]
         assert decode_entries(encode_entries(entries)) == entries
     assert reached == set(State)
+
+
+def test_a_doubled_project_is_not_merged_while_its_memories_are_being_copied():
+    history = History(0)
+    old = history.bound(history.sharing, "ann/shop")
+    new = history.bound(Sharing("shop-11111111"), "ann/shop")
+    assert not machine.can_merge_unasked(old, new, "bob")
+    assert machine.can_merge_unasked(old, machine.finish_copying(new), "bob")
