@@ -47,3 +47,17 @@ def test_hooks_trace_the_copies_of_disputed_memories_only(team, monkeypatch):
         memories = (await bob.read("context"))["memories"]
         assert sorted(len(memory["disputed_by"]) for memory in memories) == [0, 0, 0, 1]
         assert len(traced) == 1
+
+
+def test_a_stance_on_a_partners_memory_is_shown_once_after_a_stop_and_a_resume(team):
+    @team
+    async def scenario(world, ann, bob):
+        wrong = await ann.store("Use tabs")
+        right = await ann.store("Use cents")
+        shared = await ann.share_with(bob)
+        await bob.call("dispute", id=wrong, because="Spaces")
+        await bob.call("confirm", id=right)
+        await bob.call("project_unshare")
+        await bob.call("project_bind", namespace=shared)
+        assert len((await bob.read("get", id=wrong))["disputed_by"]) == 1
+        assert len((await bob.read("get", id=right))["confirmed_by"]) == 1
