@@ -114,6 +114,8 @@ def test_a_change_names_the_partners_and_the_other_projects_that_it_affects(team
         shared = await ann.share_with(bob)
         status = await bob.call("project_status")
         assert "hive forget" in _erasure_line(status, shared)
+        remote = status | {"has_other_nodes": True, "servers": ["hub"]}
+        assert "let your other machines come online" in _erasure_line(remote, shared)
         same = await bob.call("project_bind", namespace=shared, dry_run=True)
         assert not _change_lines(same, status)
         other = await bob.call("project_bind", namespace="commons/shop", dry_run=True)

@@ -77,6 +77,15 @@ def test_it_gets_later_projects_and_works_for_a_week_without_the_first(team):
         assert not world.node(desk.node).outbox.entries
 
 
+def assert_a_start_waits_for_the_catch_up(node, name, shared):
+    """A new node that has fetched only a part may lack the stop."""
+    markers = DecisionMarkers(node)
+    with patch.object(node.projects, "is_catching_up", return_value=True):
+        assert markers.applied_to(Sharing(name)).bound == shared
+        with patch.object(type(node.facades.network), "caught_up_peers", return_value=[]):
+            assert not markers.applied_to(Sharing(name)).bound
+
+
 def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_them(in_world):
     async def scenario(world):
         _, bob, hub, _ = await remote_team(world)
@@ -92,6 +101,7 @@ def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_the
         await desk.store("while shared")
 
         (entry,) = world.node(desk.node).projects.entries
+        assert_a_start_waits_for_the_catch_up(world.node(desk.node), entry.name, shared)
         forger = DecisionMarkers(world.node(hub.node))
         forger._target = DecisionMarkers(world.node(desk.node))._target
         await forger._write(Change.STOPPED, shared, entry.sharing._replace(changed_ms=world.now_ms))

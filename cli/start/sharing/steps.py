@@ -177,7 +177,13 @@ def _erasure_line(status: Status, namespace: str) -> str:
             f"You still share {others} in {namespace}. Stop that too, in its repository, before "
             "you erase anything there."
         )
-    return f"To erase that too: hive forget --namespace {namespace} --org {status['org']}"
+    line = f"To erase that too: hive forget --namespace {namespace} --org {status['org']}"
+    if status["has_other_nodes"] and status["servers"]:
+        line += (
+            "\nBefore that, let your other machines come online and make their private copies. "
+            "Otherwise they lack these memories until they reach this machine directly."
+        )
+    return line
 
 
 def _delivery_lines(delivery: Status, founder: str) -> list[str]:
