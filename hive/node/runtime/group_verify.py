@@ -22,7 +22,7 @@ GROUP_BYTES_MAX: Final = 32 * 1024
 """About 40 single writes. The peer admits a group in one event, which a local call may wait for."""
 GROUP_CHECKS_MAX: Final = 128
 GATHER_US_MAX: Final = 100 * MILLISECOND_US
-"""The longest that a group grows. Duplicates could otherwise keep it open for ever."""
+"""The longest that a group grows at scale 1. Duplicates could otherwise keep it open for ever."""
 _INGRESS: Final = (Push.LABEL, Deltas.LABEL, Records.LABEL)
 _GOSSIP: Final = (*_INGRESS, IHave.LABEL)
 
@@ -35,12 +35,12 @@ def feeds_ingress(frame: FrameReceived) -> bool:
 class VerifyGroup:
     """The `Verify` effects of consecutive frames that feed ingress."""
 
-    def __init__(self, now_us: int) -> None:
+    def __init__(self, now_us: int, scale: int = 1) -> None:
         self.requests: list[Verify] = []
         self._senders: set[PeerId] = set()
         self._bytes_count = 0
         self._check_count = 0
-        self._ends_us = now_us + GATHER_US_MAX
+        self._ends_us = now_us + scale * GATHER_US_MAX
 
     def add(self, frame: FrameReceived, requests: Sequence[Verify]) -> None:
         self.requests += requests

@@ -85,6 +85,35 @@ def test_queued_frames_of_many_authors_share_one_write_without_the_forged_one(in
     in_world(scenario, names=NAMES)
 
 
+@pytest.mark.integration
+@pytest.mark.parametrize(("waited_s", "is_one_write"), [(0, False), (2, True)])
+def test_a_starved_node_gathers_an_old_backlog_for_longer(in_world, waited_s, is_one_write):
+    async def scenario(world):
+        writer = world.node(WRITER)
+        reader = world.node(READER)
+        writer.driver.links.send = lambda *frame: None
+        deltas = [writer.store.delta(id).delta for id in await write_as_new_agents(world, 8)]
+        stored_counts = count_stored_deltas(reader)
+        records = Records(tuple(writer.store.record(delta.header.leaf) for delta in deltas))
+        handle = reader.driver._handle
+        clock = trio.lowlevel.current_clock()
+
+        def handle_slowly(event, now):
+            clock.jump(0.04 * isinstance(event, ev.FrameReceived))
+            handle(event, now)
+
+        await trio.sleep(1)
+        reader.driver._handle = handle_slowly
+        for message in (records, *(Deltas((delta.to_bytes(),)) for delta in deltas)):
+            reader.driver.post(ev.FrameReceived(writer.own.peer, message.to_body()))
+        clock.jump(waited_s)
+        await trio.sleep(2)
+        assert sum(stored_counts) == 8
+        assert (max(stored_counts) == 8) is is_one_write
+
+    in_world(scenario, names=NAMES)
+
+
 async def reports_of_backlog(world, node):
     status = await world.call(node, "status")
     findings = (await world.call(node, "doctor"))["findings"]
