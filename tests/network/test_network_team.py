@@ -40,9 +40,9 @@ class Machine:
             text=True,
         )
 
-    def finish(self, process):
+    def finish(self, process, stdin=None):
         try:
-            output, self.said = process.communicate(timeout=240)
+            output, self.said = process.communicate(stdin, timeout=240)
         finally:
             process.kill()
         print(f"{self.name}$", *(word[:30] for word in process.args[1:]), f"\n{self.said}{output}")
@@ -77,9 +77,8 @@ class Machine:
         self.call("remember", text=text, namespace=self.namespace(project))
 
     def opening_hook(self, project):
-        """Empty if a busy machine has made the hook give up."""
         process = self.start("mcp", "hook", "--agent=codex", project=project, stdin=subprocess.PIPE)
-        return process.communicate("{}", timeout=240)[0]
+        return self.finish(process, "{}")
 
     def gets(self, text):
         eventually(lambda: text in str(self.call("list", count=100)))
@@ -232,7 +231,7 @@ def test_the_other_commands_in_the_guides_tables(office):
         machine.stop()
     desk.boot(day=7)
     desk.store("fork", "A week later")
-    assert any("A week later" in desk.opening_hook("fork") for _ in range(8))
+    assert "A week later" in desk.opening_hook("fork")
     for machine in (hub2, bob):
         machine.boot(day=7)
     hub2.gets("A week later")
