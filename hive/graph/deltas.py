@@ -56,11 +56,10 @@ class StoredDeltas:
 
     def restored(self, id: DeltaId) -> Held | None:
         """The copy of a cut-off delta, if its own organisation restored it."""
-        ids = self._store.reissues_of(id)
-        if not ids or (kept := self._store.cut_off(id)) is None:
+        if (kept := self._store.cut_off(id)) is None:
             return None
         place = kept.delta.header.namespace, self.org(kept.delta)
-        reissues = filter(None, map(self._store.delta, ids))
+        reissues = filter(None, map(self._store.delta, self._store.reissues_of(id)))
         return next(
             (x for x in reissues if (x.delta.header.namespace, self.org(x.delta)) == place), None
         )

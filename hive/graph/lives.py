@@ -84,6 +84,8 @@ class LifeReader:
         versions = list(self._committed(versions))
         wanted = {id, *(each.text_id for each in versions)}
         is_complete = not any(x.replaces or x.origins or x.replaced_hlc for x in versions)
+        if not is_complete and len(versions) == len(families) == 1 and not versions[0].replaces:
+            is_complete = table.has_one_version(family)  # a copy that was never updated
         decided, versions = versions, []
         for each in () if is_complete else families:
             versions += table.first(each) + table.marked(each)

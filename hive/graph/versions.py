@@ -138,6 +138,9 @@ class VersionTable:
             f"INDEXED BY decisive_versions WHERE family = ? AND {_DECISIVE}", family
         )
 
+    def has_one_version(self, family: int) -> bool:
+        return not self._value("SELECT 1 FROM versions WHERE family = ? LIMIT 1 OFFSET 1", family)
+
     def first(self, family: int) -> list[Version]:
         return self._select("WHERE family = ? ORDER BY hlc LIMIT 1", family)
 

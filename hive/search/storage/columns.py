@@ -207,7 +207,7 @@ class Columns:
         if fixes.current and not filter.include_superseded:
             versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
             found |= versions & self._among(fixes.current)
-        if left_out := fixes.left_out(filter):
+        if (left_out := fixes.left_out(filter)) and found.any():
             found &= ~self._among(left_out)
         return found
 
@@ -225,10 +225,11 @@ class Columns:
 
     def _among(self, ids: Collection[bytes]) -> NDArray[np.bool_]:
         """The slots with these ids. Prefixes are compared first, because sorting ids is slow."""
-        prefixes = np.frombuffer(b"".join(id[:8] for id in ids), dtype=np.uint64)
+        prefixes = np.array(list(ids), dtype="S8").view(np.uint64)
         found = np.isin(self._ids[: self.count].view(np.uint64)[:, 0], prefixes)
-        slots = np.flatnonzero(found).tolist()
-        found[slots] = [self.delta_id(slot) in ids for slot in slots]
+        slots = np.flatnonzero(found)
+        candidates = self._ids[slots].view(f"V{DELTA_ID_BYTES}").ravel().tolist()
+        found[slots] = [id in ids for id in candidates]
         return found
 
     def without_forgotten(self) -> Columns:
