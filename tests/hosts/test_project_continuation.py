@@ -1,8 +1,10 @@
 """A repository with a new origin or on a new disk continues its project."""
 
+from unittest.mock import Mock
+
 import pytest
 
-from cli.start.sharing.steps import _change_lines, _erasure_line
+from cli.start.sharing.steps import Sharing, _change_lines, _erasure_line
 from tests.hosts.team import Clone, come_to_rest
 
 pytestmark = pytest.mark.integration
@@ -108,6 +110,13 @@ def test_a_doubled_project_shares_no_more_until_the_person_confirms(team, as_in_
         assert await bob.texts() == ["zqbefore", "zqold clone"]
 
 
+def said_by_stop(status):
+    lines = []
+    session = Mock(call=Mock(return_value=status), say=lines.append)
+    Sharing(session, Mock(), is_dry_run=False, is_confirmed=True).stop()
+    return "\n".join(lines)
+
+
 def test_a_change_names_the_partners_and_the_other_projects_that_it_affects(team):
     @team
     async def scenario(world, ann, bob):
@@ -116,6 +125,11 @@ def test_a_change_names_the_partners_and_the_other_projects_that_it_affects(team
         assert "hive forget" in _erasure_line(status, shared)
         remote = status | {"has_other_nodes": True, "servers": ["hub"]}
         assert "let your other machines come online" in _erasure_line(remote, shared)
+        assert "Do not erase" not in said_by_stop(status)
+        assert "Do not erase" in said_by_stop(status | {"pending_count": 1})
+        departed = said_by_stop(status | {"state": "paused_departed"})
+        assert "`hive org forget`" in departed
+        assert "hive forget" not in departed
         same = await bob.call("project_bind", namespace=shared, dry_run=True)
         assert not _change_lines(same, status)
         other = await bob.call("project_bind", namespace="commons/shop", dry_run=True)

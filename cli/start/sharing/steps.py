@@ -8,6 +8,7 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.memory.projects import UNNAMED_ORG
+from hive.memory.sharing import State
 from hive.node.hosts.repositories import Repository
 from hive.wire.clock import iso_time
 
@@ -135,11 +136,16 @@ class Sharing:
                 f"Kept by {people(status['partners'], founder) or 'your organisation'}: all that "
                 "you shared in this project until now, queued writes included.",
             ]
-        if status["partners"]:
+        can_erase = status["partners"] and status["state"] != State.PAUSED_DEPARTED
+        if can_erase:
             lines += [
                 _erasure_line(status, namespace),
                 "Your node still receives their memories, but your hosts no longer get them.",
             ]
+        elif status["partners"]:
+            lines.append(
+                "You are no longer a member, so only they can erase it, with `hive org forget`."
+            )
         if status["is_shared"] and status["has_other_nodes"]:
             server = " or the server" if set(status["servers"]) & set(status["partners"]) else ""
             lines.append(f"Your other machines stop when they next reach this one{server}.")
@@ -147,6 +153,11 @@ class Sharing:
             self.agrees(lines, "")
             return
         after = self.call("project_unshare")
+        if can_erase and after["pending_count"]:
+            lines.append(
+                f"Do not erase anything in {namespace} while `hive mcp share` reports entries on "
+                "their way: they have no private copy yet."
+            )
         for line in lines:
             self.session.say(line)
         self.report(after | {"kept_by": status["partners"]})
