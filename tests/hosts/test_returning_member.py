@@ -5,6 +5,8 @@ from functools import partial
 
 import pytest
 
+from cli.start.sharing.accepting import _require_membership
+from hive.errors import StateError
 from hive.federation.project_invites import ProjectInvite
 from hive.node.relocation.markers import write_marker
 from hive.node.relocation.returns import ANCHOR, REASON, masked
@@ -36,6 +38,8 @@ def test_each_memory_is_listed_once_and_its_author_can_change_it(team):
         await ann.call("dispute", id=disputed, because="Never")
         await bob.call("org_leave")
         await world.advance(5)
+        with pytest.raises(StateError, match="no longer a member"):
+            _require_membership(await bob.call("project_status"))
         machine = world.machines[bob.node]
         await homes.found_and_move(machine)
         await bob.call("update", id=changed, text="Port 9")

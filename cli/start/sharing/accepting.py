@@ -36,6 +36,7 @@ def accept(
     ensure_running(run.session)
     status = run.status()
     if status["federation"] == invite.federation.hex():
+        _require_membership(status)
         if status["org"] != invite.invitee:
             raise _for_another_person(status, invite)
         warn_ignored("because this home has already joined", "--listen", "--advertise")
@@ -63,6 +64,15 @@ def accept(
     _move(run, invite, listen, advertise, no_wait=no_wait)
     if Home(run.session.home).settings().federation == invite.federation.hex():
         run.bind(invite.namespace, invite.founder, agreed=invite.partners)
+
+
+def _require_membership(status: Status) -> None:
+    if status["org"] not in status["members"]:
+        raise StateError(
+            f"{status['org']} is no longer a member of this team",
+            hint="run `hive init --move`, which keeps your memories, then pass an invite for a "
+            "new name",
+        )
 
 
 def _for_another_person(status: Status, invite: ProjectInvite) -> ConfigError:
