@@ -15,7 +15,9 @@ from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import POLL
 from hive.node.relocation.decision_markers import DecisionMarkers
+from hive.policy.actions import VOTE, WITHDRAW
 from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.consensus.relaying import may_relay
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import SECRET_BYTES, seal_message
 from hive.trust.records import DAY_MS
@@ -181,6 +183,39 @@ def test_a_team_forgets_a_former_members_rule_and_goes_on_without_the_founder(wi
         await world.stop(ann.node)
         await world.advance(50)
         await hub.call("remember", text="Still writable", namespace=namespace)
+
+
+def test_a_colleague_behind_nat_approves_a_forget_through_the_server(with_founder):
+    @with_founder
+    async def _(world):
+        ann = Clone(world, "acme-1")
+        await ann.call("upgrade")
+        hub = await add_server(ann)
+        cy = await ann.add_colleague("cy")
+        rule = await cy.store("Deploy on Fridays")
+        bob = await ann.add_colleague("bob")
+        await bob.gets("Deploy on Fridays")
+        await ann.call("org_expel", name="cy", wait_s=1)
+        await world.stop(cy.node)
+        for person in (ann, bob):
+            await world.stop(person.node)
+            await world.hide(person.node)
+        for person in (ann, bob):
+            await world.restart(person.node)
+        await world.advance(5)
+        (action,) = (await ann.call("org_forget", name="cy", ids=[rule]))["actions"]
+        await world.advance(5)
+        assert "not connected" in world.node(bob.node).governance.describe_voters()
+        for owner in (hub, bob):
+            await owner.call("policy_approve", id=action["id"])
+        await bob.store("Later")
+        await world.advance(12)
+        assert await ann.texts() == await bob.texts() == await hub.texts() == ["Later"]
+
+        core = world.node(hub.node).driver.peer.governance.core
+        vote = SimpleNamespace(kind=VOTE)
+        assert not may_relay(core, world.node(bob.node).own.peer, vote)
+        assert not may_relay(core, core.own.peer, SimpleNamespace(kind=WITHDRAW))
 
 
 def test_a_server_gets_only_the_projects_that_it_is_given(with_founder):

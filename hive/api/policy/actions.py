@@ -224,7 +224,10 @@ async def policy_withdraw(call: Call, id: ActionId) -> ActionView:
 
 async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
     node, comment = call.node, bounded_text("the comment", comment, COMMENT_BYTES_MAX)
-    await read_index(node)
+    if node.governance.is_enabled and node.networking.servers.by_name():
+        await refresh(call)  # a server relays the vote, but no read; the voters validate it
+    else:
+        await read_index(node)
     action, chain = _find(call, id), signing_chain(call)
     await node.held_review.review()
     if (outcome := node.approvals.outcome(action.id)).is_dropped:

@@ -5,6 +5,7 @@ entries, messages       what is signed, stored and sent
 charter, certificates   offline verification, from the root keys to each entry
 storage, ledger         the certified log on disk, and the state built from it
 voter, requests, sync   a node as voter, as client and as replica
+relaying                a team's server passes votes on to the voters
 log                     the three roles composed into one sans-I/O machine
 application             the interface of state machines on top of the log
 reconfiguration         built in: voter changes

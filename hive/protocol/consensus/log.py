@@ -22,6 +22,7 @@ from hive.protocol.consensus.nodes.members import Members
 from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.consensus.raft import Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
+from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.consensus.storage import Output, SignRequest, Storage
@@ -34,7 +35,7 @@ from hive.protocol.ports import DropMeta, PutMeta
 from hive.trust.records import NodeRecord
 from hive.trust.verification.archive import RecordArchive
 from hive.wire.clock import MonotonicUs, Now
-from hive.wire.ids import PeerId
+from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
 
 
@@ -152,6 +153,16 @@ class GovernanceLog:
                 self.voter.receive(sender, message, now)
             except MalformedFrame as error:  # an oversized entry has no hash
                 self.sync.last_refusal = f"from {sender.hex()[:12]}: {error}"
+        elif isinstance(message, m.Submit) and self.is_enabled:
+            self._relay(sender, message)
+
+    def _relay(self, sender: PeerId, message: m.Submit) -> None:
+        command = message.command
+        is_from_author = sender == peer_id(command.node, command.org)
+        if is_from_author and may_relay(self.core, self.core.own.peer, command):
+            for voter in self.ledger.voters.configuration.electorate:
+                if voter != self.core.own.peer:
+                    self.storage.send_now(voter, message)
 
     def _answer_read(self, sender: PeerId, nonce: int) -> None:
         reply: Record = m.Update(self.generation, self.index)

@@ -21,6 +21,7 @@ from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import Read, ReadReply, Rejected, Submit
+from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays, Retry
@@ -162,13 +163,21 @@ class Requests:
             self._send_read(nonce, request)
             return
         if command.signature:
-            for peer in ledger.voters.configuration.electorate:
+            for peer in (*ledger.voters.configuration.electorate, *self._relays(command)):
                 self._storage.send(peer, Submit(command))
             return
         record = self._core.own.record
         command = replace(command, record=record, generation=ledger.generation, base=ledger.index)
         done = partial(self._signed, request, command)
         self._storage.emit(SignRequest(COMMAND_LABEL, command.id, done))
+
+    def _relays(self, command: Command) -> list[PeerId]:
+        """The servers to ask, if no voter is in reach."""
+        core = self._core
+        voters = self._ledger.voters.configuration.electorate
+        if any(voter == core.own.peer or voter in core.connected for voter in voters):
+            return []
+        return [peer for peer in core.connected if may_relay(core, peer, command)]
 
     def _send_read(self, nonce: int, request: _Request) -> None:
         for peer in self._ledger.voters.configuration.electorate:

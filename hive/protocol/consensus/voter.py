@@ -46,6 +46,7 @@ from hive.protocol.consensus.messages import (
 from hive.protocol.consensus.nodes.members import Members
 from hive.protocol.consensus.raft import HardState, Raft, Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
+from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
@@ -267,10 +268,14 @@ class VoterRole:
         pooled = self._pool.get(command_id)
         if pooled is not None and is_direct:
             pooled.command, pooled.sender, pooled.heard_us = command, sender, now_us
-        elif pooled is None and (is_direct or sender in self.raft.configuration.electorate):
+        elif pooled is None and (is_direct or self._may_forward(sender, command)):
             pooled = _Pooled(command, sender, now_us, now_us, Retry(self._forward_delays))
             org = self._host.core.budgets.org_of(sender)
             self._pool.put(org, command_id, pooled, len(command.payload))
+
+    def _may_forward(self, sender: PeerId, command: Command) -> bool:
+        is_voter = sender in self.raft.configuration.electorate
+        return is_voter or may_relay(self._host.core, sender, command)
 
     def _refuse(self, command: Command, reason: str, others: tuple[PeerId, ...] = ()) -> None:
         self._pool.pop(command.id)
