@@ -90,6 +90,31 @@ def test_a_project_continues_after_two_transfers_and_resumes_in_a_fresh_clone(te
         assert await ann.seen() == await bob.seen() == ["1", "2", "3"]
 
 
+@pytest.mark.parametrize("is_off", [False, True])
+def test_a_continued_project_is_off_unless_it_was_turned_on_after_the_transfer(team, is_off):
+    @team
+    async def scenario(world, ann, _):
+        await ann.store("before")
+        old = await ann.call("project_switch", is_off=True)
+        await world.advance(1)
+        ann.repository |= TRANSFER
+        await ann.call("project_switch", is_off=is_off)
+        assert (await ann.call("project_bind", namespace=old["namespace"]))["is_off"] == is_off
+
+
+def test_a_transfer_does_not_offer_a_project_that_the_person_has_declined(team):
+    @team
+    async def scenario(_, ann, bob):
+        template = await ann.share_with(bob)
+        bob.repository |= TRANSFER
+        await bob.store("for a client")
+        client = (await bob.call("project_unshare"))["namespace"]
+        bob.repository |= {"origin": "2" * 16}
+        notice = (await bob.call("project"))["stall"]
+        assert client in notice
+        assert template not in notice
+
+
 def test_a_doubled_project_shares_no_more_until_the_person_confirms(team, as_in_release_7):
     @team
     async def scenario(world, ann, bob):

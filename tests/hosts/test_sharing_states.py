@@ -225,3 +225,10 @@ def test_a_doubled_project_is_not_merged_while_its_memories_are_being_copied():
     new = history.bound(Sharing("shop-11111111"), "ann/shop")
     assert not machine.can_merge_unasked(old, new, "bob")
     assert machine.can_merge_unasked(old, machine.finish_copying(new), "bob")
+
+
+def test_a_stop_leaves_a_namespace_that_another_machine_has_offered():
+    facts = History(0).facts
+    offered = machine.bind(Sharing("shop"), facts, "bob/shop", 10, is_offered=True)
+    assert machine.stop(offered, facts, "bob/shop.2", 20).chosen("bob") == "bob/shop"
+    assert machine.stop(offered.announced, facts, "bob/shop.2", 20).chosen("bob") == "bob/shop.2"

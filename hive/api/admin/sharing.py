@@ -253,7 +253,9 @@ async def project_bind(
     earlier = continued_by_binding(entry, node.projects.current, personal, namespace)
     entry = _bound(call, entry, namespace, is_offered=bool(invited))
     for old in earlier:
-        entry = continued(_bound(call, old, namespace, is_offered=bool(invited)), entry, personal)
+        rebound = _bound(call, old, namespace, is_offered=bool(invited))
+        switch = old.switch.following(entry.switch, call.now_ms)
+        entry = continued(rebound._replace(switch=switch), entry, personal)
     if dry_run:
         layout = node.relocator.layout_of(entry)
         return ProjectStatus(

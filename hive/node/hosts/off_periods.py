@@ -44,6 +44,11 @@ class OffSwitch(NamedTuple):
             off_since_ms=0,
         )
 
+    def following(self, successor: OffSwitch, now_ms: int) -> OffSwitch:
+        """On, if a project that inherited the present period has been turned on since."""
+        has_ended = any(start_ms == self.off_since_ms for start_ms, _ in successor.off_periods)
+        return self.turned_on(now_ms) if has_ended else self
+
     def with_times_of(self, other: OffSwitch) -> OffSwitch:
         """Also off whenever the other is or was."""
         starts = [switch.off_since_ms for switch in (self, other) if switch.is_off]
