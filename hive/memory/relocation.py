@@ -22,7 +22,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import Body, body_for, content_of
 from hive.memory.deltas.delta import PARENT_COUNT_MAX, Delta, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_marker, replaced_by
-from hive.memory.deltas.version_hints import Hints, hints_in, with_hints
+from hive.memory.deltas.version_hints import FIRST_BYTES, Hints, hints_in, with_hints
 from hive.memory.life_cycle import Life, Version
 from hive.memory.moved import with_new_ends
 from hive.memory.reissue import (
@@ -205,9 +205,10 @@ def _values(versions: list[Version], pairs: Iterable[tuple[bytes, bytes]]) -> di
 
 
 def first_version_elsewhere(header: Header, body: Body | None) -> bytes:
-    """For an update that was reissued as a new memory, an id prefix of the memory's first version.
+    """An id prefix of the first version of a memory that was reissued as a new one; or empty.
 
-    It connects the two on a node that lacks the update itself. Empty for any other delta.
+    Only the reissue of an update or of a withdrawn memory has it. It connects the two on a node
+    that lacks the reissue's original.
     """
     is_first_copy = header.kind == Kind.MEMORY and is_relocated(header)
     return hints_in(body.salt).first if body and is_first_copy else b""
@@ -224,7 +225,7 @@ def relocation_draft(
     """The draft that reissues a delta in another namespace. Raises `MalformedFrame`.
 
     `destination` is what the memory already has there; the reissue replaces its current version.
-    If it replaces none, it keeps the original's hint, for `first_version_elsewhere`.
+    If it replaces none, its hint names the memory's first version, for `first_version_elsewhere`.
     """
     header = original.header
     draft = reissue_draft(original, new_id)
@@ -243,6 +244,8 @@ def relocation_draft(
         if destination and destination.current:
             replaced = [destination.current.id]
             hints = destination.hints_after(destination.current, keeps_text=keeps_text)
+        elif destination and destination.versions and not destination.versions[0].is_relocated:
+            hints = Hints(destination.versions[0].id[:FIRST_BYTES])
         else:
             hints = Hints(hints_in(draft.body.salt).first)
         salt = with_hints(salt, hints)

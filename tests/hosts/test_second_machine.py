@@ -86,16 +86,43 @@ def assert_a_start_waits_for_the_catch_up(node, name, shared):
             assert not markers.applied_to(Sharing(name)).bound
 
 
+async def two_machines_behind_nats(world):
+    _, bob, hub, _ = await remote_team(world)
+    await world.restart(bob.node)
+    await world.advance(4)
+    machine = world.add("bob-2")
+    await world.hide(machine.name)
+    await operators.enrol_node(world.machines[bob.node], machine)
+    await world.advance(12)
+    return bob, Clone(world, machine.name), hub
+
+
+def test_a_memory_that_is_withdrawn_and_shared_again_stays_one_memory(in_world):
+    async def scenario(world):
+        bob, desk, _ = await two_machines_behind_nats(world)
+        shared = await bob.namespace()
+        first, second, third = [await desk.store(f"zqrule {number}") for number in "123"]
+        await bob.gets("zqrule 3")
+        await bob.call("project_unshare")
+        await world.advance(12)
+        await bob.call("forget_matching", prefix=shared, org=bob.org)
+        await bob.call("update", id=third, text="changed")
+        await bob.call("project_bind", namespace=shared)
+        await world.advance(12)
+        assert await desk.seen() == ["From the start", "changed", "zqrule 1", "zqrule 2"]
+        await bob.call("forget", ids=[first])
+        await desk.call("forget", ids=[second, third])
+        await world.advance(12)
+        for machine in (bob, desk):
+            assert await machine.seen() == ["From the start"]
+            assert not await machine.has_on_disk("zqrule")
+
+    in_world(scenario, names=("acme-1",), is_upgraded=False)
+
+
 def test_starts_and_stops_reach_it_through_the_server_and_others_cannot_fake_them(in_world):
     async def scenario(world):
-        _, bob, hub, _ = await remote_team(world)
-        await world.restart(bob.node)
-        await world.advance(4)
-        machine = world.add("bob-2")
-        await world.hide(machine.name)
-        await operators.enrol_node(world.machines[bob.node], machine)
-        await world.advance(12)
-        desk = Clone(world, machine.name)
+        bob, desk, hub = await two_machines_behind_nats(world)
         shared = await bob.namespace()
         assert await desk.namespace() == shared
         await desk.store("while shared")

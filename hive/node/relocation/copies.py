@@ -59,6 +59,15 @@ class Copies(NamedTuple):
     def is_spread(self) -> bool:
         return len(self.memory.lives) > 1
 
+    def withdrawn_copy(self, held: Held) -> DeltaId | None:
+        """The erased version that a reissue brings back to its namespace, but cannot name."""
+        header = held.delta.header
+        for version in reversed(self.memory.lives[header.namespace].versions):
+            is_erased_before = version.is_forgotten and version.hlc < header.hlc
+            if is_erased_before and version.signed_ms == first_signed_ms(header):
+                return version.id
+        return None
+
 
 def forget_reasons(store: StoreReader, held: Held) -> list[str]:
     """The reason of each stored forget that erased a delta."""

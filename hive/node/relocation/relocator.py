@@ -437,6 +437,8 @@ class Relocator:
         for id, held in copies.deltas.items():
             if prefix := hint_across_gap(self._node.store, held):
                 connect(state.same_memory, (id, placeholder(prefix)))
+                if withdrawn := copies.withdrawn_copy(held):
+                    connect(state.same_content, (id, withdrawn))
         if not copies.is_spread:
             return
         left_behind = memory.left_behind()
