@@ -27,7 +27,7 @@ from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.links import Link, Links, free_port_like
-from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.network.peer_cache import OrgPeers, PeerCache, parsed
 from hive.node.network.presets import datagram_config, link_config, stream_config
 from hive.node.network.servers import Servers
 from hive.node.network.sockets import SOCKETS, BoundCarrier
@@ -396,7 +396,11 @@ class Listener:
 
     async def _bootstrap(self, *, is_alone: bool = True) -> None:
         cache = self._node.networking.peer_cache
-        if known := await (cache.gather() if is_alone else cache.gather_anew()):
+        known = await (cache.gather() if is_alone else cache.gather_anew())
+        if is_alone and not cache.greeted:
+            # A founder has no seeds, and its backup has the relays but not the file `peers`.
+            known += tuple(parsed(relay.address for relay in self._node.identity.relays.known()))
+        if known:
             await self._greet(known)
 
     async def _greet(self, addresses: tuple[Address, ...]) -> None:

@@ -277,6 +277,24 @@ def test_a_team_survives_lost_disks_and_replaces_its_server(with_founder):
         assert not await hub.has_on_disk("After the expulsion")
 
 
+def test_a_restored_founder_behind_nat_finds_a_colleague_without_a_server(with_founder):
+    @with_founder
+    async def _(world):
+        ann = Clone(world, "acme-1")
+        await ann.call("upgrade")
+        bob = await ann.add_colleague("bob")
+        await world.advance(12)
+        await ann.back_up()
+        await world.stop(ann.node)
+        await world.hide(ann.node)
+        home = world.machines[ann.node].home
+        home.peers.unlink()
+        config.amend(home.config_file, bootstrap=[])
+        await ann.restore(lost_disk=True)
+        await bob.store("After the backup", queue=True)
+        await ann.gets("After the backup")
+
+
 def test_a_team_follows_its_server_to_a_new_address_and_back(with_founder):
     @with_founder
     async def _(world):
