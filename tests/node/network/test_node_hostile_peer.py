@@ -106,13 +106,14 @@ async def until_counted(node: Living, reason: str, before: int) -> None:
 
 async def check_aftermath(acme: Living, bell: Living, fair: Delta) -> None:
     """Checks that log and metrics agree, the sender was penalised, and no bad delta spread."""
+    # An honest peer's datagram can arrive just before its link opens, and counts as `no_session`.
     for line in acme.logged("refused"):
-        assert line["step"] >= 1
+        assert line["step"] >= 1 or line["reason"] == "no_session"
     health = {p["name"]: p["health_permille"] for p in (await acme.call("peers"))["peers"]}
     assert health["corp-1"] < health["bell-1"] == 1_000
     await until(lambda: bell.holds(fair.id.hex()), "the fair one went round")
     assert bell.node.store.last_row() == 1
-    assert set(bell.node.metrics.refused) <= {"chain_unknown", "duplicate"}
+    assert set(bell.node.metrics.refused) <= {"chain_unknown", "duplicate", "no_session"}
     written = (await acme.call("remember", text="acme goes on", namespace="commons/notes"))["id"]
     await until(lambda: bell.holds(written), "acme goes on")
 
