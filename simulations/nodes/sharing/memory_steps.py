@@ -29,6 +29,8 @@ class MemorySteps:
         self._by_step: dict[str, Memory] = {}
         self._imported: dict[tuple[str, str], list[Memory]] = defaultdict(list)
         """By machine and project, the paragraphs of the file of notes."""
+        self._imported_since_backup: dict[str, list[Memory]] = defaultdict(list)
+        self._lost_from_history: set[Memory] = set()
 
     def project_of(self, step: Step) -> str | None:
         """None if the step's target was never written."""
@@ -144,6 +146,12 @@ class MemorySteps:
                 model.forget(replica, memory)
         return True
 
+    def follow_import_history(self, step: Step) -> None:
+        """After a backup or a restore. A new disk has only the history that the backup had."""
+        if step.verb != "restore-backup":
+            recent = self._imported_since_backup.pop(step.node, [])
+            self._lost_from_history.update(recent if step.verb == "new-disk" else ())
+
     async def import_notes(self, step: Step, host: Host) -> bool:
         """Repeats the import of a file. With `about`, the file first gains a paragraph."""
         imported = self._imported[host.agent, host.project]
@@ -151,6 +159,12 @@ class MemorySteps:
             return False  # an import is never queued
         if not all(map(self._model.replicas[step.node].is_up_to_date, imported)):
             return False
+        # Only the history recognises erased text, so the person must delete these paragraphs.
+        imported[:] = [
+            memory
+            for memory in imported
+            if not (memory.may_be_forgotten and memory in self._lost_from_history)
+        ]
         paragraphs = [memory.values[0] for memory in imported]
         if imported and "about" not in step.options:
             await host.import_notes(paragraphs)
@@ -158,6 +172,7 @@ class MemorySteps:
             await host.import_notes([*paragraphs, step.text])
             imported.append(self._new_memory(step, host))
             self._record(step, imported[-1])
+            self._imported_since_backup[step.node].append(imported[-1])
         return True
 
     async def capture(self, step: Step, host: Host) -> bool:

@@ -97,10 +97,11 @@ class _Runner:
                 await self._check_all_reads(step.node)
             case "crash" | "partition" | "offline":
                 return await self._machines.interrupt(step)
-            case "backup":
-                return await self._machines.back_up(step)
-            case "restore-backup" | "new-disk":
-                return await self._machines.restore(step)
+            case "backup" | "restore-backup" | "new-disk":
+                run = self._machines.back_up if step.verb == "backup" else self._machines.restore
+                if not await run(step):
+                    return False
+                self._memories.follow_import_history(step)
             case "new-machine":
                 return await self._machines.replace(step)
             case "person-leaves" | "person-expelled":
