@@ -158,7 +158,7 @@ class Sharing(NamedTuple):
     """The person whose organisation is called `home`, as an invite named them."""
     left: tuple[str, ...] = ()
     stopped: str = ""
-    """The last of `left`. The person's late writes there follow into a private namespace."""
+    """The last of `left`."""
     former: tuple[str, ...] = ()
     """The private namespaces in which it has written before."""
     uncopied: tuple[str, ...] = ()

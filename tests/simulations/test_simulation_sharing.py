@@ -136,6 +136,12 @@ FOUND = {
         acme-1 server-resume project=shop
         bell-1 project-publish project=shop
         bell-1 person-cut-off project=shop""",
+    "a write arrives after its project has changed partners and stopped": """
+        acme-1 project-offer project=shop to=bell
+        acme-2 partition
+        acme-2 host-store project=shop
+        acme-1 project-publish project=shop
+        acme-1 project-undo project=shop""",
     "a stop is lost with the disk": STOPPED_AND_RESTORED,
     "a restored machine stops a project that was shared in two namespaces": """
         acme-1 host-store project=shop

@@ -411,15 +411,13 @@ class Relocator:
     def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
         """After a stop, each machine makes the private copies that it finds missing.
 
-        A backup can predate several stops, so a restored node looks in every namespace it has left.
+        A backup or an absent machine can miss several changes, so every left namespace counts.
         """
         if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
             return True
         header = held.delta.header
         sharing = layout.sharing
-        is_restored = sharing.changed_ms < self._node.projects.restored_ms
-        sources = sharing.left if is_restored else (sharing.stopped,)
-        is_in_source = sharing.stopped and layout.root_of(header.namespace) in sources
+        is_in_source = sharing.stopped and layout.root_of(header.namespace) in sharing.left
         if not (layout.is_private and is_in_source):
             return False
         had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
