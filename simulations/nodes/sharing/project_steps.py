@@ -108,9 +108,18 @@ class ProjectSteps:
         """`hive mcp share --undo`."""
         if self._model.has_unsent_decisions(step.org):
             await self._machines.settle()
+        if not self._session.is_calm:
+            await self._cancel_pending_copies(step, host)
         await host.command("project_unshare")
         self._model.decide(self._model.replicas[step.node], host.project, PRIVATE)
         return True
+
+    async def _cancel_pending_copies(self, step: Step, host: Host) -> None:
+        """A stop cancels the shared copies that a disconnected machine could not write yet."""
+        status = await host.command("project_status")
+        if status["pending_count"]:
+            for memory in self._model.memories_of(step.org, host.project):
+                memory.published.pop(status["namespace"], None)
 
     async def switch(self, step: Step, host: Host) -> bool:
         """`hive mcp off`, and its `--undo`."""
