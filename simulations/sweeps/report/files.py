@@ -187,6 +187,11 @@ def _watch_cost(documents: Sequence[Document]) -> tuple[str, str]:
     return f"The cost of {streams}. The figures are in the file.", ""
 
 
+def _among_memories(documents: Sequence[Document]) -> tuple[str, str]:
+    count = documents[0]["memory_count"]
+    return f"A measurement among {count:,} memories. The figures are in the file.", ""
+
+
 _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[str, str]]], ...]] = (
     ({"scenario", "seed", "violations"}, "hive simulate run", _run),
     ({"rows", "findings"}, "hive simulate sweep", _sweep),
@@ -195,6 +200,8 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"goal_met"}, "hive bench", _benchmark),
     ({"stream_count", "topic_count"}, "python tests/node/api/watches/watch_cost.py", _watch_cost),
     ({"stream_count", "missed_count"}, "python tests/node/api/watches/resume_cost.py", _watch_cost),
+    ({"memory_count", "share_cpu_s"}, "python tests/hosts/project_cost.py", _among_memories),
+    ({"memory_count", "task_count"}, "python tests/hosts/prompt_quality.py", _among_memories),
     ({"runs"}, "hive simulate run", _runs),
 )
 """The keys that identify each command's output."""
