@@ -8,9 +8,10 @@ after `hive upgrade`:
 1. The operator issues the agents in batches, each with a token and a namespace of its own. It
    also issues and revokes one more for every thousand, so that the writes follow revocations.
 2. Each active agent writes a private memory over HTTP with `quorum:2`, so the call returns only
-   with the second holder's signed receipt. One in a hundred also writes to `commons`.
-3. The node with the most agents, an issuer and voter, is killed. Agents of the other nodes go on
-   writing, and then it is started again, and timed until it has answered a recall.
+   with the second holder's signed receipt. Then 500 of them write to `commons`, but at least one
+   in a hundred and at most one in ten.
+3. The node with the most agents, an issuer and voter, is killed. On each other node, as many new
+   agents write to `commons`. Then it is started again, and timed until it has answered a recall.
 4. Each active agent recalls its memory.
 5. For every thousand enrolled, an active agent is revoked, and its next write must be refused.
    One node revokes at a time.
@@ -74,7 +75,8 @@ BASELINE_COUNT: Final = 10_000
 MEMORY_COUNT: Final = 20_000
 STAGE_AGENT_COUNT: Final = 5_000
 """Agents that call in one stage. A resumed run repeats the stage that was interrupted."""
-SHARING_STEP: Final = 100
+SHARING_COUNT: Final = 500
+"""Fixed over a range of sizes, so that their crashes fall in the same burst."""
 REVOKED_STEP: Final = 1_000
 CONNECTION_COUNT: Final = 4
 """Calls at once on each node."""
@@ -214,8 +216,9 @@ class _Run:
 
         active = self._agents(self._callers.active)
         largest = self._federation.members[0]
-        sharing = active[::SHARING_STEP]
-        survivors = [agent for agent in active[1::SHARING_STEP] if agent.member is not largest]
+        stride = min(100, max(10, len(active) // SHARING_COUNT))
+        sharing = active[::stride]
+        survivors = [agent for agent in active[1::stride] if agent.member is not largest]
         revoked = active[: -(-self._sizes.agent_count // REVOKED_STEP)]
         caller = next(agent for agent in reversed(active) if agent.member is largest)
         self._stage("revoke", "retire", partial(self._retire, len(revoked)))
