@@ -26,8 +26,8 @@ def metrics(session: Session, prometheus: bool) -> None:
 
 
 def _for_textfile(text: str) -> str:
-    """Prefixes the `process_*` metrics, which a textfile collector exports for its own process."""
-    return re.sub(r"^(# HELP |# TYPE |)process_", r"\1hive_process_", text, flags=re.MULTILINE)
+    """Labels the `process_*` metrics, which a textfile collector also exports for itself."""
+    return re.sub(r"^(process_\w+) ", r'\1{process="hive"} ', text, flags=re.MULTILINE)
 
 
 def _flat(data: Mapping[str, Any], prefix: str = "") -> Iterator[tuple[str, Any]]:

@@ -46,11 +46,31 @@ def test_a_stopped_node_does_not_look_healthy(laptop):
     assert {"hive_up 0", "hive_ready 0", "hive_freshness_age_seconds -1.0"} <= set(lines)
 
 
-def test_the_command_prints_no_metric_that_a_textfile_collector_has_itself(laptop):
-    lines = laptop.type("metrics", "--prometheus").stdout.splitlines()
-    names = {line.split()[2 if line.startswith("#") else 0] for line in lines}
-    assert "hive_process_resident_memory_bytes" in names
-    assert all(name.startswith("hive_") for name in names)
+@pytest.mark.slow
+def test_a_textfile_collector_serves_every_metric_of_the_command(laptop, tmp_path):
+    printed = laptop.type("metrics", "--prometheus").stdout
+    (tmp_path / "hive.prom").write_text(printed)
+    web = address()
+    command = [
+        tool("prometheus-node-exporter"),
+        f"--web.listen-address={web}",
+        "--collector.disable-defaults",
+        "--collector.textfile",
+        f"--collector.textfile.directory={tmp_path}",
+    ]
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    log = tmp_path / "exporter.log"
+    with log.open("w") as stderr, subprocess.Popen(command, stderr=stderr) as server:
+        try:
+            eventually(lambda: "Listening on" in log.read_text(), "the exporter", PATIENCE_S)
+            with direct.open(f"http://{web}/metrics", timeout=PATIENCE_S) as response:
+                served = response.read().decode()
+        finally:
+            server.kill()
+    names = re.compile(r"^\w+", re.MULTILINE)
+    assert set(names.findall(printed)) <= set(names.findall(served))
+    assert 'process_resident_memory_bytes{process="hive"}' in served
+    assert "error gathering" not in log.read_text()
 
 
 @pytest.mark.slow

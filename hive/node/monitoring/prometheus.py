@@ -554,19 +554,40 @@ def _disk(node: Node) -> Iterator[MetricFamily]:
 
 
 def _process(node: Node) -> Iterator[MetricFamily]:
+    """The help texts are Prometheus's standard ones. A textfile collector rejects others."""
     import psutil  # only a scrape needs it
 
     usage = resource.getrusage(resource.RUSAGE_SELF)
     cpu_s = round(usage.ru_utime + usage.ru_stime, 3)
-    yield one("process_cpu_seconds_total", "counter", "User and system CPU time.", cpu_s)
-    yield one("process_resident_memory_bytes", "gauge", "Resident memory.", system.resident_bytes())
+    yield one(
+        "process_cpu_seconds_total",
+        "counter",
+        "Total user and system CPU time spent in seconds.",
+        cpu_s,
+    )
+    yield one(
+        "process_resident_memory_bytes",
+        "gauge",
+        "Resident memory size in bytes.",
+        system.resident_bytes(),
+    )
     started_s = node.metrics.started_at_us // 1_000_000
-    yield one("process_start_time_seconds", "gauge", "Unix time of the node's start.", started_s)
+    yield one(
+        "process_start_time_seconds",
+        "gauge",
+        "Start time of the process since unix epoch in seconds.",
+        started_s,
+    )
     limit, _ = resource.getrlimit(resource.RLIMIT_NOFILE)
-    yield one("process_max_fds", "gauge", "Limit of open file descriptors.", limit)
+    yield one("process_max_fds", "gauge", "Maximum number of open file descriptors.", limit)
     process = psutil.Process()
-    yield one("process_open_fds", "gauge", "Open file descriptors.", process.num_fds())
-    yield one("process_virtual_memory_bytes", "gauge", "Virtual memory.", process.memory_info().vms)
+    yield one("process_open_fds", "gauge", "Number of open file descriptors.", process.num_fds())
+    yield one(
+        "process_virtual_memory_bytes",
+        "gauge",
+        "Virtual memory size in bytes.",
+        process.memory_info().vms,
+    )
 
 
 _MAIN_OPERATIONS: Final = ("get", "recall", "remember", "search")
