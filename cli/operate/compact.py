@@ -47,7 +47,7 @@ def compact(session: Session) -> None:
     if replaced:
         session.say(
             "Old stores left by restores were not compacted and may contain forgotten memories. "
-            f"Remove them when you no longer need them: {', '.join(replaced)}"
+            f"Run `hive repair --from` with each, then remove it: {', '.join(replaced)}"
         )
 
 

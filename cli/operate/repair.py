@@ -137,6 +137,7 @@ def _repair_stopped(
     passphrase = session.passphrase(home.keys)
     keyring = home.open_keyring(passphrase)
     rebuilder = Rebuilder(home, keyring, peers)
+    rebuilder.undo_interrupted_swap()
     if not home.exists or not (home.settings().federation or home.store.exists()):
         rebuilder.recover_settings(listen)
     backup = Path(arguments["backup"]) if arguments["backup"] else None
@@ -156,7 +157,11 @@ def _repair_stopped(
             session.say(f"{error}; it is left out.")
             rebuilds.append(_rebuild(session, rebuilder, (error.name,)))
     found["index_faults"] += fault_count or 0
-    steps = [f"remove {old} once nothing is missing" for old in rebuilds if old]
+    steps = [
+        f"keep {old} until every peer has connected and nothing is missing"
+        for old in rebuilds
+        if old
+    ]
     if found["is_copy"]:
         steps.append("start the node with the issuer key, so that this node gets a new identity")
     elif rebuilds:

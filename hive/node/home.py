@@ -240,7 +240,7 @@ def require_vacant(path: Path, *, wants_upgrade: bool = False) -> None:
             f"{path} contains keys but no settings",
             hint="if you recovered the keys, run `hive restore BACKUP` or `hive repair --peer "
             "HOST:PORT` next; if `hive join` did not finish, "
-            "run it again; otherwise remove the directory and start again",
+            "run it again; otherwise move the directory aside and start again",
         )
 
 

@@ -16,7 +16,7 @@ from hive.policy.actions import Action, Party, Proposal, Quorum, Vote
 from hive.policy.model import ACTION_NAMES, Policy, PolicyError
 from hive.policy.regions import NOWHERE
 from hive.policy.retirements import RetirementGroup, pack, unpack, without_votes
-from hive.policy.table import PolicyTable, Version, overlaps
+from hive.policy.table import EPOCHS_PER_GENERATION, PolicyTable, Version, overlaps
 from hive.trust.records import chain_digest
 from hive.wire.codec import Array, Fields, Integer, Octets, encode
 from hive.wire.ids import DIGEST_BYTES, Inception
@@ -32,8 +32,6 @@ CLOSED_COUNT_MAX: Final = 64
 PROPOSAL_AGE_MS_MAX: Final = 300_000
 """Older proposals are refused and younger ones never pruned, so votes cannot be replayed."""
 RETIREMENT_VOTES_KEPT_MS: Final = 30 * 86_400_000
-EPOCHS_PER_GENERATION: Final = 1_000_000
-"""A reset of the log may drop versions. Their epoch numbers must not be used again."""
 
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 

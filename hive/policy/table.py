@@ -29,6 +29,8 @@ from hive.wire.version import EXTENSIONS
 CACHED_COUNT_MAX: Final = 4_096
 STALE_AFTER_MS: Final = 60_000 + 2 * HLC_AHEAD_MS_MAX
 """How long after an activation a delta of the previous epoch may be dated: clocks differ."""
+EPOCHS_PER_GENERATION: Final = 1_000_000
+"""A reset of the log may drop versions. Their epoch numbers must not be used again."""
 
 
 def overlaps(one: str, other: str) -> bool:
@@ -71,6 +73,13 @@ class Period(NamedTuple):
     def covers(self, epochs: tuple[int, ...]) -> bool:
         """Whether a header with these epochs was signed before the end."""
         return (max if self.has_moved else min)(epochs or (0,)) < self.end_epoch
+
+
+class Reset(NamedTuple):
+    """The generation of the governance log that a reset began, and when it was drafted."""
+
+    generation: int
+    at_ms: int
 
 
 class NamespacePolicy:
@@ -207,6 +216,7 @@ class PolicyTable:
         "has_log",
         "is_incomplete",
         "is_syncing",
+        "last_reset",
         "prefixes",
         "protocol",
         "retired",
@@ -223,6 +233,7 @@ class PolicyTable:
         is_syncing: Callable[[], bool] = bool,
         is_incomplete: Callable[[], bool] = bool,
         are_watermarks_applied: Callable[[str], bool] = lambda namespace: True,
+        last_reset: Callable[[], Reset | None] = lambda: None,
     ) -> None:
         self.revision = 0
         self.protocol = EXTENSIONS
@@ -240,6 +251,8 @@ class PolicyTable:
         """Whether the log is still being fetched, after joining or after a reset."""
         self.is_incomplete = is_incomplete
         """The same, on a node that had policies before: its data may lack their protection."""
+        self.last_reset = last_reset
+        """None if the log was never reset, and while it is being fetched."""
         self.replace(versions)
 
     def replace(self, versions: Iterable[Version]) -> None:
@@ -271,6 +284,19 @@ class PolicyTable:
     def newest_epoch(self) -> int:
         """The highest epoch of any namespace."""
         return self.versions[-1].epoch if self.versions else FIRST_EPOCH
+
+    def were_dropped(self, namespace: str, epochs: tuple[int, ...]) -> bool:
+        """Whether these are epochs of an earlier generation that the log does not have."""
+        newest = max(epochs, default=0)
+        if newest <= FIRST_EPOCH or (reset := self.last_reset()) is None:
+            return False
+        is_earlier = newest <= (reset.generation - 1) * EPOCHS_PER_GENERATION
+        return is_earlier and not self.of(namespace).had(epochs)
+
+    def precedes_reset(self, at_ms: int) -> bool:
+        """Whether a write was made well before the last reset, so no approval can still arrive."""
+        reset = self.last_reset()
+        return reset is not None and at_ms < reset.at_ms - STALE_AFTER_MS
 
     def is_approved(
         self, chain: Digest, kind: int, commitment: bytes, departed: bytes = b""

@@ -55,6 +55,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "load": ("lines", "documents", "metadata", "links", "namespaces"),
     "order": tuple(map("-".join, permutations(("retire", "restore", "return")))),
     "lost": ("writer", "standby"),
+    "method": ("reset", "resume", "revert"),
     "cause": ("region", "outage"),
     "confirm": ("peer", "operator"),
     "to": ("acme", "bell", "cora"),
@@ -175,6 +176,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "remove-holder": ("days", ""),
     "expel-offline": ("", ""),
     "recover": ("order lost", ""),
+    "recover-by": ("method order", ""),
     "erase-unseen": ("cause", ""),
     "become-standby": ("", ""),
 }

@@ -103,6 +103,16 @@ def test_a_recovery_loses_nothing_in_any_order(order, lost):
 
 
 @pytest.mark.integration
+@pytest.mark.release
+@pytest.mark.parametrize("method", CHOICES["method"])
+@pytest.mark.parametrize("order", CHOICES["order"])
+def test_a_reset_a_resume_and_a_revert_lose_nothing_in_any_order(order, method):
+    line = f"1 acme-1 recover-by method={method} order={order}"
+    script = parse_script([line], has_revocations=True)
+    assert run(replace(case_of(load("revocations"), 0), script=script)).violations == ()
+
+
+@pytest.mark.integration
 def test_a_certificate_is_incomplete_after_a_partition_that_was_not_detected():
     script = parse_script(["1 acme-1 erase-unseen cause=outage"], has_revocations=True)
     assert run(replace(case_of(load("revocations"), 0), script=script)).violations == ()

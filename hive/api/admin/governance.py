@@ -285,7 +285,8 @@ async def _prepare_reset(call: Call) -> None:
     if absent := absent_holders(call.node):
         call.warnings.append(
             f"out of contact: {listed_names(absent)}. A reset drops the policies that only they "
-            "know, and writes under those stop replicating. Start them and this node first"
+            "know, and writes under those are hidden until `hive cut-off restore`. Start them and "
+            "this node first"
         )
 
 

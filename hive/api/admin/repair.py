@@ -15,6 +15,7 @@ from hive.api.calls.operation import operation
 from hive.api.cut_off.recovering import recover
 from hive.errors import ConfigError
 from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.log import State
 from hive.node.node import Node
 from hive.node.presentation.views import View, is_damaged, log_of
 from hive.protocol.commands import Import
@@ -86,12 +87,23 @@ async def _recover_from(call: Call, source: LmdbReader) -> int:
         call.warnings.append("the backup belongs to another federation")
         return 0
 
+    was_reset = node.access.policies.last_reset() is not None
+
+    def is_absent(delta: Delta) -> bool:
+        """A log has only the header of a write that a governance reset abandoned."""
+        held = node.store.delta(delta.id) if was_reset and delta.body else None
+        if held is not None and held.state is State.VOID:
+            return not node.store.cut_off(delta.id) and not node.store.reissues_of(delta.id)
+        return not node.store.has(delta.id)
+
     def absent() -> Iterator[Delta]:
         heads = (head for name in source.namespaces() for head in source.heads(name))
-        logs = (log_of(source, head) for head in heads if not node.store.has(head.delta))
+        logs = (
+            log_of(source, head) for head in heads if was_reset or not node.store.has(head.delta)
+        )
         logged = (held.delta for log in logs for held in log)
         cut_off = (kept.delta for kept in all_cut_offs(source) if kept.delta.body)
-        return (delta for delta in chain(logged, cut_off) if not node.store.has(delta.id))
+        return filter(is_absent, chain(logged, cut_off))
 
     async def missing() -> AsyncGenerator[tuple[bytes, ...], None]:
         deltas = absent()
@@ -108,7 +120,8 @@ async def _recover_from(call: Call, source: LmdbReader) -> int:
     if recovered.refused_count:
         call.warnings.append(
             f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "
-            "repeat this when the node has reached its peers; `hive doctor` lists the refusals"
+            "repeat this when the node has reached its peers, or after the date of any that were "
+            "written under a wrong clock; `hive doctor` lists the refusals"
         )
     return recovered.admitted_count
 

@@ -33,9 +33,9 @@ async def recover(call: Call, missing: Missing) -> Recovered:
     cut_off_count = await _submit(call, missing, KeepSealed) if absent_count else 0
     if cut_off_count:
         call.warnings.append(
-            f"a revocation cut off {cut_off_count:,} of the deltas, which this node now keeps for "
-            "a limited time: read them with `hive cut-off list`, and run `hive cut-off restore "
-            "--all`"
+            f"a revocation, a fork or a reset cut off {cut_off_count:,} of the deltas, which "
+            "this node now keeps for a limited time: read them with `hive cut-off list`, and run "
+            "`hive cut-off restore --all`"
         )
     return Recovered(first_count - absent_count, cut_off_count, absent_count - cut_off_count)
 

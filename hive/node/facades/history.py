@@ -14,6 +14,7 @@ from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
 from hive.protocol.ports import CutOff, Forget, all_cut_offs
 from hive.protocol.seals import sealed_forgets
+from hive.protocol.state.abandoned import is_abandoned
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, RecordId
 
@@ -50,7 +51,7 @@ class History:
         return self._core.quarantine.has_author(agent.identity, agent.generation)
 
     def held_by_policies(self) -> list[CutOff]:
-        """This organisation's deltas beyond a policy's watermark that have not been restored."""
+        """This organisation's deltas that pass `is_held` and have not been restored."""
         reader = self._core.reader
         kept = (
             reader.cut_off(id) for id in self._watermark_review.held if not reader.reissues_of(id)
@@ -77,7 +78,9 @@ class History:
         return "fork" if is_forked else "replaced"
 
     def is_held(self, kept: Delta) -> bool:
-        """Whether a cut-off delta is void because it is beyond a policy's watermark."""
+        """Whether a cut-off delta is void because of a policy's watermark or a reset."""
+        if is_abandoned(self._core.access, self._core.trust, kept):
+            return True
         return self._watermark_review.holding_watermark(kept) is not None
 
     def forgets_by(self, forget: Delta, target: DeltaId) -> Sequence[Forget]:

@@ -98,6 +98,19 @@ class Rebuilder:
         settings = replace(settings, federation=node.federation.hex(), namespace=namespace)
         complete_template(self._home, settings)
 
+    def undo_interrupted_swap(self) -> None:
+        """Puts the store back if a rebuild or a restore ended between its two renames.
+
+        Otherwise the next rebuild would start empty, without the writes that no peer has.
+        """
+        store = self._home.store
+        previous = [path for path in store.parent.glob("store.before-*") if path.is_dir()]
+        if previous and store.with_suffix(".restored").exists() and not store.exists():
+            try:
+                max(previous, key=lambda path: path.stat().st_ctime_ns).rename(store)
+            except OSError as error:
+                raise fault_of(error) from None
+
     def repair_in_place(self, backup: Path | None = None) -> int | None:
         """Repairs indexes and trust records. Returns the number of corrected index entries, or None
         if the store must be rebuilt."""
@@ -122,6 +135,7 @@ class Rebuilder:
         """Replaces the store, and keeps the old one beside it. A failure changes nothing."""
         home, fresh = self._home, self._home.store.with_suffix(".restored")
         lock = StoreLock(home.store) if home.store.is_dir() else None
+        old = None
         try:
             shutil.rmtree(fresh, ignore_errors=True)
             is_complete = lock is not None and salvage(home.store, fresh, discarded)
@@ -137,6 +151,8 @@ class Rebuilder:
         except OSError as error:
             raise fault_of(error) from None
         finally:
+            if old is not None:
+                self.undo_interrupted_swap()
             shutil.rmtree(fresh, ignore_errors=True)
             if lock is not None:
                 lock.release()

@@ -141,14 +141,16 @@ def policy_is_known(judgement: Judgement, view: View) -> Verdict | None:
     """A delta with a lease was written under a policy, which may not have arrived here yet.
 
     All deltas from peers wait while the governance log is being fetched. Otherwise agents could
-    read them before their policy arrives.
+    read them before their policy arrives. A policy that a reset dropped never arrives, so step 7
+    voids its deltas, and their logs can continue.
     """
     header = judgement.header
     if not judgement.is_own and view.access.policies.is_syncing():
         return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + SECOND_US // 4)
     is_governed = header.lease or header.kind == Kind.READS
     if is_governed and max(header.epochs, default=0) > view.access.policies.newest_epoch:
-        return Waiting(refusals.POLICY_UNKNOWN)
+        is_dropped = view.access.policies.were_dropped(header.namespace, header.epochs)
+        return None if is_dropped else Waiting(refusals.POLICY_UNKNOWN)
     return None
 
 
@@ -566,6 +568,8 @@ def policy_allows(judgement: Judgement, view: View) -> Verdict | None:
         ):
             if judgement.is_own:
                 return Refusal(refusals.APPROVAL_REQUIRED, reason)
+            if access.policies.precedes_reset(at_ms):
+                return judgement.of_one(Voided(refusals.APPROVAL_REQUIRED))
             return Waiting(refusals.POLICY_UNKNOWN)
     return None
 

@@ -41,6 +41,7 @@ from hive.protocol.ports import (
     Truncate,
     Write,
 )
+from hive.protocol.state.abandoned import is_abandoned
 from hive.trust.identity.departures import departures
 from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
@@ -166,8 +167,15 @@ class CutOffKeeper:
 
     def kept_until_ms(self, kept: CutOff) -> int:
         """When the keep period ends. A clock that was behind at the truncation does not shorten
-        it."""
-        return max(kept.cut_at_ms, kept.delta.header.hlc >> 16) + self._config.cut_off_keep_ms
+        it. Nobody chose to cut off an abandoned write, so that is kept until it is restored."""
+        core = self._core
+        delta = kept.delta
+        since_ms = max(kept.cut_at_ms, delta.header.hlc >> 16)
+        is_undecided = bool(delta.header.lease) and core.policies.is_syncing()
+        may_be_abandoned = is_undecided or is_abandoned(core.access, core.trust, delta)
+        if delta.body and may_be_abandoned and not restored_reissues(core, delta.id, delta.header):
+            since_ms = max(since_ms, self._expiry.wall_us // MILLISECOND_US)
+        return since_ms + self._config.cut_off_keep_ms
 
     def is_restorable(self, kept: CutOff) -> bool:
         """Whether a cut-off delta has its body and is not due to be erased."""

@@ -7,8 +7,10 @@ from typing import Final
 
 from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE, WITHDRAW
 from hive.policy.approvals import Approvals
+from hive.policy.table import Reset
 from hive.protocol.component import Component
 from hive.protocol.consensus.application import Outcome
+from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
@@ -31,6 +33,15 @@ IDLE_US: Final = SECOND_US
 BUSY_US: Final = SECOND_US // 5
 REVIEW_US: Final = 5 * SECOND_US
 LINK_COUNT_MAX: Final = 32
+
+
+def last_reset(ledger: Ledger) -> Reset | None:
+    """See `PolicyTable.last_reset`. A later entry corrects the date of a clock that was ahead."""
+    last = ledger.last
+    if last is None or last.generation == 1 or not ledger.position.is_synced:
+        return None
+    assert ledger.charter is not None
+    return Reset(last.generation, min(ledger.charter.at_ms, last.at_ms))
 
 
 class PolicyService(Component):

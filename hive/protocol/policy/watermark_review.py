@@ -13,6 +13,9 @@ tick:
 A replica that is catching up holds entries back until it reaches the reported head, and its as-of
 answers are not `final` meanwhile. It applies a peer's forget under a policy only while it has a
 lease. Otherwise that log waits.
+
+After a reset of the governance log, one more scan holds the writes that it abandoned; see
+`hive.protocol.state.abandoned`. Their forgets were permitted, so they stay in effect.
 """
 
 from __future__ import annotations
@@ -23,7 +26,7 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Kind
-from hive.memory.deltas.log import Head, State
+from hive.memory.deltas.log import Head, Held, State
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.policy.watermarks import Watermark
 from hive.protocol.component import ANY_VERSION, Component
@@ -35,12 +38,14 @@ from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import PutCutOff, PutMeta, VoidDelta, Write, all_cut_offs
 from hive.protocol.refusals import Refusal
 from hive.protocol.seals.head_pages import HeadPages
+from hive.protocol.state.abandoned import is_abandoned
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.protocol.state.watermarks import Coverage, WatermarkCheck
 from hive.trust.seals.head_tree import HeadRoot
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 
+RESET_REVIEWED_META: Final = "policy-cut-reviewed/reset"
 PAGE_COUNT: Final = 256
 LISTED_COUNT_MAX: Final = 4_096
 STEP_US: Final = SECOND_US // 50
@@ -53,7 +58,7 @@ PROOF_WAIT_US: Final = 10 * SECOND_US
 
 
 class WatermarkReview(Component):
-    """Runs both reviews. It is idle without watermarks."""
+    """Runs the reviews. It is idle without watermarks and resets."""
 
     version = ANY_VERSION
 
@@ -62,7 +67,7 @@ class WatermarkReview(Component):
         self._dispatcher, self._check, self._pages = dispatcher, check, pages
         pages.subscribe(self._pages_arrived)
         self.held: tuple[DeltaId, ...] = ()
-        """Some of this organisation's deltas that the last review found beyond a watermark."""
+        """Some of this organisation's deltas that the last review found held."""
         self._review: Iterator[Effects] | None = None
         self._seen: tuple[int, ...] = ()
         self._is_due = False
@@ -74,11 +79,15 @@ class WatermarkReview(Component):
 
     @property
     def _inputs(self) -> tuple[int, ...]:
-        return self.core.policies.watermarks.revision, self._check.held_count
+        core = self.core
+        inputs = core.policies.watermarks.revision, self._check.held_count
+        if (reset := core.policies.last_reset()) is None:
+            return inputs
+        return *inputs, *reset, core.quotas.cut_off_bytes.get(core.own.org, 0)
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        if not self.core.policies.watermarks.all:
+        if not self.core.policies.watermarks.all and not self.core.policies.last_reset():
             return None
         if self._review or self._is_due or self._check.wanted or self._seen != self._inputs:
             return MonotonicUs(self._step_at_us)
@@ -136,6 +145,7 @@ class WatermarkReview(Component):
                 self._pages.heads(root)
             if watermark.closed_index and not self.is_reviewed(watermark):
                 yield from self._hold_beyond(watermark, unsettled)
+        yield from self._hold_abandoned()
         yield from self._release_covered(unsettled)
         self._has_run = True
         self._check.unsettled = unsettled | (
@@ -227,6 +237,34 @@ class WatermarkReview(Component):
             at_ms = self._now.wall_us // MILLISECOND_US
             yield [write for each in beyond for write in _holding(each.delta, at_ms)]
 
+    def _hold_abandoned(self) -> Iterator[Effects]:
+        core = self.core
+        if (reset := core.policies.last_reset()) is None:
+            return
+        done = PutMeta(RESET_REVIEWED_META, reset.generation.to_bytes(8) + reset.at_ms.to_bytes(8))
+        if core.reader.meta(done.name) == done.value:
+            return
+        yield self._store([PutMeta(done.name, b"")])  # the deltas in flight are committed first
+        writes: list[Write] = []
+        for count, held in enumerate(self._stored_deltas(), 1):
+            if held.state is not State.VOID and is_abandoned(core.access, core.trust, held.delta):
+                at_ms = self._now.wall_us // MILLISECOND_US
+                writes += [VoidDelta(held.delta), PutCutOff(held.delta, at_ms)]
+            if count % PAGE_COUNT == 0:
+                yield self._store(writes)
+                writes = []
+        yield self._store(writes)
+        if not self._has_failed:
+            yield self._store([done])
+
+    def _stored_deltas(self) -> Iterator[Held]:
+        """Reads each delta when it is needed, because it can be erased between two ticks."""
+        reader = self.core.reader
+        for name in tuple(reader.namespaces()):
+            for head in () if must_leave(self.core, name) else tuple(reader.heads(name)):
+                for sequence in range(1, head.sequence + 1):
+                    yield from reader.chain_slice(head.chain, sequence, 1)
+
     def _covered(self, watermark: Watermark, head: Head) -> tuple[int, bool]:
         """The covered length of a log, and whether to wait for a proof of more."""
         length, may_grow = self._check.coverage(watermark, head.namespace, head.chain, None)
@@ -253,13 +291,16 @@ class WatermarkReview(Component):
         known: dict[tuple[int, Digest], Coverage] = {}
         for count, kept in enumerate(all_cut_offs(core.reader), 1):
             delta, header = kept.delta, kept.delta.header
-            if watermark := self.holding_watermark(delta):
+            is_own = core.trust.org_of(RecordId(header.leaf)) == core.own.org
+            if is_abandoned(core.access, core.trust, delta):
+                if is_own and delta.body and len(held) < LISTED_COUNT_MAX:
+                    held.append(delta.id)
+            elif watermark := self.holding_watermark(delta):
                 if (key := (watermark.epoch, header.chain)) not in known:
                     known[key] = self._check.coverage(
                         watermark, header.namespace, header.chain, None
                     )
                 length, may_grow = known[key]
-                is_own = core.trust.org_of(RecordId(header.leaf)) == core.own.org
                 if header.sequence <= length:
                     arrivals.append(Arrival(delta.to_bytes(), core.own.peer, is_charged=True))
                 elif (

@@ -6,7 +6,9 @@ ingress again.
 
 A holder that was away during a revocation may have the only copy of what the seal cut off. It sends
 that organisation's nodes an empty page unasked, and they fetch the deltas, verify them and keep
-them hidden for the operator. `KeepSealed` does the same for the Postgres copy of a retired node.
+them hidden for the operator. `KeepSealed` does the same for a backup or a Postgres copy, and
+also takes a forked log's other branch from there. A write that a governance reset abandoned is
+treated like a sealed one.
 """
 
 from __future__ import annotations
@@ -17,8 +19,10 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
+from hive.memory.deltas.log import State
 from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
 from hive.memory.proofs.evidence import header_fault
+from hive.policy.regions import admits
 from hive.protocol.commands import Command, Imported, KeepSealed
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
@@ -30,6 +34,7 @@ from hive.protocol.persistence.cut_off import was_dropped
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Position, PutCutOff
 from hive.protocol.seals.sealed_forgets import seals_of
+from hive.protocol.state.abandoned import is_abandoned
 from hive.protocol.state.quarantine import NOWHERE
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Flag, Integer, Octets
@@ -173,7 +178,13 @@ class BranchFetcher(Component):
 
     def _may_keep_sealed(self, delta: Delta) -> bool:
         core, header = self.core, delta.header
-        if core.reader.has(delta.id) or core.reader.cut_off(delta.id) or not delta.body:
+        if core.reader.cut_off(delta.id) or not delta.body:
+            return False
+        if is_abandoned(core.access, core.trust, delta):
+            is_logged = core.pending.state(delta.id) not in (None, State.VOID)
+            if is_logged or not admits(header.residency, core.own.region):
+                return False
+        elif core.reader.has(delta.id):
             return False
         if core.quotas.cut_off_bytes.get(core.own.org, 0) >= SEALED_BYTES_MAX:
             return False
@@ -197,9 +208,11 @@ class BranchFetcher(Component):
         return effects
 
     def _is_valid_but_sealed(self, delta: Delta, at_ms: int) -> bool:
+        return _is_sealed(self.core, delta) and self._is_genuine(delta, at_ms)
+
+    def _is_genuine(self, delta: Delta, at_ms: int) -> bool:
         core = self.core
-        is_own = core.trust.org_of(RecordId(delta.header.leaf)) == core.own.org
-        if not is_own or not seals_of(core, delta):
+        if core.trust.org_of(RecordId(delta.header.leaf)) != core.own.org:
             return False
         is_altered = delta.body and commitment_of(delta.body) != delta.header.commitment
         return not (is_altered or header_fault(core.trust, delta, at_ms, is_cut_off=True))
@@ -214,11 +227,17 @@ class BranchFetcher(Component):
         for untrusted in command.envelopes:
             try:
                 delta = parse_delta_untrusted(untrusted)
-                if not self._is_valid_but_sealed(delta, at_ms):
+                is_cut_off = _is_sealed(self.core, delta) or _has_forked(
+                    self.core, delta.header.chain
+                )
+                if not is_cut_off or not self._is_genuine(delta, at_ms):
                     continue
             except MalformedFrame:
                 continue  # it is not counted, so the caller reports it as refused
-            if not delta.body or reader.cut_off(delta.id) or was_dropped(reader, delta.header):
+            if self._is_lacking(delta):  # the branch that a revert destroyed, for `replay`
+                if has_room and self._found(delta, now):
+                    writes.append(PutCutOff(delta, at_ms))
+            elif not delta.body or reader.cut_off(delta.id) or was_dropped(reader, delta.header):
                 settled_count += 1
             elif has_room and self._may_keep_sealed(delta):
                 writes.append(PutCutOff(delta, at_ms))
@@ -282,7 +301,8 @@ class BranchFetcher(Component):
         """Tells each peer once that more of its organisation's deltas are cut off here."""
         core = self.core
         effects: Effects = []
-        for peer in core.connected if core.trust.revocation_index else ():
+        may_have_sealed = core.trust.revocation_index or core.policies.last_reset()
+        for peer in core.connected if may_have_sealed else ():
             if core.contacts.speaks(peer, OWN_AUTHORITY):
                 size = core.quotas.cut_off_bytes.get(core.contacts.org_of(peer) or b"", 0)
                 effects += self.send(peer, _OFFER) if size > self._offered.get(peer, 0) else []
@@ -307,7 +327,9 @@ class BranchFetcher(Component):
             header = kept.delta.header
             is_askers = contact is not None and header.writer == contact.chain.identity
             is_orgs = core.trust.org_of(RecordId(header.leaf)) == core.contacts.org_of(asker)
-            is_sealed = bool(contact and is_orgs and kept.delta.body and seals_of(core, kept.delta))
+            is_sealed = bool(contact and is_orgs and kept.delta.body) and _is_sealed(
+                core, kept.delta
+            )
             if not (is_askers or is_sealed) or not core.access.may_hold(
                 asker, header.namespace, header.residency
             ):
@@ -321,6 +343,10 @@ class BranchFetcher(Component):
         if len(page) == PAGE_COUNT and page[0].position[0] == page[-1].position[0] and not size:
             after = (after[0] + 1, b"")  # a whole page of others' deltas with one stamp
         return Branches(tuple(envelopes), *after, len(page) < PAGE_COUNT and not core.pending.cuts)
+
+
+def _is_sealed(core: Core, delta: Delta) -> bool:
+    return bool(seals_of(core, delta)) or is_abandoned(core.access, core.trust, delta)
 
 
 def _has_forked(core: Core, chain: Digest) -> bool:

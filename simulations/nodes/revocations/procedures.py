@@ -1,6 +1,6 @@
 """Operators' procedures, at awkward moments or with their steps in any order.
 
-Each enrols a further node, and has retired it by its end.
+One that enrols a further node has retired it by its end.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from typing import Final
 
-from hive.errors import Refused, StateError
+from hive.errors import Refused, StateError, TransportError
 from hive.memory.namespaces import COMMONS
 from hive.node.home import ISSUER
 
@@ -21,6 +21,7 @@ from .script import ISSUERS
 
 EXCHANGE_S: Final = 8
 """Enough for a node that has started to connect and reconcile."""
+AHEAD_DAYS: Final = 0.1
 FAR_REGION: Final = "far"
 
 
@@ -74,8 +75,98 @@ class Procedure:
         else:  # it was retired first, so another node must read its store
             await world.remove(name)
             await self._session.call(self._issuer, "repair", backup=str(machine.home.store))
+        await self._expect_all_writes()
+
+    async def recover_in_place(self) -> None:
+        """A node is reverted to a snapshot, or resumes its writes after its clock was ahead. One
+        write is only on its disk, and one has reached only a partner that is away (P17)."""
+        world = self._world
+        name = self._name
+        partner = next(issuer for issuer in reversed(ISSUERS) if issuer != self._issuer)
+        is_revert = self._step.options["method"] == "revert"
+        await self._enrol()
+        if not is_revert:  # only an issuer can write while its clock contradicts all others
+            await self._give_issuer_key()
+        former = self._identity()
+        machine = world.machines[name]
+        others = [node for node in world.running if node not in (name, partner)]
+        for node in others:
+            await world.stop(node)
+        await self._write(name, self._step.org)
+        await world.snapshot(name)
+        await self._write(name, COMMONS, durability="quorum:2")
+        await world.crash(partner)
+        if not is_revert:
+            await machine.set_clock(AHEAD_DAYS, restart=True)
+            await self._write(name, self._step.org)
+        await world.crash(name)
+        machine.clock.error_us = 0
+        for node in others:
+            await world.restart(node)
+        for action in self._step.options["order"].split("-"):
+            if action == "retire":
+                is_replaced = machine.is_running and self._identity() != former
+                await self._retire(former, keep=[self._identity()] if is_replaced else [])
+            elif action == "restore":
+                await (world.revert(name) if is_revert else self._resume_writes())
+                with suppress(Refused, StateError):  # it may have been retired
+                    await self._write(name, COMMONS)
+            else:
+                await world.restart(partner)
+            await world.advance(EXCHANGE_S)
+        if name in world.members:
+            await self._session.call(name, "cut_off_restore", all=True)
+            await self._expect_all_writes()
+            await self._remove()
+            return
+        await world.remove(name)
+        if not is_revert:  # no other node accepts a write before its date
+            await world.jump(AHEAD_DAYS)
+            await world.settle()
+        await self._session.call(self._issuer, "repair", backup=str(machine.home.store))
+        await self._expect_all_writes()
+
+    async def _resume_writes(self) -> None:
+        for _ in range(2):  # a repeat must change nothing
+            with suppress(TransportError):  # a retired node gets no new identity
+                await self._world.machines[self._name].call_stopped("resume_writes", None, {})
+        await self._world.restart(self._name)
+
+    async def reset_log(self) -> None:
+        """The only voter loses its disk, and its backup lacks a policy. The writes under that
+        policy must replicate, also if the log is reset before their holders return (P17)."""
+        world = self._world
+        call = self._session.call
+        voter = self._issuer
+        namespace = f"{self._step.org}/ruled{self._step.number}"
+        former = world.node(voter).own.inception.hex()
+        await homes.back_up(world.machines[voter])
+        source = f'namespace = "{namespace}"\ndurability = "quorum:2"'
+        await call(voter, "policy_propose", source=source, approve=True)
         await world.settle()
-        await world.advance(EXCHANGE_S)
+        for node in world.members:
+            if world.org_of(node) == self._step.org:
+                await self._write(node, namespace)
+        others = [node for node in world.running if node != voter]
+        for node in others:
+            await world.stop(node)
+        await homes.lose_disk(world.machines[voter])
+        await world.restart(voter)
+        for action in self._step.options["order"].split("-"):
+            if action == "retire":
+                await self._retire(former)
+            elif action == "restore":
+                drafted = await call(voter, "governance_draft", action="reset")
+                await call(voter, "governance_apply", charter=drafted["charter"])
+            else:
+                for node in others:
+                    await world.restart(node)
+            await world.advance(EXCHANGE_S)
+        await self._expect_all_writes()
+
+    async def _expect_all_writes(self) -> None:
+        await self._world.settle()
+        await self._world.advance(EXCHANGE_S)
         await self._session.call(self._issuer, "cut_off_restore", all=True)
         found = await self._readable(self._issuer)
         self._session.expect("P17", self._issuer, "writes after a recovery", found, self._texts)

@@ -91,6 +91,17 @@ class RevocationRunner:
         await Procedure(self._session, step).recover()
         return True
 
+    async def _recover_by(self, step: Step) -> bool:
+        procedure = Procedure(self._session, step)
+        if step.options["method"] != "reset":
+            await procedure.recover_in_place()
+        elif step.node == FOUNDER:
+            await procedure.reset_log()
+            self._restored.add(FOUNDER)
+        else:
+            return False
+        return True
+
     async def _erase_unseen(self, step: Step) -> bool:
         await Procedure(self._session, step).erase_unseen()
         return True

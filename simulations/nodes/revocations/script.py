@@ -40,6 +40,7 @@ def draw_revocation_script(seed: bytes, settings: ClientSettings) -> tuple[Step,
     add(ISSUERS[0], "become-standby")
     add(ISSUERS[0], "recover", order=option("order"), lost=option("lost"))
     add(ISSUERS[0], "erase-unseen", cause=option("cause"))
+    add(ISSUERS[0], "recover-by", method=option("method"), order=option("order"))
     add(ISSUERS[0], "back-up-issuer")
     first = stream.below(3)
     for turn in range(first, first + settings.length - 1):

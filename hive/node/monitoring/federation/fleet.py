@@ -146,7 +146,8 @@ def outage_findings(node: Node) -> list[View]:
             "node_removed",
             "warning",
             "This node is retired or revoked, so it receives no more writes or forgets.",
-            "Use another node. To return, run `hive join` with a new invite in a new home.",
+            "Use another node. To return, run `hive join` with a new invite in a new home. Keep "
+            "this one until `hive repair --from` has read its `store` folder there.",
             "",
         )
         return [stopping(found, READS, WRITES)]

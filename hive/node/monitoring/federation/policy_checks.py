@@ -10,7 +10,7 @@ from hive.policy import dead_rules
 
 
 def held_findings(node: Node) -> list[View]:
-    """A warning while writes or forgets of this organisation are held beyond a watermark."""
+    """A warning while writes or forgets of this organisation are cut off by a policy."""
     names = Counter(each.delta.header.namespace for each in node.history.held_by_policies())
     if not names:
         return []
@@ -21,10 +21,12 @@ def held_findings(node: Node) -> list[View]:
             "severity": "warning",
             "cause": (
                 "Writes or forgets were not known when a policy that refuses them took effect. "
-                "Their node was cut off at the time, or backdated them. They have no effect."
+                "Their node was cut off at the time, or backdated them. Or a governance reset "
+                "dropped their policy or approval. They have no effect."
             ),
             "remedy": (
-                "Read them with `hive cut-off list`. `hive cut-off restore ID` submits one under "
+                "After a reset, first propose the dropped policies again. Read the entries with "
+                "`hive cut-off list`. `hive cut-off restore ID` submits one under "
                 "the current policy, and `hive cut-off drop --local ID` discards it. Both take "
                 "--all."
             ),

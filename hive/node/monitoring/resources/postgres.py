@@ -36,7 +36,8 @@ def findings(node: Node) -> list[View]:
     if node.storage.postgres is None and is_attached(node.store):
         failure = ConfigError(
             "this node copied its memories to Postgres, but postgres_url is no longer set",
-            hint="set it again, or drop the database and run `hive postgres detach`",
+            hint="set it again, or drop the database and run `hive postgres detach`; a restored "
+            "node needs `hive postgres restore` first, as the database may have later writes",
         )
     found = []
     if failure is not None:

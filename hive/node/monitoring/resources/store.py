@@ -103,7 +103,8 @@ def _replaced_store_findings(node: Node) -> list[View]:
                 "A restore, a move or an interrupted backup left data in this home that forgets "
                 "do not reach."
             ),
-            "remedy": "Remove these paths when you no longer need them.",
+            "remedy": "A previous store may have the last copy of a write: run `hive repair "
+            "--from` with it. Then remove these paths.",
             "detail": ", ".join(map(str, replaced)),
         }
     ]
