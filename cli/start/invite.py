@@ -76,7 +76,8 @@ _WITHOUT_EFFECT = {
 @click.option(
     "--region",
     default="",
-    help="The invitee's region.  [default: this node's; any for an organisation]",
+    help="The invitee's region.  [default: that of an earlier node with this name, or else this "
+    "node's; any for an organisation]",
 )
 @click.option("--zone", default="", help="Require this zone.  [default: chosen at `hive join`]")
 @click.option("--cell", type=CELL, help="Require this cell, such as rhine/a.")

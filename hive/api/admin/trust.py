@@ -82,6 +82,8 @@ async def invite(
 ) -> View:
     """Create an invite for a new node or agent."""
     is_own = writer and uses == 1 and not capabilities and is_one_persons_laptop(call)
+    if kind == "node" and not region:
+        region = _default_region(call, name)
     made = await identities.invite(
         call.node,
         kind,
@@ -102,6 +104,26 @@ async def invite(
     if kind == "node" and (failure := await announce(call, is_inviting=True)):
         call.warnings.append(f"{name} will not know where your projects are: {failure}")
     return made
+
+
+def _default_region(call: Call, name: str) -> str:
+    """The region of the node that the invitee replaces, or else this node's.
+
+    Residency rules trust a node's region, so this warns if the organisation has used several.
+    """
+    own = call.node.own
+    known = (tenure.entry.member for tenure in call.node.roster.history())
+    members = [member for member in known if member.org == own.org]
+    namesakes = (member for member in members if member.name == name)
+    replaced = max(namesakes, key=lambda member: member.not_after_ms, default=None)
+    region = replaced.region if replaced else own.region
+    if any(member.region != own.region for member in members):
+        source = f"the earlier {name}" if replaced else "this node"
+        call.warnings.append(
+            f"the new node will be in the region {region}, like {source}, and receive data that "
+            "must stay there; if it runs elsewhere, invite it again with --region"
+        )
+    return region
 
 
 @operation(name="agents", read_only=True)

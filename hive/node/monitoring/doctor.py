@@ -67,7 +67,9 @@ def _report(node: Node, common: Sequence[View]) -> View:
 
 
 def _past_refusals(node: Node) -> list[View]:
-    routine = refusals.DUPLICATE, refusals.CHAIN_UNKNOWN  # every new node meets both
+    routine = [refusals.DUPLICATE, refusals.CHAIN_UNKNOWN]  # every new node meets both
+    if not node.facades.statistics.queues().delta_count:
+        routine.append(refusals.POLICY_UNKNOWN)  # in a catch-up, deltas overtake their policies
     return [
         from_reason("info", reason, f"{count} times since this process started")
         for code, reason in refusals.REASONS.items()

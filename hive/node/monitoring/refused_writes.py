@@ -83,6 +83,8 @@ def _unusable_agents(
         severity = "error" if is_default else "warning"
         if chain is None:
             reason = _ended_by(node, record, expired_agent)
+            if reason is refusals.REVOKED and not is_default:
+                severity = "info"  # the operator meant it to stop
             found.append(from_reason(severity, reason, f"the agent {name}"))
         elif node.history.is_quarantined(chain):
             found.append(from_reason(severity, refusals.QUARANTINED, f"the agent {name}"))

@@ -82,7 +82,7 @@ class Placement:
         if now.monotonic_us >= self._cached_until_us:
             self._nodes = {
                 peer_id(each.node, each.org): (each.org, self._copy_on(each))
-                for each in self._roster.members()
+                for each in self._roster.local_members()
             }
             self._cached_until_us = now.monotonic_us + CACHE_US
         return len(self._nodes)

@@ -454,7 +454,7 @@ class HeadCollection(Component):
         core = self.core
         found = [
             each
-            for each in self._roster.members()
+            for each in self._roster.local_members()
             if each.node != core.own.inception and not self._is_subject(each, command)
         ]
         return sorted(

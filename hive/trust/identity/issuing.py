@@ -36,7 +36,10 @@ from hive.wire.ids import Digest, Inception, RecordId
 
 NODE_QUOTA: Final = 64
 """The default limit on an organisation's nodes."""
-_MORE_ASSERTIONS: Final = ". An organisation gets more with `hive org grant ORG --assertion TEXT`"
+_MORE_ASSERTIONS: Final = (
+    ". An organisation gets more with `hive org grant ORG --assertion TEXT`, and a node from its "
+    "invite: `hive invite NAME --writer --allow PREFIX=all --assertion TEXT`"
+)
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.errors import StateError
+from hive.errors import Refused, StateError
 
 OPTIONS = {"names": ("acme-1", "bell-1", "bell-2"), "is_upgraded": False}
 
@@ -38,3 +38,35 @@ def test_an_absent_holder_cannot_prevent_the_exit(in_world):
     done = in_world(scenario, **OPTIONS)
     assert done["state"] == "left"
     assert "forgets in commons" in str(done["warnings"])
+
+
+def test_a_former_member_still_makes_durable_private_writes(in_world):
+    async def scenario(world):
+        await world.call("bell-1", "org_leave")
+        await world.advance(15)
+        made = await world.call(
+            "bell-1", "remember", text="Sold 40 lots", namespace="bell", durability="quorum:2"
+        )
+        assert (await world.call("bell-2", "get", id=made["id"]))["text"] == "Sold 40 lots"
+
+        await world.call("bell-1", "revoke", name="bell-2", reason="retired")
+        await world.advance(2)
+        with pytest.raises(Refused, match="durability_not_met"):
+            await world.call(
+                "bell-1", "remember", text="Alone", namespace="bell", durability="quorum:2"
+            )
+
+    in_world(scenario, **OPTIONS)
+
+
+def test_a_former_member_asks_its_own_nodes_before_it_seals_a_revocation(in_world):
+    async def scenario(world):
+        await world.call("bell-1", "agent_issue", name="clerk")
+        await world.call("bell-1", "remember", text="Filed", namespace="bell", agent="clerk")
+        await world.call("bell-1", "org_leave")
+        await world.advance(15)
+        await world.crash("bell-2")
+        revoked = await world.call("bell-1", "revoke", name="clerk")
+        assert "bell-2" in [holder["name"] for holder in revoked["holders_unanswered"]]
+
+    in_world(scenario, **OPTIONS)

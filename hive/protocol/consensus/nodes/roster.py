@@ -128,6 +128,15 @@ class NodeRoster:
         """The nodes that are active or expired. Any of them may be running."""
         return [each.member for each in self.entries() if not each.is_removed]
 
+    def local_members(self) -> list[Member]:
+        """Like `members`, but this organisation's nodes still count after its own exit (P19)."""
+        exits = self._trust.own_exits()
+        return [
+            entry.member
+            for entry in self.entries()
+            if all(removal.revocation in exits for removal in entry.removals)
+        ]
+
     def active(self, now_ms: int, org: bytes | None = None) -> list[Member]:
         """The active nodes, or those of one organisation, which count against its node quota."""
         return [

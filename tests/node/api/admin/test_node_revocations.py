@@ -76,7 +76,7 @@ def test_doctor_and_refusals_distinguish_revocation_from_expiry(tmp_path: Path) 
             await one.call("agent_issue", name="ann")
             await one.call("revoke", name="ann")
             told = await one.call("doctor")
-            assert findings(told) == [("warning", "revoked", "the agent ann")]
+            assert findings(told) == [("info", "revoked", "the agent ann")]
             assert "keys rotate" in told["findings"][0]["remedy"]
             assert not told["refuses_writes"]
             for verb, where in (("remember", {"namespace": "home"}), ("recall", {})):
