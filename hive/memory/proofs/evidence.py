@@ -80,6 +80,8 @@ class _Case:
     receipt: ReceiptProof | None = None
     leaf: Chain | None = None
     writer: Chain | None = None
+    is_local: bool = False
+    """Whether a node judges for itself, so that its own organisation's exit does not count."""
 
     def was_valid(self, chain: Chain | None, at_ms: int) -> bool:
         namespace = self.delta.header.namespace
@@ -176,8 +178,9 @@ def _is_past(case: _Case) -> bool:
 
 def _standings(case: _Case) -> list[Standing]:
     header = case.delta.header
+    standing = case.trust.local_standing if case.is_local else case.trust.standing
     return [
-        case.trust.standing(chain, header.chain, header.sequence, case.delta.id)
+        standing(chain, header.chain, header.sequence, case.delta.id)
         for chain in (case.leaf, case.writer)
         if chain is not None
     ]
@@ -254,7 +257,7 @@ CHECKS: Final[tuple[tuple[int, str, _Check], ...]] = (
 
 def header_fault(trust: TrustState, delta: Delta, now_ms: int, *, is_cut_off: bool = False) -> str:
     """The reason code of the first check that a delta fails, ignoring its body; "" if none."""
-    case = _Case(delta, trust, {}, now_ms, None)
+    case = _Case(delta, trust, {}, now_ms, None, is_local=True)
     skipped = (_has_own_body, _is_not_revoked) if is_cut_off else (_has_own_body,)
     checks = ((reason, check) for _, reason, check in CHECKS if check not in skipped)
     return next((reason for reason, check in checks if not check(case)), "")

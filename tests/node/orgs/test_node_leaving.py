@@ -3,6 +3,7 @@
 import pytest
 
 from hive.errors import Refused, StateError
+from hive.memory.proofs.evidence import header_fault
 
 OPTIONS = {"names": ("acme-1", "bell-1", "bell-2"), "is_upgraded": False}
 
@@ -65,6 +66,11 @@ def test_a_former_member_asks_its_own_nodes_before_it_seals_a_revocation(in_worl
         await world.call("bell-1", "remember", text="Filed", namespace="bell", agent="clerk")
         await world.call("bell-1", "org_leave")
         await world.advance(15)
+        made = await world.call("bell-2", "remember", text="After the exit", namespace="bell")
+        await world.advance(2)
+        head = world.node("bell-2").store.delta(bytes.fromhex(made["id"])).delta
+        assert header_fault(world.node("bell-1").trust, head, world.now_ms) == ""
+
         await world.crash("bell-2")
         revoked = await world.call("bell-1", "revoke", name="clerk")
         assert "bell-2" in [holder["name"] for holder in revoked["holders_unanswered"]]

@@ -111,7 +111,9 @@ def test_doctor_explains_every_refusal_except_routine_ones(tmp_path: Path) -> No
             one.node.metrics.refused.update(REASONS)
             told = await one.call("doctor")
             assert [each["code"] for each in told["findings"]] == [
-                code for code in REASONS if code not in ("duplicate", "chain_unknown")
+                code
+                for code in REASONS
+                if code not in ("duplicate", "chain_unknown", "policy_unknown")
             ]
             assert not told["refuses_writes"]
 
