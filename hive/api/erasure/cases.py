@@ -21,7 +21,7 @@ from typing import Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.erasure.late_entries import marks_of, replace_marks
+from hive.api.erasure.late_entries import marks_of, replace_marks, unstore_marks
 from hive.api.erasure.receipts import org_names
 from hive.api.erasure.scope_gaps import Gap, ancestor_without, gap_with_id
 from hive.api.erasure.selection import Match, Selection
@@ -145,19 +145,25 @@ async def record_case(
         store.apply([PutMeta(_key(case.number), json.dumps(fields).encode()), *marks])
         return case
 
-    return await trio.to_thread.run_sync(record)
+    recorded = await trio.to_thread.run_sync(record)
+    if recorded and call.node.network.connected_count:
+        call.node.nursery.start_soon(unstore_marks, call, recorded.number)
+    return recorded
 
 
 def _mark_writes(
     call: Call, case: Case, selection: Selection, prefix: str, tag: str
 ) -> list[PutMeta]:
-    """Replaces the marks that this search covers with its own."""
+    """Replaces the marks that this search covers with its own.
+
+    A prefix that contains the term is kept as an ancestor, whose earlier mark it does not cover.
+    """
     earlier = marks_of(call, case.number)
-    prefix = ancestor_without(selection.term, prefix)
     marks = {name: mark for name, mark in earlier.items() if not covers_namespace(prefix, name)}
     if selection.mark:
         mark = selection.mark._replace(tag=tag)
-        marks[prefix] = mark.repeating(earlier[prefix]) if prefix in earlier else mark
+        mark = mark.repeating(earlier[prefix]) if prefix in earlier else mark
+        marks.setdefault(ancestor_without(selection.term, prefix), mark)
     return replace_marks(call, case.number, marks)
 
 

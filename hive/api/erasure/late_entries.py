@@ -6,10 +6,11 @@ When the partition ends, acme-2 confirms every entry of the case, but its own me
 So a search leaves a `SearchMark`. The certificate has a gap while a holder that was absent is
 still away, or if an entry from before the search has arrived since. A case does not keep its term,
 so any such entry counts, and only a repeated request can search it. A complete certificate removes
-the marks.
+the marks, unless a partner's expired node may still return.
 
-A mark has a short hash of the term, so it is stored only if the node has a reason to doubt its
-search. A partition takes some seconds to detect, so the other marks are kept in memory.
+A mark has a short hash of the term, so it stays in the store only if the node has a reason to doubt
+its search. A partition takes some seconds to detect, so the node decides that after `DOUBT_S`. The
+other marks are then kept in memory.
 """
 
 from __future__ import annotations
@@ -23,18 +24,21 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.erasure.requests import is_message
 from hive.api.erasure.scope_gaps import Cause, Gap, held_boundaries
+from hive.errors import HiveError
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.reissue import first_signed_ms
 from hive.node.concurrency.waiting import until
 from hive.node.monitoring.federation import fleet
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
+from hive.node.presentation.labels import listed_names
 from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.ports import PutMeta, Row, StoreReader, noted
 from hive.trust.capability import covers_namespace
 
 PAGE_COUNT: Final = 1_024
 POLL_S: Final = 0.1
+DOUBT_S: Final = 60
 
 
 class SearchMark(NamedTuple):
@@ -121,22 +125,52 @@ def replace_marks(call: Call, case_number: int, marks: Mapping[str, SearchMark])
     key = _key(case_number)
     encoded = json.dumps(marks).encode()
     call.shared.search_marks.pop(case_number, None)
-    if any(mark.is_doubted for mark in marks.values()):
+    if any(mark.is_doubted or call.node.network.connected_count for mark in marks.values()):
         return [PutMeta(key, encoded)]
     if marks:
         call.shared.search_marks[case_number] = encoded
     return [PutMeta(key, b"{}")] if call.node.store.meta(key) else []
 
 
+async def unstore_marks(call: Call, case_number: int) -> None:
+    """Moves a case's marks to memory, if no doubt about its searches arises in `DOUBT_S`."""
+    node = call.node
+    try:
+        marks = marks_of(call, case_number)
+        await trio.sleep(DOUBT_S)
+        for prefix, mark in marks.items():
+            if mark.is_doubted or _unlinked_holders(call, prefix) or _is_fetching(node):
+                return
+            if await trio.to_thread.run_sync(_has_late_entry, node.store, prefix, mark):
+                return
+        async with call.shared.editing:
+            if marks and marks_of(call, case_number) == marks:
+                call.shared.search_marks[case_number] = json.dumps(marks).encode()
+                await trio.to_thread.run_sync(node.store.apply, [PutMeta(_key(case_number), b"{}")])
+    except HiveError as error:
+        node.log.write("warning", "search_marks_kept", reason=str(error))
+
+
+def _still_absent(call: Call, prefix: str, mark: SearchMark) -> list[RosterEntry]:
+    """The holders that were away during the searches, and are now."""
+    unlinked = _unlinked_holders(call, prefix)
+    absent = _absent(call.node, unlinked).keys() & mark.absent.keys()
+    return [entry for entry in unlinked if entry.member.node.hex() in absent]
+
+
 async def update_marks(
     call: Call, case_number: int, checked: Mapping[str, SearchMark], *, is_complete: bool
 ) -> None:
     """Removes the marks after a complete certificate, and stores them after one with a gap."""
-    doubted = {prefix: mark._replace(is_doubted=True) for prefix, mark in checked.items()}
+    doubted = {
+        prefix: mark._replace(is_doubted=True)
+        for prefix, mark in checked.items()
+        if not is_complete or _still_absent(call, prefix, mark)
+    }
     async with call.shared.editing:
         if marks_of(call, case_number) != checked:  # a request has continued the case meanwhile
             return
-        if writes := replace_marks(call, case_number, {} if is_complete else doubted):
+        if writes := replace_marks(call, case_number, doubted):
             await trio.to_thread.run_sync(call.node.store.apply, writes)
 
 
@@ -150,15 +184,23 @@ async def late_gaps(
     gaps = []
     for prefix, mark in marks.items():
         is_restored = mark.node != node.own.inception.hex()
-        # As for receipts, an expired node is awaited only if it may hold an entry of the case.
-        unlinked = _unlinked_holders(call, prefix)
-        active = [entry for entry in unlinked if entry.state(call.now_ms) == "active"]
-        absent = _absent(node, active)
+        away = _still_absent(call, prefix, mark)
+        absent = [entry for entry in away if entry.member.node.hex() not in listed]
         if is_restored or await trio.to_thread.run_sync(_has_late_entry, node.store, prefix, mark):
             gaps.append(Gap(prefix, Cause.ARRIVED_LATER))
-        elif any(id in absent and id not in listed for id in mark.absent):
+        elif any(_is_awaited(call, entry) for entry in absent):
             gaps.append(Gap(prefix, Cause.HOLDER_ABSENT))
+        elif absent:
+            call.warnings.append(
+                "entries that only these expired nodes of partners have were not searched: "
+                + listed_names(entry.member.name for entry in absent)
+            )
     return gaps
+
+
+def _is_awaited(call: Call, absent: RosterEntry) -> bool:
+    """The operator can neither start nor retire a partner's node, so its expiry ends the wait."""
+    return absent.member.org == call.node.own.org or absent.state(call.now_ms) == "active"
 
 
 def _has_late_entry(store: StoreReader, prefix: str, mark: SearchMark) -> bool:

@@ -42,7 +42,7 @@ _EXPLANATIONS: Final = {
     Cause.HOLDER_ABSENT: "a node that may have further entries is out of contact; start or retire "
     "the absent nodes of `hive peers`",
     Cause.ARRIVED_LATER: "entries from before the request have reached this node since; repeat "
-    "`hive subject erase`, which continues the case",
+    "`hive subject erase` for all of it, which continues the case",
 }
 
 

@@ -102,7 +102,7 @@ def _alone(node: Node) -> list[View]:
     if not (counts and is_online and node.network.is_alone):
         return []
     greeted = node.networking.peer_cache.greeted
-    if not greeted and not _knows_others(node):
+    if (not greeted and not _knows_others(node)) or _is_last_node(node):
         return []
     remedy = (
         "Check the network and firewalls, and that the other nodes are running. If their "
@@ -129,6 +129,13 @@ def _alone(node: Node) -> list[View]:
             "detail": f"tried: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'no addresses'}",
         }
     ]
+
+
+def _is_last_node(node: Node) -> bool:
+    """Whether the only organisation has removed all its other nodes, whose addresses remain."""
+    others = [entry for entry in node.roster.entries() if entry.member.node != node.own.inception]
+    knows_all = node.trust.org_count == 1 and node.identity.issuer_service.is_open
+    return knows_all and bool(others) and all(entry.is_removed for entry in others)
 
 
 def _knows_others(node: Node) -> bool:

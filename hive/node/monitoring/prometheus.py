@@ -18,7 +18,7 @@ from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.config import MIB
 from hive.node.monitoring import backlog, health, progress
-from hive.node.monitoring.federation import fleet, partners, renewals
+from hive.node.monitoring.federation import expiry, fleet, partners, renewals
 from hive.node.monitoring.resources import custody
 from hive.node.monitoring.resources.shares import held_back_flags
 from hive.node.node import Node
@@ -365,7 +365,7 @@ def _trust(node: Node) -> Iterator[MetricFamily]:
     }
     if end_ms := renewals.schedule_end_ms(node, now.wall_us // 1_000):
         left["issuer_schedule"] = (end_ms * 1_000 - now.wall_us) // 1_000_000
-    agents = tuple(node.records.local_agents.values())
+    agents = tuple(expiry.watched_agents(node, now.wall_us // 1_000))
     for label, records in (("node", (node.own.record,)), ("agent", agents)):
         chains = filter(None, map(node.trust.chain_of, records))
         if ends := [each.not_after_ms for each in chains if not node.trust.is_revoked(each)]:

@@ -268,3 +268,19 @@ def test_a_filling_index_warns_and_a_full_one_is_not_ready(in_world):
         await restart_with(world, OTHER)  # without a doctor or a search, the node notices too
         text = await scrape_until(world, lambda codes: "search_failing" in codes, OTHER)
         assert "hive_ready_for_reads 0" in text.splitlines()
+
+
+@pytest.mark.integration
+def test_retirements_and_short_lived_agents_raise_no_alarm(in_world, tmp_path):
+    @partial(in_world, names=(OTHER, NODE))
+    async def _(world):
+        await world.call(OTHER, "agent_issue", name="short", hours=2)
+        await world.call(OTHER, "agent_issue", name="gone")
+        await world.remove(NODE)
+        for name in (NODE, "gone"):
+            await world.call(OTHER, "revoke", name=name, reason="retired", wait_s=1)
+        await world.advance(70)
+        assert not await doctor(world, OTHER)
+        text = (await world.call(OTHER, "exposition"))["text"]
+        assert 'hive_trust_left_seconds{record="agent"}' in text
+        assert not alerts(text, tmp_path)

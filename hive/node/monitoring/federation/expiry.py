@@ -22,6 +22,7 @@ from hive.trust.records import (
     RootRecord,
 )
 from hive.wire.clock import iso_time
+from hive.wire.ids import RecordId
 
 OVERDUE_LEFT_PERCENT: Final = 45
 """Renewal begins when half of a record's life is left. For a day's record, this is 72 min later."""
@@ -77,6 +78,24 @@ def ending_findings(node: Node, now_ms: int) -> list[View]:
     return found
 
 
+def _is_overdue(record: NodeRecord | AgentRecord, now_ms: int) -> bool:
+    life_ms = record.not_after_ms - record.not_before_ms
+    return 100 * (record.not_after_ms - now_ms) < OVERDUE_LEFT_PERCENT * life_ms
+
+
+def watched_agents(node: Node, now_ms: int) -> list[RecordId]:
+    """The agent records for `hive_trust_left_seconds`, whose alert assumes a day's lifetime.
+
+    A shorter record counts only once it is overdue.
+    """
+    return [
+        signed.id
+        for signed in map(node.trust.signed, tuple(node.records.local_agents.values()))
+        if signed and isinstance(record := signed.record, AgentRecord)
+        if record.not_after_ms - record.not_before_ms >= DAY_MS or _is_overdue(record, now_ms)
+    ]
+
+
 def overdue_findings(node: Node, now_ms: int) -> list[View]:
     """Reports that this node's record, or its default agent's, is not being renewed."""
     if not fleet.has_looked(node) or node.is_copy:
@@ -88,8 +107,7 @@ def overdue_findings(node: Node, now_ms: int) -> list[View]:
         signed = node.trust.signed(record_id)
         if not (signed and isinstance(record := signed.record, NodeRecord | AgentRecord)):
             continue
-        life_ms = record.not_after_ms - record.not_before_ms
-        if 0 < 100 * (record.not_after_ms - now_ms) < OVERDUE_LEFT_PERCENT * life_ms:
+        if now_ms < record.not_after_ms and _is_overdue(record, now_ms):
             return [
                 warning(
                     "renewal_overdue",
