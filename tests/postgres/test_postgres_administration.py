@@ -99,6 +99,31 @@ def test_a_running_node_survives_each_way_of_loading_a_dump(server, url, tmp_pat
             assert count(url, "deltas") == delta_count
 
 
+def test_a_running_node_repairs_what_a_partial_restore_leaves(server, url, tmp_path):
+    dump = tmp_path / "dump"
+    with serving(tmp_path / "home", postgres_url=url) as node:
+        hive = node.operator
+        hive.remember("kept")
+        secret = hive.remember("ZEBRASECRET")["id"]
+        await_texts(node, "ZEBRASECRET", "kept")
+        tool("pg_dump", url, "-Fc", "-f", dump)
+        hive.call("forget", ids=[secret])
+        hive.call("compact")
+
+        file = "SELECT pg_relation_filenode('hive.deltas')"
+        rewritten = sql(url, file)
+        tool("pg_restore", url, "--data-only", "--disable-triggers", dump, check=False)
+        eventually(lambda: sql(url, file) != rewritten, "the erasure pass is repeated")
+        assert not is_in_files(server, url, b"ZEBRASECRET")
+
+        for table in ("records", "governance", "entries"):
+            before = count(url, table)
+            sql(url, f"TRUNCATE hive.{table}")
+            eventually(lambda table=table, before=before: count(url, table) >= before, table)
+        assert count(url, "governance WHERE position = 0")
+        await_texts(node, "kept")
+
+
 def test_an_unfinished_restore_is_left_alone_and_its_remedy_works(url, tmp_path):
     dump = tmp_path / "dump"
     with serving(tmp_path / "home", postgres_url=url) as node:

@@ -100,6 +100,8 @@ _SKETCH_ROWS: Final = f"""
     ORDER BY row_id
 """
 _NEWEST_AFTER: Final = "SELECT row_id, id FROM entries WHERE row_id > %s ORDER BY 1 DESC LIMIT 1"
+_IN_BOTH_HALVES: Final = "SELECT FROM entries_0 JOIN entries_1 USING (row_id) LIMIT 1"
+"""A dump can load rows into the partition that an erasure pass has since left."""
 _FEED_STATE: Final = """
     SELECT last_row, half,
         ARRAY(SELECT row_id FROM forgotten WHERE row_id = ANY(%(rows)s::bigint[])),
@@ -173,10 +175,11 @@ class PostgresIndex:
                     "SELECT model, last_row, last_id FROM search_state"
                 )
                 ahead = connection.execute(_NEWEST_AFTER, [row]).fetchone()
+                has_duplicates = connection.execute(_IN_BOTH_HALVES).rowcount
             has_gaps = ahead is not None or self.complete_row < self.last_row
             self.complete_row = row
             self.last_row, self.last_delta = ahead or (row, id)
-            if model != index_version(self._embedder):
+            if has_duplicates or model != index_version(self._embedder):
                 self.clear()
             elif has_gaps or row < self._sketch.last_row:
                 self._sketch = Sketch(self._embedder.dimensions)

@@ -32,7 +32,7 @@ from psycopg.conninfo import conninfo_to_dict
 
 from hive.errors import StoreError
 from hive.store.postgres.deadlines import Deadline, Deadlines
-from hive.store.postgres.safeguards import INCOMPLETE_HINT
+from hive.store.postgres.safeguards import INCOMPLETE_HINT, TRIGGER_VERSIONS
 from hive.store.postgres.schema import Connection, migrate
 from hive.store.postgres.url import invalid_url, require_usable
 
@@ -70,9 +70,10 @@ _SETTINGS: Final = f"""
 """
 _WRITE: Final = f"SET TRANSACTION ISOLATION LEVEL READ COMMITTED; {_SETTINGS}"
 _READ: Final = f"SET TRANSACTION ISOLATION LEVEL REPEATABLE READ, READ ONLY; {_SETTINGS}"
-_OWNER: Final = """
-    SELECT (SELECT node FROM owner {lock}), (SELECT count(*) FROM log_state, search_state),
-        pg_postmaster_start_time(), 'owner'::regclass::oid
+_OWNER: Final = f"""
+    SELECT (SELECT node FROM owner {{lock}}), (SELECT count(*) FROM log_state, search_state),
+        pg_postmaster_start_time(), 'owner'::regclass::oid,
+        pg_relation_filenode('records'), pg_relation_filenode('governance'), ({TRIGGER_VERSIONS})
 """
 _STUCK_COMMITS: Final = """
     SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND datname = current_database()

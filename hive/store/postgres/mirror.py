@@ -31,10 +31,12 @@ from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.database import Database, foreign_database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.progress import CopyPaused
+from hive.store.postgres.safeguards import TRIGGER_VERSIONS
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
 
 BATCH_ROWS: Final = 512
 GOVERNANCE_ROWS: Final = 64
+SAMPLED_RECORDS: Final = 64
 ERASABLE_TABLES: Final = "entries_0, entries_1, deltas"
 """The tables that an erasure rewrites, in order. A new `deltas` file shows that all are done."""
 
@@ -72,6 +74,26 @@ class Mirror:
                 )
             return int(newest_row)
         return int(last_row)
+
+    def rewind_archive(self) -> None:
+        """Has the trust records and the governance log copied again if their tables lost rows."""
+        with self._database.transaction() as connection:
+            [(last_record, lacks_entries)] = connection.execute(
+                """SELECT last_record, charter <> '' AND
+                    (SELECT count(*) <> coalesce(max(position), 0) + 1 FROM governance)
+                FROM log_state"""
+            )
+            # The newest records show an older table, and the oldest one that was emptied.
+            sample = dict(self._store.record_page(0)[:1])
+            sample.update(self._store.record_page(max(0, last_record - SAMPLED_RECORDS)))
+            lacks_records = connection.execute(
+                """SELECT FROM unnest(%b::bytea[]) copied
+                WHERE NOT EXISTS (SELECT FROM records WHERE digest = sha256(copied))""",
+                [[envelope for position, envelope in sample.items() if position <= last_record]],
+            ).rowcount
+        if lacks_records or lacks_entries:
+            with self._database.transaction(writes=True) as connection:
+                connection.execute("UPDATE log_state SET last_record = 0, charter = ''")
 
     def copy_batch(self) -> int:
         """Commits the next rows with all that is needed to verify them. Returns the last row."""
@@ -155,8 +177,14 @@ class Mirror:
         self._database.rewrite("deltas")
 
     def file(self) -> bytes:
-        """Identifies the last rewrite on this server. A lagging standby has an older one."""
-        return self._database.files("deltas")["hive.deltas"].encode()
+        """Identifies the last rewrite on this server. A lagging standby has an older one.
+
+        It also changes after a restore with disabled triggers, which leaves its rows in the files.
+        """
+        file = self._database.files("deltas")["hive.deltas"]
+        with self._database.transaction(any_owner=True) as connection:
+            [(triggers,)] = connection.execute(TRIGGER_VERSIONS)
+        return (f"{file}/{triggers}" if triggers else file).encode()
 
     def clear_search(self) -> None:
         """Empties a search index that the node no longer keeps up to date."""

@@ -25,6 +25,11 @@ INCOMPLETE_HINT: Final = (
     "the database from its store; if the store was lost, stop the node and load the dump into an "
     "empty database instead"
 )
+TRIGGER_VERSIONS: Final = """
+    SELECT string_agg(xmin::text, ',' ORDER BY tgrelid) FROM pg_trigger WHERE tgname = 'refuse_dump'
+    AND tgrelid IN ('deltas'::regclass, 'entries_0'::regclass, 'entries_1'::regclass)
+"""
+"""The result changes when a restore disables or enables the triggers, and so gets past them."""
 _FIRST_ROWS: Final = {
     "log_state": "(last_row, last_record) VALUES (0, 0)",
     "search_state": "(model, last_row) VALUES ('', 0)",

@@ -228,7 +228,8 @@ def _issuer_findings(node: Node, absent_members: list[View]) -> list[View]:
             "warning",
             "This node has no contact with an issuer of its organisation. Unless a relay reaches "
             "one, its record expires within a day, and its writes then stop.",
-            "Start the issuer's node, or make this node a standby: `hive org standby --dir DIR`.",
+            "Start the issuer's node, or make this node a standby: `hive org standby --dir DIR`. "
+            "With a governance log, a new standby also needs a quorum of the voters.",
             listed_names(labels[issuer] for issuer in issuers),
         )
     ]

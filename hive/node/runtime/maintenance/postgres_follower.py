@@ -25,8 +25,9 @@ from hive.node.runtime.followers.follower import StoreFollower
 from hive.node.runtime.followers.indexer import is_made_from
 from hive.protocol.durability.commands import BackendCommitted
 from hive.protocol.limits.backoff import Delays
-from hive.protocol.ports import PutMeta
+from hive.protocol.ports import PutMeta, Row
 from hive.search.backend import SearchBackend
+from hive.search.entries import entry_of
 from hive.store.lmdb.erasure.rewrite import erased_count
 from hive.store.lmdb.store import LmdbStore
 from hive.store.postgres.database import OWNER_HINT, Database
@@ -48,6 +49,7 @@ if TYPE_CHECKING:
 BACKEND: Final = "postgres"
 POLL_S: Final = 1
 """The pause between retries, and between health checks of an idle connection."""
+SAMPLE_INTERVAL_S: Final = 5
 SHUTDOWN_S: Final = 3
 DISCONNECT_S: Final = 9
 """How long a stopping daemon stays connected, to copy its last writes and erase once more."""
@@ -94,6 +96,9 @@ class PostgresFollower(StoreFollower):
         """The database's `loss_count` when `_check_server` last looked for the erasure pass."""
         self._connected = trio.CancelScope()
         self._index: PostgresIndex | None = None
+        self._sampled_row = 0
+        """A row that the search table must have; 0 if none is known."""
+        self._sample_at_s = 0.0
         if self.searches:
             remove_index(home.recall)  # erasures would no longer reach it
 
@@ -115,9 +120,24 @@ class PostgresFollower(StoreFollower):
             self._index = PostgresIndex(self.database, embedder, config)
         else:
             self._index.reopen()
-        if not is_made_from(self._index, self._store):
+        if not is_made_from(self._index, self._store) or self._has_lost_entries(self._index):
             self._index.clear()
         return self._index
+
+    def _has_lost_entries(self, index: PostgresIndex) -> bool:
+        """Whether the search table was emptied, or restored without its rows. Blocks."""
+        last_row = index.complete_row
+        row = self._sampled_row
+        if not (0 < row <= last_row and self._is_searchable(row)):
+            recent = range(max(1, last_row - BATCH_ROWS), last_row + 1)
+            row = next(filter(self._is_searchable, recent), 0)
+            self._sampled_row = row
+        # The store is read again, because the row may have been erased meanwhile.
+        return bool(row) and not index.still_found([row]) and self._is_searchable(row)
+
+    def _is_searchable(self, row: int) -> bool:
+        found = self._store.rows_after(Row(row - 1), 1)
+        return any(held.row == row and entry_of(held, lambda leaf: None) for held in found)
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:
         self._has_changes = True
@@ -236,6 +256,7 @@ class PostgresFollower(StoreFollower):
         if (row := await trio.to_thread.run_sync(self.mirror.verify)) < self._reported_row:
             await self._report(row)
         self.row = min(self.row, row)
+        await trio.to_thread.run_sync(self.mirror.rewind_archive)
         await self._check_server(self._attached_at)
         if not is_attached(self._store):
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(ATTACHED_META, b"1")])
@@ -254,6 +275,10 @@ class PostgresFollower(StoreFollower):
         if self.failure is not None:
             self.failure = None
             self._driver.log.write("info", "postgres_recovered", row=self.row)
+        if self._index is not None and trio.current_time() >= self._sample_at_s:
+            self._sample_at_s = trio.current_time() + SAMPLE_INTERVAL_S
+            if await trio.to_thread.run_sync(self._has_lost_entries, self._index):
+                await self._driver.indexer.reopen()
 
     async def _erase(self, rows: Sequence[int]) -> None:
         await trio.to_thread.run_sync(self.mirror.erase, rows)
