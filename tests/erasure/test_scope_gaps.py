@@ -11,6 +11,7 @@ from hive.api.erasure.scope_gaps import Cause, Gap
 from hive.memory.erasure.terms import Term
 from hive.node import config
 from hive.node.issuer.enrolment import join
+from simulations.nodes import homes
 from simulations.nodes.operators import first_start
 
 
@@ -181,3 +182,20 @@ def test_an_expired_node_may_return_with_entries_that_were_not_searched(in_world
         assert outstanding == expected
         await world.settle()
         assert "not searched: the store, arrived_later" in await outstanding_of(world, first)
+
+
+@pytest.mark.integration
+def test_a_restored_node_repeats_a_doubted_search(in_world):
+    @partial(in_world, names=("acme-1", "acme-2"))
+    async def _(world):
+        await world.call("acme-2", "remember", text="Bruno ordered")
+        first = await world.call("acme-2", "subject_erase", term="Bruno")
+        await homes.back_up(world.machines["acme-2"])
+        await world.stop("acme-2")
+        await homes.lose_disk(world.machines["acme-2"])
+        await world.settle()
+        issued = await world.call("acme-2", "subject_certificate", case=first["case"])
+        assert "not searched: the store, arrived_later" in issued["outstanding"]
+        again, outstanding = await erase_and_certify(world, "acme-2", "Bruno")
+        assert again["case"] == first["case"]
+        assert "arrived_later" not in str(outstanding)

@@ -103,6 +103,7 @@ def test_a_running_node_repairs_what_a_partial_restore_leaves(server, url, tmp_p
     dump = tmp_path / "dump"
     with serving(tmp_path / "home", postgres_url=url) as node:
         hive = node.operator
+        hive.call("policy_propose", source='namespace = "home/governed"', approve=True)
         hive.remember("kept")
         secret = hive.remember("ZEBRASECRET")["id"]
         await_texts(node, "ZEBRASECRET", "kept")
@@ -120,7 +121,7 @@ def test_a_running_node_repairs_what_a_partial_restore_leaves(server, url, tmp_p
             before = count(url, table)
             sql(url, f"TRUNCATE hive.{table}")
             eventually(lambda table=table, before=before: count(url, table) >= before, table)
-        assert count(url, "governance WHERE position = 0")
+        eventually(lambda: count(url, "governance WHERE position = 0"), "the charter")
         await_texts(node, "kept")
 
 
