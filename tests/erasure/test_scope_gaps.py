@@ -5,6 +5,7 @@ from functools import partial
 import pytest
 import trio
 
+from hive.api.erasure import certificates
 from hive.api.erasure.certificates import verify_certificate
 from hive.api.erasure.late_entries import DOUBT_S
 from hive.api.erasure.scope_gaps import Cause, Gap
@@ -78,6 +79,14 @@ def test_a_repeated_request_closes_a_temporary_gap_but_not_a_narrow_interest(in_
         assert outstanding == ["not searched: commons, outside_interest"]
 
     in_world(scenario)
+
+
+def test_holders_with_one_name_count_an_entry_once():
+    nodes = {id: {"name": "web", "org_name": "acme"} for id in ("old", "new")}
+    unconfirmed = dict.fromkeys(nodes, "no_answer")
+    entry = {"state": "forgotten", "unconfirmed": unconfirmed, "orgs_without_known_nodes": []}
+    lines = certificates.outstanding({"nodes": nodes, "entries": [entry]})
+    assert lines == ["web of acme: no_answer (1 of 1 entries)"]
 
 
 def test_a_kept_gap_does_not_contain_the_term():

@@ -129,9 +129,11 @@ def outstanding(certificate: Certificate) -> list[str]:
             gaps.append(f"not searched: {prefix or 'the store'}, {cause}")
         elif entry["state"] not in ("forgotten", ONLY_ON_RETIRED):
             counts[entry["state"].replace("_", " ")] += 1
+        answers = []
         for holder, state in entry["unconfirmed"].items():
             node = certificate["nodes"].get(holder, {})
-            counts[f"{node.get('name', holder)} of {node.get('org_name', '?')}: {state}"] += 1
+            answers.append(f"{node.get('name', holder)} of {node.get('org_name', '?')}: {state}")
+        counts.update(dict.fromkeys(answers, 1))  # a replacement node may have the same name
         counts.update(f"no node of {org} is known" for org in entry["orgs_without_known_nodes"])
     total = len(certificate["entries"]) - len(gaps)
     return gaps + [f"{what} ({count:,} of {total:,} entries)" for what, count in counts.items()]

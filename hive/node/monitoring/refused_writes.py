@@ -20,7 +20,7 @@ from hive.trust.records import (
     AgentRecord,
     RevocationRecord,
 )
-from hive.trust.revocation import RETIRED, ROTATED
+from hive.trust.revocation import ROTATED
 from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import Inception, RecordId
 
@@ -82,8 +82,6 @@ def _unusable_agents(
         is_default = node.settings.agent in (name, inception.hex())
         severity = "error" if is_default else "warning"
         if chain is None:
-            if not is_default and _is_retired(node, record, inception):
-                severity = "info"  # retirement is final, so no step would end a warning
             reason = _ended_by(node, record, expired_agent)
             if reason is refusals.REVOKED and not is_default:
                 severity = "info"  # the operator meant it to stop
@@ -91,16 +89,6 @@ def _unusable_agents(
         elif node.history.is_quarantined(chain):
             found.append(from_reason(severity, refusals.QUARANTINED, f"the agent {name}"))
     return found
-
-
-def _is_retired(node: Node, record: RecordId, agent: Inception) -> bool:
-    chain = node.trust.chain_of(record)
-    revocations = map(node.trust.signed, node.trust.revocations_of(chain) if chain else ())
-    return any(
-        (signed.record.subject, signed.record.reason) == (agent, RETIRED)
-        for signed in revocations
-        if signed and isinstance(signed.record, RevocationRecord)
-    )
 
 
 def _namespace_findings(
