@@ -149,7 +149,11 @@ def _repair_stopped(
         try:
             with Client(Embedded(home, passphrase, online=settings)) as client:
                 found = client.call("repair", **arguments, catch_up=True)
-                known = {each["name"] for each in client.call("agents")["agents"]}
+                page = client.call("agents")
+                known = {agent["name"] for agent in page["agents"]}
+                while page.get("next"):
+                    page = client.call("agents", after=page["next"])
+                    known.update(agent["name"] for agent in page["agents"])
             break
         except DamagedMetadata as error:
             if len(rebuilds) == REBUILD_COUNT_MAX:
@@ -164,7 +168,7 @@ def _repair_stopped(
     ]
     if found["is_copy"]:
         steps.append("start the node with the issuer key, so that this node gets a new identity")
-    elif rebuilds:
+    else:  # also without a rebuild: an interrupted run may have done that
         held = (each for each in keyring.names() if each.startswith(AGENT_PREFIX))
         steps += [
             f"`hive agent issue {name}` with its former --allow options: no peer had its record"

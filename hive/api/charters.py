@@ -132,7 +132,11 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
             hint="start both nodes with `hive up`; `hive peers` lists the known ones",
         )
     if len(found) > 1:
-        ids = ", ".join(f"{each.peer.hex()[:12]} ({orgs.get(each.org)})" for each in found)
+        ids = ", ".join(
+            f"{voter.peer.hex()[:12]} ({full_label(voter.name, voter.node)} of "
+            f"{orgs.get(voter.org)})"
+            for voter in found
+        )
         raise ConfigError(f"several nodes are named {name!r}", hint=f"use one of the ids: {ids}")
     if node.network.is_older_than(found[0].peer, node.governance.status().protocol):
         raise ConfigError(

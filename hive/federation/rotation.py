@@ -62,7 +62,11 @@ def propose_issuer_rotation(
     org, key = _own_org(founded, keyring), keyring.signer(ISSUER_KEY).public
     issuer = next((each for each in founded.current_issuers if each.record.key == key), None)
     if issuer is None:
-        hint = "use the keyring that made the organisation's card, and the newest federation file"
+        hint = (
+            "use the keyring that made the organisation's card, and the newest federation file. "
+            "If it came from a backup older than the last rotation, stop the node, move issuer.key "
+            "elsewhere, and run `hive keys recover BACKUP --only issuer` with a newer backup"
+        )
         raise StateError("this keyring does not hold the current issuer key", hint=hint)
     records = []
     for revealed, following in _steps(keyring, ISSUER_KEY, issuer.record, custody):

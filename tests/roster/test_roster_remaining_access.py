@@ -17,5 +17,5 @@ def test_a_revocation_warns_of_a_closed_invite_and_of_the_issuer_key(in_world, t
             attempt = partial(join, tmp_path / home, invite, run=trio.from_thread.run)
             await trio.to_thread.run_sync(attempt)
         done = await world.call("acme-1", "revoke", name="web-1", reason=reason, wait_s=1)
-        for warning in ("with it, including web-2", "another issuer node", "--kind issuer"):
+        for warning in ("with it, including web-2", "another issuer node", "previous-issuer"):
             assert (warning in str(done["warnings"])) == (reason == "compromised")

@@ -50,7 +50,9 @@ def remaining_access(
             # No record says which nodes have the key.
             warnings.append(
                 f"if {subject.name} has the issuer key, as the first node and a standby do, it can "
-                "still admit nodes: revoke the issuer with `hive org revoke ORG --kind issuer`"
+                "still admit nodes: for a standby, run `hive org rotate issuer`, then "
+                "`hive org revoke ORG --kind previous-issuer`. If the organisation's key was "
+                "stolen too, use `--kind issuer`, which ends all its nodes and agents for good"
             )
     return warnings
 

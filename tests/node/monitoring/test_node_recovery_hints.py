@@ -161,6 +161,7 @@ def test_a_store_rebuild_lists_the_agents_that_it_could_not_recover_from_peers(
     start(b)
     steps = ask(laptop, "repair")["next_steps"]
     (step,) = (each for each in steps if "agent issue" in each)
+    assert step in ask(laptop, "repair")["next_steps"], "a repeated repair names it again"
     start(laptop)
     follow(laptop, step, "agent issue scribe")
     assert shows(

@@ -6,14 +6,23 @@ from collections.abc import Iterator
 from datetime import timedelta
 from typing import Final
 
+from hive.custody.derived import SEEDS
 from hive.custody.device import device_at, lacks_secret
 from hive.custody.location import Location
 from hive.custody.signer import WrongPin
+from hive.errors import HiveError
 from hive.federation.file import current_issuers
+from hive.node.home import DATAGRAM, ISSUER, NODE, ORG, ROOT
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.monitoring.findings import sentence
 from hive.node.node import Node
 from hive.node.presentation.views import View
 
 TOKEN_NOTICE_S: Final = 7 * 86_400
+_STANDBY_REMEDY: Final = (
+    "Run `hive org standby --dir DIR` with the founder's keyring, or with a key backup of the "
+    "current issuer key after `hive keys recover BACKUP --only issuer --dir DIR`."
+)
 
 
 def status(node: Node) -> list[View]:
@@ -48,7 +57,7 @@ def _device(location: Location) -> View:
 
 
 def findings(node: Node) -> list[View]:
-    """A warning for each failing device or expiring token, and for a rotated issuer key."""
+    """A warning for each failing device, expiring token, unusable key file or rotated issuer."""
     found = [
         _warning(
             f"custody_{each['state']}",
@@ -60,14 +69,46 @@ def findings(node: Node) -> list[View]:
         if each["error"]
     ]
     found += _expiring_tokens(node)
+    found += _unusable_key_files(node)
     held = node.identity.issuer_service.issuer()
     for each in current_issuers(node.trust) if held else ():
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:
             cause = "The issuer key was rotated, but this node still signs with an older one."
-            remedy = "Run `hive org standby --dir DIR` with the founder's keyring."
-            found.append(_warning("issuer_rotated", cause, remedy, ""))
+            found.append(_warning("issuer_rotated", cause, _STANDBY_REMEDY, ""))
     return found
+
+
+def advice(node: Node) -> list[str]:
+    """Names an absent root key. That is no finding, because operators may keep it offline."""
+    names = node.keyring.names()
+    root = node.trust.root
+    own = node.trust.chain_of(node.own.record)
+    if ROOT in names or ORG not in names or root is None or own is None:
+        return []
+    if all(key.holder != own.org_name for key in root.record.keys):
+        return []
+    return [
+        f"{own.org_name} is a root holder, but this node has no root key. Unless you keep that "
+        "key elsewhere, run `hive keys recover BACKUP --only root`."
+    ]
+
+
+def _unusable_key_files(node: Node) -> Iterator[View]:
+    """A running node has its keys in memory, so a bad file would only show at the next start.
+
+    Agents' key files are left out, because there can be too many to read for each scrape.
+    """
+    names = node.keyring.names()
+    for name in (NODE, DATAGRAM, *(name for name in (ROOT, ORG, ISSUER, SEEDS) if name in names)):
+        try:
+            node.keyring.material(name)
+        except HiveError as error:
+            cause = "A key file is damaged or missing, so this node cannot start again."
+            yield _warning("key_file_unusable", cause, sentence(error.hint), str(error))
+    if ISSUER not in names and node.store.meta(STANDBY_META):
+        cause = "This node was made a standby, but no longer has the issuer key."
+        yield _warning("standby_key_missing", cause, _STANDBY_REMEDY, "")
 
 
 def _expiring_tokens(node: Node) -> Iterator[View]:

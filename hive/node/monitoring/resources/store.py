@@ -104,7 +104,8 @@ def _replaced_store_findings(node: Node) -> list[View]:
                 "do not reach."
             ),
             "remedy": "A previous store may have the last copy of a write: run `hive repair "
-            "--from` with it. Then remove these paths.",
+            "--from` with it. If it is too damaged to open, wait until every peer has connected "
+            "and nothing is missing. Then remove these paths.",
             "detail": ", ".join(map(str, replaced)),
         }
     ]
