@@ -14,7 +14,7 @@ from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
 from hive.api.calls.pacing import paced_map
 from hive.errors import NotFound, NotPermitted
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Held, State
 from hive.memory.sharing import Role
 from hive.node.relocation.copies import Copies
 from hive.node.relocation.layouts import Layout
@@ -34,13 +34,20 @@ async def copies_of(call: Call, held: Held) -> Copies | None:
 async def find_relocated(call: Call, id: str) -> Held:
     """`Call.find`, for the entry that stands for the id where its memory now is."""
     try:
-        named = call.node.relocator.returns.own_successor(call.find(id))
+        named = call.node.relocator.returns.own_successor(_restored(call, call.find(id)))
     except NotFound:
         original = _find_unseen(call, id)
         if original is None or (found := await follow(call, original)) is original:
             raise
         return found
     return await follow(call, named)
+
+
+def _restored(call: Call, held: Held) -> Held:
+    """The reissue of a void entry. A policy or a reset leaves the original's header in its log."""
+    if held.state is not State.VOID:
+        return held
+    return call.get(call.node.history.current_id(held.delta.id)) or held
 
 
 def _find_unseen(call: Call, id: str) -> Held | None:

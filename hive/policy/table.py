@@ -210,6 +210,8 @@ class PolicyTable:
     __slots__ = (
         "_by_namespace",
         "_by_prefix",
+        "_removed_epochs",
+        "_reviewed_reset",
         "approved",
         "are_watermarks_applied",
         "audited",
@@ -253,11 +255,16 @@ class PolicyTable:
         """The same, on a node that had policies before: its data may lack their protection."""
         self.last_reset = last_reset
         """None if the log was never reset, and while it is being fetched."""
+        self.versions: tuple[Version, ...] = ()
+        self._removed_epochs: set[int] = set()
+        self._reviewed_reset: Reset | None = None
         self.replace(versions)
 
     def replace(self, versions: Iterable[Version]) -> None:
         """Installs all versions."""
+        known = self._removed_epochs | {version.epoch for version in self.versions}
         self.versions = tuple(sorted(versions, key=lambda each: each.epoch))
+        self._removed_epochs = known - {version.epoch for version in self.versions}
         self.prefixes = tuple(sorted({each.policy.namespace for each in self.versions}))
         self._by_prefix: dict[str, NamespacePolicy] = {}
         self._by_namespace: dict[str, NamespacePolicy] = {}
@@ -292,6 +299,17 @@ class PolicyTable:
             return False
         is_earlier = newest <= (reset.generation - 1) * EPOCHS_PER_GENERATION
         return is_earlier and not self.of(namespace).had(epochs)
+
+    def has_unprotected_writes(self) -> bool:
+        """Whether a reset has dropped a policy here, and its writes are not all cut off yet."""
+        return bool(self._removed_epochs) and self.last_reset() not in (None, self._reviewed_reset)
+
+    def note_reviewed(self, reset: Reset) -> None:
+        """Records that the writes under the policies that this reset dropped are cut off."""
+        if reset == self.last_reset():
+            self.revision += self.has_unprotected_writes()
+            self._reviewed_reset = reset
+            self._removed_epochs = set()
 
     def precedes_reset(self, at_ms: int) -> bool:
         """Whether a write was made well before the last reset, so no approval can still arrive."""

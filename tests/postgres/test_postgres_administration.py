@@ -200,3 +200,11 @@ def test_a_client_leaves_a_node_without_postgres_at_its_first_failed_read(server
             assert client.list()["memories"]
         with connect({first.url: first.token}) as client, pytest.raises(StoreError):
             client.list()
+
+
+def test_the_server_does_not_time_out_idle_connections_of_the_pool(url):
+    from hive.store.postgres.database import Database
+
+    sql(url, "ALTER DATABASE node SET idle_session_timeout = '1min'")
+    with closing(Database(url)) as database, database.connection() as connection:
+        assert connection.execute("SHOW idle_session_timeout").fetchone() == ("0",)

@@ -76,7 +76,7 @@ def _unlisted_invite_warnings(node: Node, subject: NodeRecord, now_ms: int) -> l
 def _numbered_namesakes(node: Node, subject: AgentRecord | NodeRecord) -> str:
     """The unrevoked nodes with a name that a reusable invite gives if the subject's is taken."""
     numbered = re.compile(re.escape(subject.name) + "-[0-9]+")
-    names = (member.name for member in node.roster.members() if member.org == subject.org)
+    names = (member.name for member in node.roster.local_members() if member.org == subject.org)
     return ", ".join(sorted(filter(numbered.fullmatch, names)))
 
 

@@ -438,7 +438,7 @@ async def _grant_to_agents(call: Call, personal: str, namespace: str) -> None:
 def _has_node_with_fixed_rights(node: Node) -> bool:
     """Whether another node of the organisation does not gain new namespaces by itself."""
     own = node.own
-    others = (member for member in node.roster.members() if member.org == own.org)
+    others = (member for member in node.roster.local_members() if member.org == own.org)
     chains = (
         node.trust.node_chain(Inception(member.node))
         for member in others

@@ -83,7 +83,7 @@ async def audit_access(call: Call, namespace: str) -> Access:
     below = [name for name in access.rules.holder_prefixes() if covers_namespace(namespace, name)]
     parts = sorted({namespace, *below})
     await warn_of_roster_gaps(call, {org for name in parts for org in access.holders.of(name)})
-    nodes = node.roster.members()
+    nodes = node.roster.local_members()
     holding = _holding_nodes(call, parts)
     agents = await _agents(call, parts, nodes)
     orgs = _orgs(call, parts)
@@ -113,11 +113,16 @@ async def audit_access(call: Call, namespace: str) -> Access:
     }
 
 
+def _former_partners(call: Call) -> set[Inception]:
+    """This organisation still reads its own namespaces after its exit (P19)."""
+    return set(departures(call.node.trust)) - {call.node.own.org}
+
+
 def _holding_nodes(call: Call, parts: list[str]) -> list[NodeAccess]:
     """The member organisations' nodes, in any state, whose region may store one of the parts."""
     access = call.node.access
     names = org_names(call.node)
-    departed = departures(call.node.trust)
+    departed = _former_partners(call)
     rows = []
     for tenure in call.node.roster.history():
         member = tenure.entry.member
@@ -132,7 +137,7 @@ def _holding_nodes(call: Call, parts: list[str]) -> list[NodeAccess]:
                     node_name=member.name,
                     org_name=names.get(member.org, member.org.hex()),
                     region=member.region,
-                    state=tenure.entry.state(call.now_ms),
+                    state=call.node.roster.without_own_exit(tenure.entry).state(call.now_ms),
                 )
             )
     return sorted(rows, key=lambda row: (row["org_name"], row["node_name"]))
@@ -170,7 +175,9 @@ async def _excluded_nodes(
 
 def _orgs(call: Call, parts: list[str]) -> list[OrgAccess]:
     """The member organisations' roles, omitting those inherited from a parent namespace."""
-    access, departed, found = call.node.access, departures(call.node.trust), list[OrgAccess]()
+    access = call.node.access
+    departed = _former_partners(call)
+    found: list[OrgAccess] = []
     names = {org: name for org, name in org_names(call.node).items() if org not in departed}
     for name in parts:
         policy = access.policies.of(name)

@@ -36,7 +36,7 @@ from hive.api.lookup import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, QuorumNotMet, Refused, StateError
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, body_for, content_of
-from hive.memory.deltas.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Kind
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, SALT_BYTES, Delta, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_marker, markers_of
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import with_hints
@@ -53,6 +53,7 @@ from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
 from hive.node.presentation import views
 from hive.policy.actions import WRITE_COUNT_MAX
+from hive.policy.regions import admits
 from hive.protocol.ports import CutOff
 from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.wire.ids import DeltaId
@@ -89,6 +90,19 @@ def _target_of(delta: Delta) -> DeltaId | None:
     if isinstance(body, InvalidateBody):
         return DeltaId(body.target)
     return content.supersedes if (content := content_of(body)) else None
+
+
+def _would_leave_regions(call: Call, header: Header) -> bool:
+    """Whether a reset has widened a write's regions, and no policy has set them since."""
+    access = call.node.access
+    name = header.namespace
+    if header.kind == Kind.FORGET or not access.policies.were_dropped(name, header.epochs):
+        return False
+    versions = access.policies.of(name).versions
+    if any(version.policy.regions and version.epoch > header.epochs[-1] for version in versions):
+        return False
+    regions = access.rules.regions(name) or ("*",)
+    return not all(admits(header.residency, region) for region in regions)
 
 
 class Restoration:
@@ -128,6 +142,12 @@ class Restoration:
             return
         if any(id in self._pending for id in needed):
             self._defer([delta.id], "it refers to an entry that awaits approval; repeat this later")
+            return
+        if _would_leave_regions(call, header):
+            self.unrestorable[delta.id] = (
+                f"a reset dropped the policy that kept it in {', '.join(header.residency)}; "
+                f"first propose a policy with `regions` for {header.namespace}"
+            )
             return
         self._namespace = header.namespace
         draft = reissue_draft(delta, partial(call.node.history.current_id, like=header))

@@ -78,7 +78,7 @@ def _unlinked_holders(call: Call, prefix: str) -> list[RosterEntry]:
     names = held_boundaries(call, prefix)
     return [
         entry
-        for entry in node.roster.entries()
+        for entry in node.roster.reachable_entries()
         if not entry.is_removed
         if not node.network.is_connected(entry.peer)
         or state_of(node, entry.peer) in ("suspect", "dead")

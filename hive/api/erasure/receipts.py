@@ -269,6 +269,11 @@ async def issue_certificate(
     if issuer is None or key is None:
         raise StateError("this node has no key to sign a certificate", hint="see `hive doctor`")
     call.warnings += former_holder_warnings(node.home, node.store, node.own.org)
+    if node.trust.own_exits():
+        call.warnings.append(
+            "this organisation is no longer a member, so its nodes' receipts do not count and "
+            "no certificate can be complete. Run `hive compact` and `hive subject find` on each"
+        )
     left_behind = former_holder_labels(node.home, node.store, node.own.org)
     contents = _Contents(call)
     entries = await paced_map(lambda id: contents.entry(id, receipts.get(id)), ids)

@@ -27,6 +27,7 @@ class Cause(StrEnum):
     OVER_QUOTA = "over_quota"
     HOLDER_ABSENT = "holder_absent"
     ARRIVED_LATER = "arrived_later"
+    CUT_OFF_ELSEWHERE = "cut_off_elsewhere"
 
 
 _EXPLANATIONS: Final = {
@@ -43,6 +44,8 @@ _EXPLANATIONS: Final = {
     "the absent nodes of `hive peers`",
     Cause.ARRIVED_LATER: "entries from before the request have reached this node since; repeat "
     "`hive subject erase` for all of it, which continues the case",
+    Cause.CUT_OFF_ELSEWHERE: "a governance reset cut off entries whose text only other nodes "
+    "have; repeat the request after their organisation's `hive cut-off restore` or `drop`",
 }
 
 

@@ -25,6 +25,7 @@ from hive.api.erasure.late_entries import SearchMark, mark_search
 from hive.api.erasure.matching import Matcher
 from hive.api.erasure.pending import as_target, open_writes, with_drafts
 from hive.api.erasure.requests import is_message
+from hive.api.erasure.reset_gaps import reset_gaps
 from hive.api.erasure.scope_gaps import Cause, Gap, scope_gaps
 from hive.api.exports import has_damage
 from hive.api.graph.arguments import scope_of
@@ -124,6 +125,7 @@ async def select(call: Call, term: Term, prefix: str) -> Selection:
             taken.update(held.delta.id for held in new)
             _require_few(len(taken))
     selection.groups += pending
+    selection.gaps += await reset_gaps(call, prefix)
     if DAMAGE_WARNING in call.warnings:
         selection.gaps.append(Gap(prefix, Cause.DAMAGED))
     return selection

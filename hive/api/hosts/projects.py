@@ -172,7 +172,9 @@ def project_view(call: Call, name: str) -> ProjectView:
 
 def has_other_nodes(call: Call) -> bool:
     own = call.node.own
-    return any(x.org == own.org and x.node != own.inception for x in call.node.roster.members())
+    return any(
+        x.org == own.org and x.node != own.inception for x in call.node.roster.local_members()
+    )
 
 
 async def announce(call: Call, *, is_inviting: bool = False) -> str:

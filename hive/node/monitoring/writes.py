@@ -144,7 +144,7 @@ def describe_holders(node: Node, namespace: str) -> str:
         name = labels.of(chain) if chain else holder.peer.hex()[:12]
         names.append(name if holder.is_reachable else f"{name} [unreachable]")
     described = f"holders besides node {node.own.name}: {listed_names(names)}"
-    if unknown := node.governance.orgs_without(node.roster.members(), namespace):
+    if unknown := node.governance.orgs_without(node.roster.local_members(), namespace):
         described += f"; no node of {listed_names(unknown)} is known here"
     return described
 

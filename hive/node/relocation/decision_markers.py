@@ -127,7 +127,7 @@ class DecisionMarkers:
 
     def _has_other_machines(self) -> bool:
         own = self._node.own
-        members = self._node.facades.roster.members()
+        members = self._node.facades.roster.local_members()
         return any(member.org == own.org and member.node != own.inception for member in members)
 
     async def _write(self, change: Change, namespace: str, sharing: Sharing) -> None:

@@ -193,7 +193,7 @@ def _stays_in_regions(node: Finding, layout: Layout, source: str, destination: s
         return True
     regions: Sequence[str] = rules.regions(destination)
     if layout.is_private and not regions:
-        members = node.facades.roster.members()
+        members = node.facades.roster.local_members()
         regions = [member.region for member in members if member.org == node.own.org]
     return bool(regions) and all(admits(allowed, region) for region in regions)
 

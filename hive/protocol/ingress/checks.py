@@ -30,6 +30,7 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.memory.deltas.audit import is_signed_by_its_node
 from hive.memory.deltas.authority import is_for_departed
+from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import ACTION_OF, DELTA_BYTES_MAX, Header, Kind, commitment_of
 from hive.memory.deltas.log import Continuation, Head, State, continuation
 from hive.memory.deltas.receipt import Receipt
@@ -56,10 +57,11 @@ from hive.protocol.ingress.verdicts import (
 )
 from hive.protocol.machine import Check
 from hive.protocol.refusals import Refusal
+from hive.trust.identity.departures import departures
 from hive.trust.verdicts import Sealed, Undecided
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
-from hive.wire.ids import RecordId
+from hive.wire.ids import DeltaId, RecordId
 from hive.wire.version import NEW_FORMATS
 
 # ── 0 · live session, budget, frame cap ────────────────────────────────────────────────────
@@ -542,7 +544,18 @@ def _owners_approved(judgement: Judgement, view: View) -> Verdict | None:
         return None
     if judgement.is_own:
         return Refusal(refusals.APPROVAL_REQUIRED, "the remaining owners must approve it")
+    is_final = view.access.policies.precedes_reset(judgement.admitted_at_ms)
+    if is_final and _knows_departure(delta.body, view):  # a reset has dropped the approval
+        return judgement.of_one(Voided(refusals.APPROVAL_REQUIRED))
     return Waiting(refusals.POLICY_UNKNOWN)
+
+
+def _knows_departure(forget: bytes, view: View) -> bool:
+    """Whether a target's organisation is known to have left. Only then is an approval found."""
+    departed = departures(view.trust)
+    ids = map(DeltaId, ForgetBody.from_body_untrusted(forget).targets)
+    targets = filter(None, map(view.store.delta, ids))
+    return any(view.trust.org_of(RecordId(target.header.leaf)) in departed for target in targets)
 
 
 def policy_allows(judgement: Judgement, view: View) -> Verdict | None:

@@ -243,6 +243,7 @@ class WatermarkReview(Component):
             return
         done = PutMeta(RESET_REVIEWED_META, reset.generation.to_bytes(8) + reset.at_ms.to_bytes(8))
         if core.reader.meta(done.name) == done.value:
+            core.policies.note_reviewed(reset)
             return
         yield self._store([PutMeta(done.name, b"")])  # the deltas in flight are committed first
         writes: list[Write] = []
@@ -255,6 +256,7 @@ class WatermarkReview(Component):
                 writes = []
         yield self._store(writes)
         if not self._has_failed:
+            core.policies.note_reviewed(reset)
             yield self._store([done])
 
     def _stored_deltas(self) -> Iterator[Held]:

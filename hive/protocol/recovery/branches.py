@@ -330,9 +330,7 @@ class BranchFetcher(Component):
             is_sealed = bool(contact and is_orgs and kept.delta.body) and _is_sealed(
                 core, kept.delta
             )
-            if not (is_askers or is_sealed) or not core.access.may_hold(
-                asker, header.namespace, header.residency
-            ):
+            if not (is_askers or is_sealed) or not _may_receive(core, asker, kept.delta):
                 after = (header.hlc, b"") if header.hlc > after[0] else after
                 continue
             after = kept.position
@@ -343,6 +341,15 @@ class BranchFetcher(Component):
         if len(page) == PAGE_COUNT and page[0].position[0] == page[-1].position[0] and not size:
             after = (after[0] + 1, b"")  # a whole page of others' deltas with one stamp
         return Branches(tuple(envelopes), *after, len(page) < PAGE_COUNT and not core.pending.cuts)
+
+
+def _may_receive(core: Core, peer: PeerId, delta: Delta) -> bool:
+    """A dropped policy's regions still apply to the writes that were made under it."""
+    header = delta.header
+    is_dropped = core.policies.were_dropped(header.namespace, header.epochs)
+    if is_dropped and not admits(header.residency, core.contacts.region_of(peer) or ""):
+        return False
+    return core.access.may_hold(peer, header.namespace, header.residency)
 
 
 def _is_sealed(core: Core, delta: Delta) -> bool:

@@ -75,6 +75,10 @@ _OWNER: Final = f"""
         pg_postmaster_start_time(), 'owner'::regclass::oid,
         pg_relation_filenode('records'), pg_relation_filenode('governance'), ({TRIGGER_VERSIONS})
 """
+_KEEP_WHEN_IDLE: Final = """
+    SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'idle_session_timeout'
+"""
+"""Otherwise the server closes the pool's spare connections, and the next read on one fails."""
 _STUCK_COMMITS: Final = """
     SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND datname = current_database()
     AND state_change < clock_timestamp() - make_interval(secs => %s)
@@ -294,6 +298,8 @@ class Database:
             # A commit that we gave up keeps its server process. More would use up the connections.
             if connection.execute(_STUCK_COMMITS, [COMMIT_S * 0.9]).rowcount:
                 raise _unconfirmed()
+            if _is_direct(connection):
+                connection.execute(_KEEP_WHEN_IDLE)
             migrate(connection)
             if self.node:
                 connection.execute(

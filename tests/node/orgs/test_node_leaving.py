@@ -76,3 +76,24 @@ def test_a_former_member_asks_its_own_nodes_before_it_seals_a_revocation(in_worl
         assert "bell-2" in [holder["name"] for holder in revoked["holders_unanswered"]]
 
     in_world(scenario, **OPTIONS)
+
+
+def test_a_former_members_reports_cover_its_own_nodes(in_world):
+    async def scenario(world):
+        await world.call("bell-1", "org_leave")
+        await world.advance(15)
+        review = await world.call("bell-1", "audit_access", namespace="bell")
+        assert [row["node_name"] for row in review["nodes"]] == ["bell-1", "bell-2"]
+        findings = (await world.call("bell-2", "doctor"))["findings"]
+        assert [found["code"] for found in findings if found["severity"] != "info"] == ["departed"]
+
+        await world.call("bell-2", "remember", text="Bruno", namespace="bell")
+        await world.crash("bell-1")
+        await world.advance(20)
+        assert "issuer_unreachable" in str(await world.call("bell-2", "doctor"))
+        erased = await world.call("bell-2", "subject_erase", term="Bruno")
+        assert "bell-1" in str(erased["warnings"])
+        issued = await world.call("bell-2", "subject_certificate", case=erased["case"])
+        assert "no longer a member" in str(issued["warnings"])
+
+    in_world(scenario, **OPTIONS)

@@ -52,7 +52,7 @@ def findings(node: Node) -> list[View]:
 
 def absent_holders(node: Node) -> list[str]:
     """The nodes out of contact, and the organisations of which no node is known."""
-    known, absent = node.roster.members(), []
+    known, absent = node.roster.local_members(), []
     for each in known:
         peer = peer_id(each.node, each.org)
         if each.node == node.own.inception:

@@ -52,7 +52,7 @@ def absent(node: Node) -> list[View]:
             "region": each.member.region,
             "state": "expired" if each.state(now_ms) == "expired" else "absent",
         }
-        for each in node.roster.entries()
+        for each in node.roster.reachable_entries()
         if _is_absent(node, each, now_ms, is_voter=each.peer in voters)
     ]
 
@@ -60,7 +60,7 @@ def absent(node: Node) -> list[View]:
 def is_removed(node: Node) -> bool:
     """Whether this node knows that it is retired or revoked, and so receives nothing more."""
     entry = node.roster.find(node.own.inception)
-    return entry is not None and entry.is_removed
+    return entry is not None and node.roster.without_own_exit(entry).is_removed
 
 
 def _is_watching(node: Node) -> bool:
@@ -98,7 +98,7 @@ def _is_in_own_cell(node: Node, entry: RosterEntry) -> bool:
 
 def lost_voters(node: Node) -> list[Voter]:
     """The voters without a link to this node, and this node if it is listed but cannot vote."""
-    if not has_looked(node):
+    if not has_looked(node) or node.trust.own_exits():
         return []
     log = node.governance.status()
     return [
@@ -217,7 +217,7 @@ def _issuer_findings(node: Node, absent_members: list[View]) -> list[View]:
     labels = {member["inception"]: member["label"] for member in absent_members}
     issuers = [
         member.node.hex()
-        for member in node.roster.members()
+        for member in node.roster.local_members()
         if member.org == node.own.org and member.may_issue and member.node != node.own.inception
     ]
     if not issuers or not all(issuer in labels for issuer in issuers):

@@ -130,12 +130,23 @@ class NodeRoster:
 
     def local_members(self) -> list[Member]:
         """Like `members`, but this organisation's nodes still count after its own exit (P19)."""
+        entries = map(self.without_own_exit, self.entries())
+        return [entry.member for entry in entries if not entry.is_removed]
+
+    def without_own_exit(self, entry: RosterEntry) -> RosterEntry:
+        """The entry as this organisation's nodes treat each other."""
+        if not entry.removals:
+            return entry
         exits = self._trust.own_exits()
-        return [
-            entry.member
-            for entry in self.entries()
-            if all(removal.revocation in exits for removal in entry.removals)
-        ]
+        kept = (removal for removal in entry.removals if removal.revocation not in exits)
+        return RosterEntry(entry.member, tuple(kept))
+
+    def reachable_entries(self) -> list[RosterEntry]:
+        """Like `entries`, but after this organisation's exit, only its own nodes."""
+        if not self._trust.own_exits():
+            return self.entries()
+        own = (entry for entry in self.entries() if entry.member.org == self._trust.own_org)
+        return list(map(self.without_own_exit, own))
 
     def active(self, now_ms: int, org: bytes | None = None) -> list[Member]:
         """The active nodes, or those of one organisation, which count against its node quota."""
