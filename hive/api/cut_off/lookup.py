@@ -157,14 +157,21 @@ async def cut_off_with_key(call: Call, namespace: str, key: str) -> list[Held]:
     return list(map(as_held, await restorable(call, namespace, has_key)))
 
 
+def _is_absent_or_void(call: Call, id: DeltaId) -> bool:
+    """A truncation removes a delta from its log, but a policy or a reset leaves its header."""
+    store = call.node.store
+    held = store.delta(id)
+    return held.state is State.VOID if held else not store.has(id)
+
+
 async def relatives_of(call: Call, held: Held) -> list[Held]:
     """The deltas one step across a truncation: originals, reissues and their versions."""
     store, header = call.node.store, held.delta.header
     earlier = predecessors(header)
     cut = [as_held(kept) for kept in map(store.cut_off, earlier) if kept]
-    absent = [id for id in (held.delta.id, *earlier) if not store.has(id)]
+    absent = [id for id in (held.delta.id, *earlier) if _is_absent_or_void(call, id)]
     in_logs = [each for id in absent for each in call.node.history.restored_reissues(id, header)]
-    if not store.has(held.delta.id):
+    if held.delta.id in absent:
         in_logs += filter(None, map(call.get, earlier))
     ids = [id for each in in_logs for id in await version_ids(call, each)]
     await trio.lowlevel.checkpoint()

@@ -68,6 +68,9 @@ def test_a_write_stays_in_its_regions_and_keeps_its_id(in_world, monkeypatch):
         await world.call("acme-2", "update", id=old_id, text="Bruno bought")
         assert await texts(world, "acme-1") == ["Bruno bought"]
         assert not world.files_containing("acme-3", "Bruno")
+        await world.call("acme-2", "forget", ids=[old_id])
+        await world.call("acme-2", "compact")
+        assert not world.files_containing("acme-2", "Bruno")
 
     in_world(scenario, names=PAIR)
 
