@@ -81,6 +81,11 @@ class Reset(NamedTuple):
     generation: int
     at_ms: int
 
+    @property
+    def last_earlier_epoch(self) -> int:
+        """Policies that were approved after the reset have higher epochs."""
+        return (self.generation - 1) * EPOCHS_PER_GENERATION
+
 
 class NamespacePolicy:
     """The versions that ever applied to one namespace, oldest first. Immutable."""
@@ -210,7 +215,8 @@ class PolicyTable:
     __slots__ = (
         "_by_namespace",
         "_by_prefix",
-        "_removed_epochs",
+        "_is_review_interrupted",
+        "_removed",
         "_reviewed_reset",
         "approved",
         "are_watermarks_applied",
@@ -256,15 +262,17 @@ class PolicyTable:
         self.last_reset = last_reset
         """None if the log was never reset, and while it is being fetched."""
         self.versions: tuple[Version, ...] = ()
-        self._removed_epochs: set[int] = set()
+        self._removed: dict[int, Version] = {}
+        self._is_review_interrupted = False
         self._reviewed_reset: Reset | None = None
         self.replace(versions)
 
     def replace(self, versions: Iterable[Version]) -> None:
         """Installs all versions."""
-        known = self._removed_epochs | {version.epoch for version in self.versions}
+        self._removed |= {version.epoch: version for version in self.versions}
         self.versions = tuple(sorted(versions, key=lambda each: each.epoch))
-        self._removed_epochs = known - {version.epoch for version in self.versions}
+        for version in self.versions:
+            self._removed.pop(version.epoch, None)
         self.prefixes = tuple(sorted({each.policy.namespace for each in self.versions}))
         self._by_prefix: dict[str, NamespacePolicy] = {}
         self._by_namespace: dict[str, NamespacePolicy] = {}
@@ -297,19 +305,30 @@ class PolicyTable:
         newest = max(epochs, default=0)
         if newest <= FIRST_EPOCH or (reset := self.last_reset()) is None:
             return False
-        is_earlier = newest <= (reset.generation - 1) * EPOCHS_PER_GENERATION
+        is_earlier = newest <= reset.last_earlier_epoch
         return is_earlier and not self.of(namespace).had(epochs)
+
+    @property
+    def dropped_policies(self) -> list[Policy]:
+        """Those that this process knew before a reset, until their writes are cut off."""
+        return [version.policy for version in self._removed.values()]
 
     def has_unprotected_writes(self) -> bool:
         """Whether a reset has dropped a policy here, and its writes are not all cut off yet."""
-        return bool(self._removed_epochs) and self.last_reset() not in (None, self._reviewed_reset)
+        has_dropped = bool(self._removed) or self._is_review_interrupted
+        return has_dropped and self.last_reset() not in (None, self._reviewed_reset)
+
+    def note_interrupted_review(self) -> None:
+        """Records that the node stopped while it had unprotected writes."""
+        self._is_review_interrupted = True
 
     def note_reviewed(self, reset: Reset) -> None:
         """Records that the writes under the policies that this reset dropped are cut off."""
         if reset == self.last_reset():
             self.revision += self.has_unprotected_writes()
             self._reviewed_reset = reset
-            self._removed_epochs = set()
+            self._removed = {}
+            self._is_review_interrupted = False
 
     def precedes_reset(self, at_ms: int) -> bool:
         """Whether a write was made well before the last reset, so no approval can still arrive."""

@@ -1,7 +1,8 @@
 """The writes that a governance reset cut off, and that a subject search here cannot read.
 
 Their text reaches only their own organisation's nodes in the dropped policy's regions. A partner
-has their headers. A node in another region has nothing, so it can only warn.
+has their headers. A node in another region has only the prefix, and can only warn if it never knew
+the policy.
 """
 
 from __future__ import annotations
@@ -17,8 +18,9 @@ from hive.memory.deltas.delta import PERMANENT_KINDS, Delta
 from hive.memory.deltas.log import State
 from hive.memory.reissue import drop_target
 from hive.node.presentation.views import log_of
+from hive.policy.table import overlaps
 from hive.protocol.persistence.cut_off import was_dropped
-from hive.protocol.state.abandoned import is_abandoned
+from hive.protocol.state.abandoned import excluded_prefixes, is_abandoned
 from hive.trust.records import DAY_MS
 
 AWAITED_MS: Final = 30 * DAY_MS
@@ -43,11 +45,18 @@ async def reset_gaps(call: Call, prefix: str) -> list[Gap]:
         return Gap(delta.header.namespace, Cause.CUT_OFF_ELSEWHERE) if is_unseen else None
 
     found = await paced_map(gap_of, await trio.to_thread.run_sync(void_deltas))
-    gaps = sorted({gap for gap in found if gap})
+    gaps = sorted({gap for gap in found if gap}.union(_other_region_gaps(call, prefix)))
     if call.now_ms < reset.at_ms + AWAITED_MS:
         return gaps
     call.warnings += [gap.warning for gap in gaps]
     return []
+
+
+def _other_region_gaps(call: Call, prefix: str) -> list[Gap]:
+    access = call.node.access
+    excluded = excluded_prefixes(call.node.store, access.policies)
+    names = [max(name, prefix, key=len) for name in excluded if overlaps(name, prefix)]
+    return [Gap(name, Cause.OTHER_REGION) for name in names if access.is_holder(name)]
 
 
 def _is_kept_elsewhere(call: Call, delta: Delta) -> bool:

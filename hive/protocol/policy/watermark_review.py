@@ -38,7 +38,7 @@ from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import PutCutOff, PutMeta, VoidDelta, Write, all_cut_offs
 from hive.protocol.refusals import Refusal
 from hive.protocol.seals.head_pages import HeadPages
-from hive.protocol.state.abandoned import is_abandoned
+from hive.protocol.state.abandoned import is_abandoned, record_exclusions
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.protocol.state.watermarks import Coverage, WatermarkCheck
 from hive.trust.seals.head_tree import HeadRoot
@@ -46,6 +46,8 @@ from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 RESET_REVIEWED_META: Final = "policy-cut-reviewed/reset"
+UNPROTECTED: Final = b"unprotected"
+"""Its value during the scan, on a node that has lost a policy."""
 PAGE_COUNT: Final = 256
 LISTED_COUNT_MAX: Final = 4_096
 STEP_US: Final = SECOND_US // 50
@@ -76,6 +78,8 @@ class WatermarkReview(Component):
         """When the review of each closed watermark began."""
         self._writing: dict[Token, None] = {}
         self._has_failed = self._has_run = False
+        if self.core.reader.meta(RESET_REVIEWED_META) == UNPROTECTED:
+            self.core.policies.note_interrupted_review()
 
     @property
     def _inputs(self) -> tuple[int, ...]:
@@ -245,7 +249,9 @@ class WatermarkReview(Component):
         if core.reader.meta(done.name) == done.value:
             core.policies.note_reviewed(reset)
             return
-        yield self._store([PutMeta(done.name, b"")])  # the deltas in flight are committed first
+        begun = PutMeta(done.name, UNPROTECTED if core.policies.has_unprotected_writes() else b"")
+        excluded = record_exclusions(core.reader, core.policies, core.own.region)
+        yield self._store([begun, *excluded])  # the deltas in flight are committed first
         writes: list[Write] = []
         for count, held in enumerate(self._stored_deltas(), 1):
             if held.state is not State.VOID and is_abandoned(core.access, core.trust, held.delta):

@@ -8,12 +8,21 @@ policy may have restricted its readers or regions, and must be proposed again fi
 
 from __future__ import annotations
 
+import json
+from typing import Final
+
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.policy.decisions import APPROVAL
+from hive.policy.regions import admits
+from hive.policy.table import PolicyTable
+from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import RecordId
+
+EXCLUSIONS_META: Final = "policy-cut-reviewed/exclusions"
+"""By prefix, `last_earlier_epoch` of the reset that dropped a policy which excluded this node."""
 
 
 def is_abandoned(access: AccessPolicy, trust: TrustState, delta: Delta) -> bool:
@@ -35,3 +44,31 @@ def is_abandoned(access: AccessPolicy, trust: TrustState, delta: Delta) -> bool:
         return False
     write = agent, header.kind, header.namespace, writer.region, at_ms
     return access.decide_write(*write, header.epochs).effect == APPROVAL
+
+
+def record_exclusions(reader: StoreReader, policies: PolicyTable, region: str) -> list[PutMeta]:
+    """Keeps the prefixes of the dropped policies whose writes never reached this region."""
+    reset = policies.last_reset()
+    dropped = policies.dropped_policies
+    prefixes = [policy.namespace for policy in dropped if not admits(policy.regions, region)]
+    if reset is None or not prefixes:
+        return []
+    exclusions = _exclusions(reader) | dict.fromkeys(prefixes, reset.last_earlier_epoch)
+    return [PutMeta(EXCLUSIONS_META, json.dumps(exclusions).encode())]
+
+
+def excluded_prefixes(reader: StoreReader, policies: PolicyTable) -> list[str]:
+    """The recorded prefixes for which no policy has set regions since."""
+    return [
+        prefix
+        for prefix, epoch in _exclusions(reader).items()
+        if not policies.is_retired(prefix)
+        if not any(
+            version.epoch > epoch and version.activated_at_ms and version.policy.regions
+            for version in policies.of(prefix).versions
+        )
+    ]
+
+
+def _exclusions(reader: StoreReader) -> dict[str, int]:
+    return noted(reader, EXCLUSIONS_META, json.loads) or {}

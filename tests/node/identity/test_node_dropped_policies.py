@@ -1,10 +1,14 @@
 """The writes that a governance reset cuts off stay protected, erasable and usable."""
 
 from contextlib import suppress
+from itertools import repeat
+from types import SimpleNamespace
 
 import pytest
 
 from hive.errors import HiveError, Refused
+from hive.memory.deltas.log import State
+from hive.protocol.policy.watermark_review import WatermarkReview
 from hive.protocol.recovery.branches import BranchFetcher
 from simulations.nodes import homes
 from simulations.nodes.operators import enrol_node
@@ -21,6 +25,8 @@ from tests.node.identity.test_node_recovery_orders import (
 )
 
 pytestmark = pytest.mark.integration
+
+VOID_ENTRY = SimpleNamespace(state=State.VOID)
 
 
 async def drop_decisions(world, *others):
@@ -75,7 +81,32 @@ def test_a_write_stays_in_its_regions_and_keeps_its_id(in_world, monkeypatch):
     in_world(scenario, names=PAIR)
 
 
-def test_an_excluded_agent_cannot_read_while_the_reset_is_applied(in_world):
+def test_a_certificate_names_the_regions_of_a_dropped_policy(in_world):
+    async def scenario(world):
+        await enrol_node(world.machines["acme-1"], world.add("acme-3"), "", "us-east")
+        await world.settle()
+        await homes.back_up(world.machines["acme-1"])
+        await propose(world, f'{POLICY}\nregions = ["local"]')
+        await write(world, "acme-2", "Bruno sold", **TRADES)
+        await drop_decisions(world, "acme-3")
+        await world.restart("acme-3")
+        await write(world, "acme-1", "Bruno bought")
+        await world.advance(10)
+        _, outstanding = await erase_and_certify(world, "acme-3", "Bruno")
+        assert "not searched: acme/trades, other_region" in outstanding
+
+        await propose(world, f'{POLICY}\nregions = ["local", "us-east"]')
+        await world.advance(40)
+        found = await world.call("acme-3", "subject_find", term="Bruno")
+        assert "this node's region" not in str(found["warnings"])
+
+    in_world(scenario, names=PAIR)
+
+
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_an_excluded_agent_cannot_read_while_the_reset_is_applied(
+    in_world, monkeypatch, is_interrupted
+):
     rule = '@id("closed") forbid (principal, action == Hive::Action::"recall", resource);'
 
     async def scenario(world):
@@ -86,6 +117,15 @@ def test_an_excluded_agent_cannot_read_while_the_reset_is_applied(in_world):
         secret = await write(world, "acme-2", "Bruno sold", **TRADES)
         await write(world, "acme-2", "Open to all")
         await reset_alone(world)
+        if is_interrupted:
+            with monkeypatch.context() as patch:
+                patch.setattr(WatermarkReview, "_stored_deltas", lambda _: repeat(VOID_ENTRY))
+                for _ in range(2):
+                    await world.restart("acme-2")
+                    await world.advance(5)
+                with pytest.raises(HiveError):
+                    await world.call("acme-2", "get", id=secret, agent="clerk")
+                await world.stop("acme-2")
         await world.restart("acme-2")
         for _ in range(50):
             with suppress(HiveError):
