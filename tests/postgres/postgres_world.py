@@ -13,4 +13,6 @@ def is_in_files(server, url, trace):
     """Whether any file of the database's tables and indexes contains these bytes."""
     sql(url, "CHECKPOINT")
     [(oid,)] = sql(url, "SELECT oid FROM pg_database WHERE datname = current_database()")
-    return any(trace in path.read_bytes() for path in (server.data / "base" / str(oid)).iterdir())
+    # Only relations, which may be temporary. The server deletes its catalogue cache at any time.
+    files = (server.data / "base" / str(oid)).glob("[0-9t]*")
+    return any(trace in path.read_bytes() for path in files)
