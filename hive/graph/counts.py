@@ -24,6 +24,8 @@ RELATION_COUNT_MAX: Final = 60
 ENTITY_COUNT_MAX: Final = 20
 OTHER_TIMES_COUNT_MAX: Final = 1_000
 SECOND_LEVEL_STEP_COUNT_MAX: Final = 20_000
+DEEP_LINK_COUNT_MAX: Final = 500
+"""For a depth above 2: each organisation's quota after the first level, beyond the page."""
 EXAMPLES_PER_ORG: Final = 3
 
 
@@ -50,9 +52,15 @@ class Sample(View):
         self._within_quota = ""
         """An SQL condition that excludes what has used up its quota."""
         self.cut_relations: set[str] = set()
-        self.is_org_cut = False
+        self._cut_orgs: set[str] = set()
+        self.is_first_level_cut: bool | None = None
+        """`is_org_cut` before `limit_later_levels`, or None if that was not called."""
         self.at_other_times: set[bytes] = set()
         """Some of the links that were left out because they do not hold at the scope's time."""
+
+    @property
+    def is_org_cut(self) -> bool:
+        return bool(self._cut_orgs)
 
     def links_at(
         self, end: End, name: str, org: str | None, *, by_validity: bool = False
@@ -63,11 +71,17 @@ class Sample(View):
     def all_links(self) -> Iterator[Link]:
         return self._sample("1", "", "")
 
+    def limit_later_levels(self, link_count: int) -> None:
+        """Lets each organisation that is within its quota have only so many more links."""
+        self.is_first_level_cut = self.is_org_cut
+        self._quota = self._quota._replace(total=link_count)
+        self._totals.clear()
+
     def _sample(self, lookup: str, condition: str, name: str) -> Iterator[Link]:
         """Continues with a narrower condition whenever a quota runs out."""
         lookup += f" AND {AFTER_POSITION}"
         values: dict[str, object] = {"name": name, "hlc": 0, "id": b""}
-        while True:
+        while len(self._cut_orgs) < len(self._index.orgs):
             self.charge()
             any_time = len(self.at_other_times) < OTHER_TIMES_COUNT_MAX
             rows = self._scan(lookup, values, condition + self._within_quota, any_time=any_time)
@@ -88,7 +102,7 @@ class Sample(View):
     def _take(self, link: Link) -> bool:
         org = link.origin.org
         if self._totals[org] == self._quota.total:
-            self.is_org_cut = True
+            self._cut_orgs.add(org)
             self._within_quota += f" AND l.org != {self._index.orgs[org]}"
             return False
         if self._taken[org][link.relation] == self._quota.per_relation:
@@ -194,6 +208,8 @@ class Tally:
         if not isinstance(view, Sample):
             return False
         cut = view.cut_relations
+        if depth == 1 and view.is_first_level_cut is False:
+            return relation in cut
         # An uncounted link is not followed, so it can hide any relation at the next depth.
         return view.is_org_cut or (bool(cut) if relation is None or depth > 1 else relation in cut)
 
@@ -225,12 +241,17 @@ def count_around(
     """Counts the links within `depth` hops of an entity.
 
     Three hops can reach much of a graph, so there it stops after the `shown_count` of the page.
+    The total is then a lower bound anyway, so the second hop gets only a small quota.
     """
     graph = Graph(sample)
     tally = Tally(sample)
 
     def end_level() -> None:
         tally.whole_depth += 1
+        if depth > 2 and tally.whole_depth == 1:
+            sample.limit_later_levels(shown_count + DEEP_LINK_COUNT_MAX)
+        elif depth > 2 and sample.is_org_cut:
+            sample.steps_left = 0
         sample.steps_left = min(sample.steps_left, SECOND_LEVEL_STEP_COUNT_MAX)
 
     with suppress(WorkLimitReached):  # the tally then says that it is incomplete

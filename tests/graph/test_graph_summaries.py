@@ -129,6 +129,18 @@ def test_a_deep_query_counts_two_levels_and_says_where_it_stopped(index):
     assert (whole["link_count"], whole["counts_complete"]) == (11, True)
 
 
+def test_a_deep_query_samples_each_organisation_at_the_second_level(index, monkeypatch):
+    monkeypatch.setattr(counts, "DEEP_LINK_COUNT_MAX", 3)
+    feed(index, [fact("A|r|B"), *(fact(f"B|r|{number}") for number in range(20))])
+    feed(index, [fact("B|s|C", "bell", at_ms=2)])
+    deep = ask(index, around("A", 3, "out"), 1).summary
+    entries = columns(deep["relations"], "depth", "relation", "count", "at_least")
+    assert sorted(entries) == [(1, "r", 1, None), (2, "r", 4, True), (2, "s", 1, True)]
+    assert not deep["counts_complete"]
+    assert columns(deep["crowded_out"], "object") == [("C",)]
+    assert ask(index, around("A", 2, "out"), 1).summary["link_count"] == 22
+
+
 def test_an_overview_names_the_main_entities_and_lists_one_relation(index):
     first = fact("Ada|plays|Back")
     dispute = fact(f"She does not|contradicts|{first.id.hex()}")
