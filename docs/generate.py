@@ -255,11 +255,12 @@ def with_inventory(page: str) -> str:
         (
             item.contents,
             ", ".join(f"`{each}`" for each in item.files) or "in the store",
+            item.scope.value,
             *(each.value for each in (item.backup, item.restore, item.move, item.erasure)),
         )
         for item in INVENTORY
     ]
-    table = _table(("Contents", "Path", "Backup", "Restore", "Move", "Erasure"), rows)
+    table = _table(("Contents", "Path", "Scope", "Backup", "Restore", "Move", "Erasure"), rows)
     return _with_table(page, table)
 
 

@@ -1,13 +1,14 @@
 """The one list of a home's files and tables. Whatever stores anything in a home needs an entry.
 
 Backups, restores, moves and erasure work from this list, and the manual's table is made from it.
+The simulator requires a check of each shared item.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from hive.node.inventory.items import Backup, Erasure, Item, Move, Restore
+from hive.node.inventory.items import Backup, Erasure, Item, Move, Restore, Scope
 
 GOVERNANCE_LOG: Final = "The governance log, with its policies and approvals"
 
@@ -15,6 +16,7 @@ INVENTORY: Final = (
     # The store.
     Item(
         "Memories and other entries",
+        Scope.REPLICATED,
         Backup.COPIED,
         Restore.REVERTED,
         Move.CONVERTED,
@@ -38,6 +40,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Forgets, expiries, retirements and trust records",
+        Scope.REPLICATED,
         Backup.COPIED,
         Restore.MERGED,
         Move.CONVERTED,
@@ -47,6 +50,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Fork proofs and withdrawals",
+        Scope.REPLICATED,
         Backup.COPIED,
         Restore.MERGED,
         Move.REBUILT,
@@ -56,6 +60,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Cut-off entries",
+        Scope.OWN,
         Backup.COPIED,
         Restore.MERGED,
         Move.REFUSED,
@@ -65,6 +70,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The outbox",
+        Scope.OWN,
         Backup.COPIED,
         Restore.MERGED,
         Move.CONVERTED,
@@ -74,6 +80,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Writes that await approval",
+        Scope.OWN,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -83,6 +90,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Subject cases, from which certificates are made",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.DROPPED,
@@ -91,6 +99,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Erasure receipts",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.DROPPED,
@@ -99,6 +108,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The list of revoked and retired nodes",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.REBUILT,
@@ -107,6 +117,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Subject requests between organisations, and their replies",
+        Scope.REPLICATED,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -115,6 +126,7 @@ INVENTORY: Final = (
     ),
     Item(
         GOVERNANCE_LOG,
+        Scope.REPLICATED,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -123,6 +135,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Claims, and the order of coordinated keys",
+        Scope.REPLICATED,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -131,6 +144,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Workload rules",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.MERGED,
         Move.DROPPED,
@@ -139,6 +153,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Invites, and requests to join",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -147,6 +162,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Issuer records that were signed in advance, and the role of standby issuer",
+        Scope.OWN,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -155,6 +171,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Unfinished key rotations",
+        Scope.OWN,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
@@ -163,6 +180,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Whether the node's revocations are current",
+        Scope.OWN,
         Backup.COPIED,
         Restore.MERGED,
         Move.REBUILT,
@@ -171,6 +189,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Whether the first catch-up has finished",
+        Scope.OWN,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -179,6 +198,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The store's format and identity",
+        Scope.OWN,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -199,6 +219,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Progress of erasure and garbage collection",
+        Scope.DERIVED,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -215,6 +236,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Progress of checks against seals, policies, quotas and orderers",
+        Scope.DERIVED,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -235,6 +257,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Partners' last contact, and the writes that they have confirmed",
+        Scope.DERIVED,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -243,6 +266,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Cached addresses and identity providers' keys",
+        Scope.DERIVED,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -251,6 +275,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Who kept copies in the federation before a move",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.CONVERTED,
@@ -260,6 +285,7 @@ INVENTORY: Final = (
     # Files.
     Item(
         "The store's files, which hold all of the above",
+        Scope.OWN,
         Backup.COPIED,
         Restore.MERGED,
         Move.CONVERTED,
@@ -269,6 +295,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The search and graph indexes",
+        Scope.DERIVED,
         Backup.LEFT_OUT,
         Restore.REBUILT,
         Move.REBUILT,
@@ -278,6 +305,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Settings",
+        Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
         Move.CONVERTED,
@@ -286,6 +314,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The settings that `hive up --join` or `hive init --if-missing` generated",
+        Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
         Move.ARCHIVED,
@@ -294,6 +323,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The mark of an unfinished set-up",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.ARCHIVED,
@@ -302,6 +332,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Keys",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.ARCHIVED,
@@ -310,6 +341,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Agents without a key file, and last uses",
+        Scope.SHARED,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.CONVERTED,
@@ -318,6 +350,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Hashes of bearer tokens",
+        Scope.SHARED,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.CONVERTED,
@@ -326,6 +359,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Responses for HTTP idempotency keys",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.DROPPED,
@@ -335,6 +369,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The names of claims",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.REBUILT,
@@ -344,6 +379,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The import history",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.KEPT,
@@ -353,6 +389,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Projects: digests of their repositories, and where they are shared",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.CONVERTED,
@@ -362,6 +399,7 @@ INVENTORY: Final = (
     ),
     Item(
         "When the projects were last restored without their later changes",
+        Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
         Move.REBUILT,
@@ -370,6 +408,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The ids of the copies that relocated memories have left behind",
+        Scope.DERIVED,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -378,6 +417,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The projects of release 0.5, until the node next starts",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -386,6 +426,7 @@ INVENTORY: Final = (
     ),
     Item(
         "MCP hosts' entries that an installation replaced",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -394,6 +435,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The ids that hooks gave to each conversation",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -402,6 +444,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The errors of captures",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -411,6 +454,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The digests of captured messages, and of those from when hive was off",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.MERGED,
         Move.KEPT,
@@ -419,6 +463,7 @@ INVENTORY: Final = (
     ),
     Item(
         "How far those digests cover each log",
+        Scope.DERIVED,
         Backup.COPIED,
         Restore.REBUILT,
         Move.REBUILT,
@@ -427,6 +472,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The digests of erased messages that release 0.5 captured",
+        Scope.SHARED,
         Backup.COPIED,
         Restore.KEPT,
         Move.KEPT,
@@ -435,6 +481,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The probe vectors of your own embedding model",
+        Scope.DERIVED,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -443,6 +490,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Peer addresses, the TLS certificate and unanswered enrolment requests",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.REBUILT,
@@ -451,6 +499,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The running node's socket, process id, build and log; temporary files",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -467,6 +516,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The signatures from before a move",
+        Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
         Move.ARCHIVED,
@@ -475,6 +525,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The keys and settings from before a move",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -483,6 +534,7 @@ INVENTORY: Final = (
     ),
     Item(
         "The Postgres copy",
+        Scope.DERIVED,
         Backup.LEFT_OUT,
         Restore.REBUILT,
         Move.REFUSED,
@@ -492,6 +544,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Stores that a restore, a repair or an interrupted command left",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.KEPT,
@@ -501,6 +554,7 @@ INVENTORY: Final = (
     ),
     Item(
         "Writes that a move left out because their authors were revoked",
+        Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.CONVERTED,

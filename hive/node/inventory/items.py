@@ -6,6 +6,18 @@ from enum import Enum
 from typing import NamedTuple
 
 
+class Scope(Enum):
+    """Whether the item survives the loss of its node."""
+
+    SHARED = "shared"
+    """The organisation's first node and its standbys all have it: see `Item.kinds`."""
+    REPLICATED = "shared by replication"
+    """The peer protocol sends it to every node that may hold it."""
+    DERIVED = "derived"
+    """Each node computes it from its other items, or fetches it again."""
+    OWN = "this machine's"
+
+
 class Backup(Enum):
     COPIED = "copied"
     """A file is copied byte for byte under its base name, so it must not be a live database."""
@@ -53,6 +65,7 @@ class Item(NamedTuple):
 
     contents: str
     """A noun phrase for the manual, and for the message that it is dropped."""
+    scope: Scope
     backup: Backup
     restore: Restore
     move: Move
@@ -65,6 +78,8 @@ class Item(NamedTuple):
     """Names in the store's table `meta`. A `*` may only come last."""
     namespaces: tuple[str, ...] = ()
     """Namespaces in which the node itself writes."""
+    kinds: tuple[str, ...] = ()
+    """For a shared item: the kinds of shared state that carry it."""
     place: str = ""
     """For an item with text: the class in `text_places` that erases or reports it."""
     name_eraser: str = ""
