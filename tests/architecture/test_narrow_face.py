@@ -33,7 +33,7 @@ def test_the_package_never_touches_the_peer(package):
     assert not found, "use a facade in hive/node/facades: " + ", ".join(found)
 
 
-WIRING = ("node/facades/", "node/node.py", "node/runtime/driver.py")
+WIRING = ("node/assembly/", "node/facades/", "node/node.py", "node/runtime/driver.py")
 """The code that builds, drives and wraps the peer."""
 
 

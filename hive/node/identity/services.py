@@ -18,7 +18,7 @@ from hive.node.relay.router import Router
 
 
 class IdentityServices:
-    """`Node` sets each attribute while it is built."""
+    """The steps in `hive.node.assembly` set each attribute."""
 
     issuer_service: IssuerService
     renewal: RecordRenewal

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 class StorageServices:
-    """`Node` sets each attribute while it is built."""
+    """The steps in `hive.node.assembly` set each attribute."""
 
     row_epochs: RowEpochs
     space: SpaceMeter

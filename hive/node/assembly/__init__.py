@@ -1,0 +1,1 @@
+"""Builds the parts of a node. `Node.__init__` calls these steps in dependency order."""

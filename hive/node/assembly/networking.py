@@ -1,0 +1,82 @@
+"""Builds the listener, and the services that find and reach other nodes."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from hive.node.assembly.parts import NodeParts
+from hive.node.home import NODE
+from hive.node.identity.addresses import AdvertisedAddresses
+from hive.node.listener import RELAYED_LABELS, Listener
+from hive.node.network.first_catch_up import FirstCatchUp
+from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.network.servers import Servers
+from hive.node.orgs.server_dialler import ServerDialler
+from hive.node.relay.forwarder import Forwarder
+from hive.node.relay.relays import Relays
+from hive.node.relay.router import Router
+
+
+def build_listener(node: NodeParts) -> None:
+    node.networking.listener = Listener(node)
+    servers = Servers(node.trust)
+    node.networking.servers = servers
+    node.networking.peer_cache = PeerCache(
+        node.home, node.settings.bootstrap, node.log, servers.addresses
+    )
+    node.networking.org_peers = OrgPeers(node.peer, node.store, node.networking.peer_cache)
+
+
+def build_routing(node: NodeParts) -> None:
+    """The advertised addresses, and the relaying of requests. Needs the driver."""
+    node.networking.addresses = AdvertisedAddresses(
+        node.settings,
+        node.own,
+        partial(node.keyring.signer, NODE),
+        lambda: node.networking.peer_cache.seeds,
+        node.log,
+    )
+    identity = node.identity
+    identity.relays = Relays(
+        node.facades,
+        node.store,
+        node.networking.addresses,
+        node.networking.peer_cache,
+        lambda peer: node.driver.links is not None and node.driver.links.is_dialled(peer),
+    )
+    identity.forwarder = Forwarder(
+        node.driver,
+        identity.relays,
+        RELAYED_LABELS,
+        answer=lambda untrusted: node.networking.listener.requests.answer(untrusted),
+        is_issuer=lambda: identity.issuer_service.is_open,
+        spawn=lambda *task: node.nursery.start_soon(*task),
+    )
+    proxy = node.settings.outbound_proxy
+    identity.router = Router(node.facades, identity.relays, identity.forwarder, proxy)
+
+
+def build_first_contacts(node: NodeParts) -> None:
+    """Dials the team's servers, and tracks the first catch-up. Needs the membership services."""
+    node.networking.server_dialler = ServerDialler(
+        node.identity.org_requests.ledger,
+        node.networking.servers,
+        node.networking.listener.greet_known,
+        node.log,
+        node.settings.outbound_proxy,
+    )
+    is_issuer = node.identity.issuer_service.is_open
+    node.networking.first_catch_up = FirstCatchUp(
+        node.facades,
+        node.store,
+        node.log,
+        has_seeds=bool(node.settings.bootstrap),
+        is_issuer=is_issuer,
+        is_founder=is_issuer and _is_of_root_holder(node),
+    )
+
+
+def _is_of_root_holder(node: NodeParts) -> bool:
+    root = node.trust.root
+    chain = node.trust.chain_of(node.own.record)
+    return bool(root and chain and any(key.holder == chain.org_name for key in root.record.keys))

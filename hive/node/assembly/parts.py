@@ -1,0 +1,179 @@
+"""The attributes of a node, and the methods that its services receive as callbacks."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
+
+import trio
+
+from hive.custody.file import FileKeyring
+from hive.node.approvals.held_review import HeldReview
+from hive.node.concurrency.connections import ConnectionSlots, file_limit
+from hive.node.concurrency.turns import CallQueue
+from hive.node.config import NodeConfig
+from hive.node.coordination.claim_names import ClaimNames
+from hive.node.coordination.key_order import KeyOrder
+from hive.node.coordination.outcomes import Outcomes
+from hive.node.erasure.places import Places
+from hive.node.facades.all import Facades
+from hive.node.facades.approvals import Approvals
+from hive.node.facades.governance import Governance
+from hive.node.facades.history import History
+from hive.node.facades.network import Network
+from hive.node.facades.privacy import PrivacyBudgets
+from hive.node.facades.records import Records
+from hive.node.facades.rendering import Renderer
+from hive.node.facades.retention import Retention
+from hive.node.facades.writes import Writes
+from hive.node.home import Home
+from hive.node.hosts.deliveries import Deliveries
+from hive.node.hosts.projects import Projects
+from hive.node.identity.agents import Agents
+from hive.node.identity.renewer import Renewer
+from hive.node.identity.services import IdentityServices
+from hive.node.identity.sessions import Sessions
+from hive.node.issuer.seal_replication import secure_copy
+from hive.node.listener import NetworkServices
+from hive.node.memories.lives import Lives
+from hive.node.outbox.queue import Outbox
+from hive.node.outbox.sender import OutboxSender
+from hive.node.relocation.relocator import Relocator
+from hive.node.reporting.logs import Log
+from hive.node.reporting.metrics import Metrics
+from hive.node.runtime.driver import Driver
+from hive.node.runtime.followers.graph_indexer import GraphIndexer
+from hive.node.runtime.followers.indexer import Indexer
+from hive.node.storage.services import StorageServices
+from hive.node.trust.signers import Signers
+from hive.node.workloads.service import Workloads
+from hive.protocol.commands import AdmitRecords
+from hive.protocol.consensus.nodes.roster import NodeRoster
+from hive.protocol.core import OwnNode
+from hive.protocol.peer import Peer
+from hive.protocol.state.access_policy import AccessPolicy
+from hive.store.lmdb.store import LmdbStore
+from hive.transport.addresses import format_address
+from hive.trust.verification.state import TrustState
+from hive.wire.ids import FederationId, RecordId
+
+if TYPE_CHECKING:
+    from hive.search.index import SearchIndex
+
+
+class NodeParts:
+    """The base of `Node`. The steps in this package set the attributes that are declared here."""
+
+    # The peer and its facades.
+    signers: Signers
+    is_copy: bool
+    peer: Peer
+    federation: FederationId
+    own: OwnNode
+    trust: TrustState
+    access: AccessPolicy
+    driver: Driver
+    facades: Facades
+    approvals: Approvals
+    budgets: PrivacyBudgets
+    governance: Governance
+    history: History
+    roster: NodeRoster
+    network: Network
+    records: Records
+    render: Renderer
+    retention: Retention
+    writes: Writes
+
+    # Identity.
+    renewer: Renewer
+    sessions: Sessions
+    agents: Agents
+    workloads: Workloads
+
+    # Storage.
+    indexer: Indexer
+    calls: CallQueue
+    graph: GraphIndexer
+    claim_names: ClaimNames
+    key_outcomes: Outcomes
+    key_order: KeyOrder
+    lives: Lives
+    outbox: Outbox
+    held_review: HeldReview
+    projects: Projects
+    deliveries: Deliveries
+    relocator: Relocator
+    outbox_sender: OutboxSender
+    places: Places
+
+    def __init__(
+        self,
+        home: Home,
+        settings: NodeConfig,
+        keyring: FileKeyring,
+        store: LmdbStore,
+        log: Log,
+    ) -> None:
+        self.home = home
+        self.settings = settings
+        self.keyring = keyring
+        self.store = store
+        self.log = log
+        self.identity = IdentityServices()
+        self.storage = StorageServices()
+        self.networking = NetworkServices()
+        self.metrics = Metrics()
+        self.connections = ConnectionSlots(file_limit(), settings.connections_max)
+        self.editing = trio.Lock()
+        """Serialises updates, forgets and approved writes, so that none misses a new version."""
+        self.stop = trio.Event()
+        self.on_reload: list[Callable[[], None]] = []
+        """Called in order on SIGHUP. Each logs its own failure."""
+        self.has_new_identity = False
+        self.started_as_copy = False
+        self.nursery: trio.Nursery
+
+    def empty_index(self) -> SearchIndex:
+        """An index in memory with this node's embedder. Call it in a worker thread."""
+        from hive.search.index import SearchIndex
+
+        return SearchIndex(None, *self.storage.embedding.for_index())
+
+    @property
+    def address(self) -> tuple[str, int] | None:
+        """The advertised UDP address; None while the node is offline."""
+        return self.networking.addresses.udp
+
+    @property
+    def tls_address(self) -> tuple[str, int] | None:
+        """The advertised TLS address; None while the node is offline."""
+        return self.networking.addresses.tls
+
+    def org_peer_addresses(self) -> list[str]:
+        """Routes to the organisation's other nodes: current, saved, bootstrap and relayed."""
+        direct = self.networking.org_peers.addresses(self.tls_address)
+        if self.identity.issuer_service.is_open:
+            return direct
+        return self.identity.router.issuer_routes(direct)
+
+    async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]:
+        """Submits trust records to the peer. Each outcome is "admitted", "waiting" or a refusal."""
+        if not envelopes:
+            return ()
+        answer = await self.driver.ask(AdmitRecords(tuple(envelopes)))
+        return getattr(answer, "outcomes", ())
+
+    async def secure_seal(self, revocation: RecordId) -> list[str]:
+        """Waits until another node has the pages of a paged seal. Returns warnings."""
+        if revocation not in self.trust.seal_pages.roots:
+            return []
+        own_org = self.networking.org_peers.addresses(self.tls_address)
+        addresses = dict.fromkeys((*self.identity.org_requests.addresses.all(), *own_org))
+        own = format_address(self.tls_address) if self.tls_address else ""
+        others = [address for address in addresses if address != own]
+        return await secure_copy(self.facades, revocation, others, self.settings.outbound_proxy)
+
+    async def admits(self, envelopes: Sequence[bytes]) -> bool:
+        """Submits a chain of records. True if the last one was admitted."""
+        return (await self.admit(envelopes))[-1:] == ("admitted",)

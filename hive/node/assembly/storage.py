@@ -1,0 +1,158 @@
+"""Builds the indexes, and the services that write, read and erase memories."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+from hive.node.approvals.held_review import HeldReview
+from hive.node.assembly.parts import NodeParts
+from hive.node.concurrency.turns import CallQueue
+from hive.node.config import MIB, cache_folder
+from hive.node.coordination.claim_names import ClaimNames
+from hive.node.coordination.key_order import KeyOrder
+from hive.node.coordination.outcomes import Outcomes
+from hive.node.erasure.eraser import Eraser
+from hive.node.hosts.deliveries import Deliveries
+from hive.node.hosts.projects import Projects
+from hive.node.index_files import remove_index
+from hive.node.inventory.text_places import places_of
+from hive.node.memories.lives import Lives
+from hive.node.memories.recall import Recaller
+from hive.node.outbox.queue import Outbox
+from hive.node.outbox.sender import OutboxSender
+from hive.node.relocation.relocator import Relocator
+from hive.node.runtime.embedding import Embedding
+from hive.node.runtime.followers.graph_indexer import GraphIndexer
+from hive.node.runtime.followers.indexer import Indexer, is_made_from
+from hive.node.runtime.followers.vectoriser import Vectoriser
+from hive.node.runtime.maintenance.scrubber import Scrubber
+from hive.node.runtime.queries.questions import Questions
+from hive.search.backend import SearchBackend
+from hive.search.models import make_reranker
+from hive.search.storage.shares import IndexShares
+from hive.store.postgres.url import require_usable
+
+if TYPE_CHECKING:
+    from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
+
+PARALLEL_CALL_COUNT: Final = 4
+"""Calls that run at once if searches mostly work outside the GIL: in Postgres, or in a reranker."""
+
+
+def build_indexer(node: NodeParts) -> None:
+    """Also builds the call queue, whose width depends on where searches run."""
+    core = node.peer.core
+    reranker = make_reranker(
+        node.settings.rerank_count, cache_folder(), node.settings.model_folder(node.home.path)
+    )
+    is_local = not (node.settings.postgres_url and node.settings.postgres_search)
+    node.storage.index_shares = IndexShares(
+        node.own.org, lambda: core.quotas.reserved_per_org(node.settings.search_limit_mib * MIB)
+    )
+    node.indexer = Indexer(
+        node.store,
+        partial(_open_index, node),
+        partial(_index_failed, node),
+        reranker,
+        is_local=is_local,
+    )
+    node.calls = CallQueue(1 if is_local and not reranker else PARALLEL_CALL_COUNT)
+
+
+def build_recall(node: NodeParts) -> None:
+    """Needs the driver."""
+    calibration = None if node.store.is_read_only else node.home.path / "calibration"
+    node.storage.embedding = Embedding(
+        node.settings, node.home.path, calibration, node.own.org, node.access.rules.regions
+    )
+    node.storage.vectoriser = Vectoriser(node.store, node.indexer, node.storage.embedding, node.log)
+    if node.storage.embedding.is_deferred:
+        node.driver.followers.add(node.storage.vectoriser)
+    node.storage.recaller = Recaller(node.driver, node.indexer, node.storage.vectoriser)
+
+
+def build_life_cycle(node: NodeParts) -> None:
+    """The graph index, and the services that hold, order or relocate versions of memories."""
+    core = node.peer.core
+    node.graph = GraphIndexer(
+        None if node.store.is_read_only else node.home.graph, node.store, node.trust, node.log
+    )
+    node.claim_names = ClaimNames(node.home.path, node.log, core.policies.is_retired)
+    node.key_outcomes = Outcomes(node.store)
+    node.key_order = KeyOrder(node)
+    node.lives = Lives(node.graph, node.retention, node.key_order)
+    node.outbox = Outbox(node, node.federation)
+    node.held_review = HeldReview(node, node.outbox.follow_action)
+    node.projects = Projects(node, lambda: node.networking.first_catch_up.is_pending())
+    node.deliveries = Deliveries(node, node.networking.servers)
+    node.relocator = Relocator(node)
+    node.outbox_sender = OutboxSender(node, node.relocator.holds_back)
+    node.indexer.correct = node.relocator.corrected
+
+
+def build_maintenance(node: NodeParts) -> None:
+    """Repair, the Postgres copy and erasure. Needs every service that stores text."""
+    node.storage.scrubber = Scrubber(node.store, node.driver)
+    node.storage.postgres = _make_postgres(node) if node.settings.postgres_url else None
+    node.places = places_of(node)
+    node.storage.eraser = Eraser(
+        node.home,
+        node.store,
+        node.driver,
+        node.driver.followers,
+        node.settings.erase_within_s,
+        node.storage.postgres,
+        node.graph,
+        node.places,
+    )
+    node.graph.erase_bodies = node.storage.eraser.drop_bodies
+
+
+def build_followers(node: NodeParts) -> None:
+    """Builds the service for other nodes' queries, and registers the store's followers."""
+    node.storage.questions = Questions(node.driver, node.graph, node.storage.vectoriser)
+    node.storage.questions.aggregator.uncommitted_rows = node.key_order.uncommitted_rows
+    for follower in filter(
+        None,
+        (node.graph, node.key_order, node.storage.questions.aggregator, node.storage.postgres),
+    ):
+        node.driver.followers.add(follower)
+
+
+def _make_postgres(node: NodeParts) -> PostgresFollower:
+    require_usable(node.settings.postgres_url)
+    from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
+
+    return PostgresFollower(
+        node.home,
+        node.settings,
+        node.store,
+        node.driver,
+        is_copy=node.is_copy,
+        on_stale=lambda: node.storage.eraser.erase_soon(),
+    )
+
+
+def _open_index(node: NodeParts) -> SearchBackend:
+    """Opens the search index, and rebuilds one that belongs to another store. Blocks."""
+    from hive.search.index import SearchIndex
+
+    if node.store.is_read_only:
+        return SearchIndex(None, *node.storage.embedding.for_index(), node.storage.index_shares)
+    if node.storage.postgres and node.storage.postgres.searches:
+        return node.storage.postgres.open_index(*node.storage.embedding.for_index())
+    made = node.storage.embedding.for_index()
+    opened = SearchIndex(node.home.recall, *made, node.storage.index_shares)
+    if not is_made_from(opened, node.store):
+        node.log.write("warning", "projection_rebuilt", reason="it belongs to another store")
+        opened.close()
+        remove_index(node.home.recall)
+        opened = SearchIndex(node.home.recall, *made, node.storage.index_shares)
+    for notice in opened.notices:
+        node.log.write("warning", "projection_rebuilt", reason=notice)
+    return opened
+
+
+def _index_failed(node: NodeParts, reason: str) -> None:
+    node.log.write("error", "projection_not_saved", reason=reason)
