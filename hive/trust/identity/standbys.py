@@ -1,0 +1,81 @@
+"""Recognises full standbys: the nodes that share an organisation's agents, tokens and other state.
+
+A full standby has a mark in its node record, and so does the first node once it has invited one.
+The mark is a capability without any action. It grants nothing, earlier releases accept it, and no
+release lets a requester or `--allow` ask for one. So only a holder of the issuer key can add it.
+
+A mark counts only under the issuer's current key. Rotating that key therefore excludes every node
+that a thief of the old key has marked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from hive.trust.capability import Capability
+from hive.trust.identity.clones import source_revocation
+from hive.trust.records import IssuerRecord, NodeRecord
+from hive.trust.verification.chain import Chain
+from hive.trust.verification.state import TrustState
+from hive.wire.ids import Inception
+
+
+def standby_mark(issuer: IssuerRecord) -> Capability:
+    return replace(issuer.capabilities[0], actions=0, assertions=())
+
+
+def has_standby_mark(rights: Sequence[Capability]) -> bool:
+    """Of an invite or a node record. It authorises nothing: use `is_full_standby` for that."""
+    return any(not right.actions for right in rights)
+
+
+def without_standby_mark(rights: Sequence[Capability]) -> tuple[Capability, ...]:
+    return tuple(right for right in rights if right.actions)
+
+
+def is_full_standby(trust: TrustState, org: bytes, node: bytes) -> bool:
+    """Whether the node with this inception may send and receive the organisation's state.
+
+    Its record may have expired, because a standby renews itself when it returns.
+    """
+    chain = _marked_chain(trust, org, node)
+    return chain is not None and is_under_current_issuer_key(trust, chain)
+
+
+def marked_nodes(trust: TrustState, org: bytes) -> list[Chain]:
+    """The organisation's first node and its full standbys, by name.
+
+    This includes those that still lack a rotated issuer key, because they still serve agents.
+    """
+    records = (signed.record for signed in trust.records_of(NodeRecord))
+    inceptions = dict.fromkeys(
+        record.inception
+        for record in records
+        if isinstance(record, NodeRecord) and record.org == org
+        if has_standby_mark(record.capabilities)
+    )
+    chains = filter(None, (_marked_chain(trust, org, node) for node in inceptions))
+    return sorted(chains, key=lambda chain: (chain.name, chain.identity))
+
+
+def is_under_current_issuer_key(trust: TrustState, chain: Chain) -> bool:
+    """False once a rotation of the key that signed this node's record is known."""
+    signer = next(subject for subject in chain.subjects if subject.kind == IssuerRecord.LABEL)
+    records = (signed.record for signed in trust.records_of(IssuerRecord))
+    return not any(
+        record.inception == signer.inception and record.generation > signer.generation
+        for record in records
+        if isinstance(record, IssuerRecord)
+    )
+
+
+def _marked_chain(trust: TrustState, org: bytes, node: bytes) -> Chain | None:
+    chain = trust.node_chain(Inception(node))
+    if chain is None or chain.org != org or not has_standby_mark(chain.capabilities):
+        return None
+    signed = trust.recalled(chain.leaf)
+    if signed is None or not isinstance(signed.record, NodeRecord):
+        return None
+    is_revoked = trust.is_locally_revoked(chain) or source_revocation(trust, signed.record)
+    return None if is_revoked else chain
