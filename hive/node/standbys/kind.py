@@ -1,0 +1,55 @@
+"""What a kind of state implements so that the first node and its standbys share it."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from hive.wire.ids import RecordId
+
+KEY_BYTES_MAX: Final = 512
+VALUE_BYTES_MAX: Final = 384 * 1_024
+
+
+class Row(NamedTuple):
+    """The unit of sharing. Two nodes agree on a row if its key and value are equal."""
+
+    key: bytes
+    value: bytes
+    namespaces: tuple[str, ...] = ()
+    """The row goes only to nodes in a region that may hold all of these."""
+
+
+class Kind(ABC):
+    """A set of rows. The kind stores them itself, and calls `Standbys.changed` after a write."""
+
+    name: str
+
+    @abstractmethod
+    def rows(self) -> Iterable[Row]:
+        """All rows. Other tasks run during the iteration, so it must not hold a transaction."""
+
+    @abstractmethod
+    def read(self, key: bytes) -> Row | None:
+        """One row, as `rows` would give it now."""
+
+    @abstractmethod
+    async def merge(self, rows: Sequence[Row]) -> None:
+        """Combines another node's rows with this node's, durably. Raises a `HiveError`.
+
+        The result must not depend on order or repetition. A missing row never deletes one, so an
+        ending, such as a revocation, is a value that wins. A row that is not taken is offered again
+        at each comparison.
+        """
+
+    def records(self, key: bytes) -> Iterable[RecordId]:
+        """The trust records that a receiver admits before it merges this row."""
+        return ()
+
+    async def revision(self) -> object:
+        """For rows that change without a call of `changed`: a value that then changes too.
+
+        It is read before each comparison, and a new value causes a scan of `rows`.
+        """
+        return None
