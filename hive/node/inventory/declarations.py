@@ -384,7 +384,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.KEPT,
         Erasure.ERASED,
-        files=("imports/taken.marks",),
+        files=("imports/taken.marks", "imports/history.log"),
         place="ImportHistory",
     ),
     Item(

@@ -1,0 +1,161 @@
+"""The import history: for each namespace, a set of blocks that only grows.
+
+Two histories merge by their union, in any order. A block has digests and ids, and no text or file
+name. It says what was imported; the store says which of that has been erased since. So an old copy
+of the history cannot undo an erasure. `hive.importers.history` defines the content of the blocks.
+
+The file has one block a line. Any process may append to it, under a short lock.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import json
+import os
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hive import system
+from hive.errors import StoreError
+from hive.files import replace_file, sync_directory
+from hive.store.import_history import marks_file, with_hashed_names
+
+CONTENT_BYTES_MAX: Final = 48 * 1_024
+MARKS: Final = "marks"
+"""The kind of an entry that has lines of `hive.importers.marks`."""
+
+
+class Block(NamedTuple):
+    """`content` is printable ASCII of at most `CONTENT_BYTES_MAX`."""
+
+    namespace: str
+    content: str
+
+    @property
+    def digest(self) -> str:
+        return hashlib.sha256(" ".join(self).encode()).hexdigest()[:32]
+
+
+class Entry(NamedTuple):
+    """A JSON array that takes one or more blocks. `clock` exceeds all that its writer had read."""
+
+    clock: int
+    id: str
+    json_text: str
+
+    @classmethod
+    def of(cls, clock: int, *values: object) -> Entry:
+        text = json.dumps(values, separators=(",", ":"))
+        return cls(clock, hashlib.sha256(f"{clock} {text}".encode()).hexdigest()[:16], text)
+
+    def contents(self) -> list[str]:
+        size = CONTENT_BYTES_MAX - 64
+        starts = range(0, len(self.json_text), size)
+        return [
+            f"{self.clock} {self.id} {number} {len(starts)} {self.json_text[start : start + size]}"
+            for number, start in enumerate(starts)
+        ]
+
+
+def entries_in(contents: Iterable[str]) -> list[Entry]:
+    """The entries that have all their blocks, in an order that every node agrees on."""
+    parts: dict[tuple[int, str, int], dict[int, str]] = defaultdict(dict)
+    for content in contents:
+        with suppress(ValueError):  # an agent can add any content
+            clock, id, number, count, text = content.split(" ", 4)
+            parts[int(clock), id, int(count)].setdefault(int(number), text)
+    return [
+        Entry(clock, id, "".join(text for _, text in sorted(texts.items())))
+        for (clock, id, count), texts in sorted(parts.items())
+        if len(texts) == count
+    ]
+
+
+class ImportLog:
+    """A home's file of blocks. Its methods wait for the disk."""
+
+    def __init__(self, home: Path) -> None:
+        self._home = home
+        self.path = home / "imports" / "history.log"
+
+    def size_bytes(self) -> int:
+        return self.path.stat().st_size if self.path.exists() else 0
+
+    def read(self, offset: int = 0, namespace: str = "") -> Iterator[tuple[Block, int]]:
+        """The blocks from `offset` on, each with the offset after it. Skips torn lines."""
+        self._carry_over()
+        if not self.path.exists():
+            return
+        prefix = f"{namespace} ".encode() if namespace else b""
+        with self.path.open("rb") as file:
+            file.seek(offset)
+            for line in file:
+                offset += len(line)
+                if line.startswith(prefix):
+                    name, _, rest = line.decode("ascii", "replace").partition(" ")
+                    content, _, digest = rest.rstrip("\n").rpartition(" ")
+                    if (block := Block(name, content)).digest == digest:
+                        yield block, offset
+
+    def append(self, blocks: Iterable[Block]) -> None:
+        """Stores blocks durably. A repeated block has no effect on readers."""
+        try:
+            self._carry_over()
+            self.path.parent.mkdir(exist_ok=True, mode=0o700)
+            with self.path.open("ab") as file:
+                fcntl.flock(file, fcntl.LOCK_EX)
+                is_new = not file.tell()
+                file.write(b"\n" + _lines(blocks))  # the last line may be torn
+                file.flush()
+                system.fsync(file.fileno())
+            if is_new:
+                sync_directory(self.path.parent)
+        except OSError as error:
+            raise StoreError(
+                f"import progress cannot be saved: {error.strerror}",
+                hint="free disk space, then run the import again to resume",
+            ) from None
+
+    def _carry_over(self) -> None:
+        """Starts the file with the marks of a release before 0.9."""
+        marks = marks_file(self._home)
+        if self.path.exists() or not marks.exists():
+            return
+        folder = os.open(self.path.parent, os.O_RDONLY)
+        try:
+            fcntl.flock(folder, fcntl.LOCK_EX)
+            if not self.path.exists():
+                replace_file(self.path, _lines(_released_blocks(marks.read_bytes())))
+        finally:
+            os.close(folder)
+
+
+def _lines(blocks: Iterable[Block]) -> bytes:
+    return "".join(
+        f"{block.namespace} {block.content} {block.digest}\n" for block in blocks
+    ).encode()
+
+
+def _released_blocks(marks: bytes) -> Iterator[Block]:
+    """The marks that a manifest assigns to a namespace. The others stay on this machine."""
+    lines = with_hashed_names(marks).decode("ascii", "replace").split("\n")[:-1]
+    namespace_of: dict[str, str] = {}
+    kept: dict[str, list[str]] = defaultdict(list)
+    for line in lines:
+        if line[:1] in ("%", "*", "<", ">"):
+            with suppress(ValueError, TypeError, AttributeError, IndexError):
+                values = json.loads(line[2:])
+                namespace = values[1 if line[0] == ">" else 0].partition("\0")[0]
+                kept[namespace].append(line)
+                if line[0] == "%":
+                    namespace_of.update(dict.fromkeys(values[-1], namespace))
+    for line in lines:
+        if line[:1] in ("=", "?", "+") and (key := line.rpartition(" ")[2]) in namespace_of:
+            kept[namespace_of[key]].append(line)
+    for namespace, own in kept.items():
+        entry = Entry.of(0, MARKS, "".join(f"{line}\n" for line in own))
+        yield from (Block(namespace, content) for content in entry.contents())
