@@ -12,7 +12,14 @@ COSTLY = json.loads(COSTLY_FILE.read_text("utf-8"))
 RELEASE_CASES = {
     "test_a_dead_worker_is_reported_once_and_the_others_continue": ["fall-DaskPool"],
     "test_a_federation_returns_after_every_record_has_expired": ["1", "2"],
-    "test_a_home_of_a_release_moves": ["dcc2cc0", "7acadb5", "a1652421", "10863273", "40568a65"],
+    "test_a_home_of_a_release_moves": [
+        "dcc2cc0",
+        "7acadb5",
+        "a1652421",
+        "10863273",
+        "40568a65",
+        "a83ebb2f",
+    ],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
         "departures-",
@@ -27,6 +34,7 @@ RELEASE_CASES = {
         "a1652421",
         "10863273",
         "40568a65",
+        "a83ebb2f",
     ],
     "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
         "eu-commons-",
@@ -53,6 +61,7 @@ RELEASE_CASES = {
         "a1652421",
         "10863273",
         "40568a65",
+        "a83ebb2f",
     ],
     "test_released_example_runs_unchanged": [
         "dcc2cc0-share_over_mcp",
@@ -65,6 +74,7 @@ RELEASE_CASES = {
         "a1652421",
         "10863273",
         "40568a65",
+        "a83ebb2f",
     ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
@@ -73,6 +83,7 @@ RELEASE_CASES = {
         "a1652421",
         "10863273",
         "40568a65",
+        "a83ebb2f",
     ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }

@@ -2,8 +2,8 @@
 
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
-The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects and
-team.
+The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects,
+team and standbys.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -31,6 +31,7 @@ from tests.compatibility import (
     life_cycle_states,
     outbox_states,
     project_states,
+    standby_states,
     surface,
     table_states,
     team_states,
@@ -184,6 +185,7 @@ PARTS = {
     "tables": lambda commit, code: table_states.store(),
     "projects": lambda commit, code: project_states.store(),
     "team": lambda commit, code: team_states.store(),
+    "standbys": lambda commit, code: standby_states.store(),
 }
 
 

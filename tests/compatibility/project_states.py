@@ -69,6 +69,9 @@ def running_homes(commit, part, folder, homes):
     made = recorded(commit, part)
     unpack(commit, part, folder)
     _use_free_ports(folder, {home: made[home]["address"] for home in homes})
+    for home in homes:
+        if "http" in made[home]:
+            config.amend(folder / home / "config.toml", http=free_addresses(1)[0])
     with ExitStack() as stack:
         patch = stack.enter_context(pytest.MonkeyPatch.context())
         shift_clock(patch.setattr, made["made_at"] + 1)

@@ -29,6 +29,7 @@ PROTOCOL_8 = "a1652421"
 PROTOCOL_9 = "10863273"
 PROTOCOL_10 = "40568a65"
 PROTOCOL_11 = "a83ebb2f"
+PROTOCOL_12 = "ce3a4c55"
 RELEASES = {
     PROTOCOL_4: 4,
     PROTOCOL_6: 6,
@@ -37,6 +38,7 @@ RELEASES = {
     PROTOCOL_9: 9,
     PROTOCOL_10: 10,
     PROTOCOL_11: 11,
+    PROTOCOL_12: 12,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]

@@ -1,0 +1,56 @@
+"""The standby, second machine, credentials and imports of release 0.8 work, and gain nothing.
+
+`standby_states.py` made the files.
+"""
+
+from contextlib import chdir
+
+import pytest
+
+from hive import HiveError, connect
+from hive.node.home import Home
+from tests.compatibility.project_states import running_homes, texts
+from tests.compatibility.release import PROTOCOL_12, recorded
+from tests.compatibility.standby_states import HOMES
+from tests.compatibility.walkthrough import hive
+
+pytestmark = pytest.mark.integration
+MADE = recorded(PROTOCOL_12, "standbys")
+
+
+@pytest.fixture(scope="module")
+def folder(tmp_path_factory):
+    folder = tmp_path_factory.mktemp("standbys")
+    with running_homes(PROTOCOL_12, "standbys", folder, HOMES):
+        yield folder
+
+
+def call(home, token, operation, **arguments):
+    with connect(f"http://{Home(home).settings().http}", token=token) as client:
+        return client.call(operation, **arguments)
+
+
+@pytest.mark.parametrize("home", HOMES)
+def test_memories_tokens_and_cursors_are_as_the_release_left_them(folder, home):
+    made = MADE[home]
+    assert texts(folder / home) == made["memories"]
+    page = call(folder / home, made["token"], "list", count=1, cursor=made["list_cursor"])
+    assert page["memories"][0]["id"] == made["second_page"]
+    feed = call(folder / home, made["token"], "changes", cursor=made["changes_cursor"])
+    assert set(made["written"]) <= {change["id"] for change in feed["changes"]}
+    assert call(folder / home, made["task"], "list")["memories"]
+    with pytest.raises(HiveError, match="token"):
+        call(folder / home, made["revoked"], "list")
+
+
+def test_the_imported_tables_double_nothing_and_erased_rows_stay_out(folder):
+    with chdir(folder):
+        hive("import parts.csv --home ann")
+        assert texts("ann") == MADE["ann"]["memories"]
+
+
+@pytest.mark.parametrize("home", HOMES)
+def test_a_token_still_works_only_where_it_was_made(folder, home):
+    for other in set(HOMES) - {home}:
+        with pytest.raises(HiveError, match="token"):
+            call(folder / other, MADE[home]["token"], "list")
