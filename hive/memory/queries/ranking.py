@@ -90,6 +90,8 @@ class Candidate(NamedTuple):
     has_all_terms: bool = False
     is_dated: bool = False
     """It belongs to a period that the question names."""
+    lacks_identifier: bool = False
+    """It has at most parts of the identifiers that the question names, so it is never strong."""
 
     @property
     def ids(self) -> list[bytes]:

@@ -8,7 +8,8 @@
 4. A later hit that scores nearly as well as a strong one is strong too, so that a caller who wants
    only strong hits does not get an outdated statement alone.
 
-A question about the past reverses or skips steps 2 and 3 (`dates.preference`).
+A question about the past reverses or skips steps 2 and 3 (`dates.preference`). No step makes a hit
+strong that has only part of an identifier in the question.
 """
 
 from __future__ import annotations
@@ -85,6 +86,7 @@ class Ordering:
             has_all = each.has_all_terms and each.matched.bit_count() > 1
             is_strong = odds >= (ALL_TERMS_ODDS if has_all else STRONG_ODDS)
             is_strong &= bool(each.matched or each.is_strong)  # it needs a word, or similarity
+            is_strong &= not each.lacks_identifier
             score = max(0, each.score + int(odds * unit))
             judged[at] = each._replace(score=score, is_strong=is_strong)
         return sorted(judged[:SORTED_COUNT], key=lambda x: -x.score) + judged[SORTED_COUNT:]
@@ -103,6 +105,7 @@ class Ordering:
             each
             for each in ranked[:COMPARED_COUNT]
             if is_read(each) and _follows(each, best, prefers) and not needed & ~each.matched
+            if not each.lacks_identifier
         ]
         later.sort(key=lambda each: -prefers * each.stated)
         found = reader.odds([(best, x) if prefers is Prefer.NEWER else (x, best) for x in later])
@@ -147,6 +150,8 @@ def _with_later_strong(ranked: list[Candidate]) -> list[Candidate]:
     strong = [each for each in ranked[:SORTED_COUNT] if each.is_strong]
 
     def is_near(hit: Candidate) -> bool:
+        if hit.lacks_identifier:
+            return False
         return any(100 * hit.score >= NEAR_PERCENT * x.score and _follows(hit, x) for x in strong)
 
     return [x._replace(is_strong=True) if not x.is_strong and is_near(x) else x for x in ranked]

@@ -27,6 +27,7 @@ from hive.search.text.analysis import (
     syllable_terms,
     terms,
     variant_terms,
+    whole_identifiers,
     word_terms,
 )
 from hive.search.text.dates import Period, read_dates
@@ -88,6 +89,23 @@ _TOPICLESS: Final = frozenset(
 )
 
 
+class _AskedIdentifier(NamedTuple):
+    """An `Identifier` as masks of a query's terms. `phrase` has its parts, four bytes each."""
+
+    phrase: bytes
+    parts: int
+    terms: int
+    series: int
+    has_digit: bool
+
+    def is_in(self, matched: int, words: bytes) -> bool:
+        """`OPS 12` counts as `OPS-12`, but `1.2.4.1` does not count as `2.4.1`."""
+        if len(self.phrase) == 4 and self.terms:
+            return matched & self.terms == self.terms
+        punctuated = self.terms & ~self.parts
+        return self.phrase in words and matched & punctuated in (0, punctuated)
+
+
 @dataclass(frozen=True)
 class Question:
     """An analysed query. Bit n of a mask stands for the n-th of its terms."""
@@ -141,6 +159,40 @@ class Question:
         language = self.words.language
         return end - first > 1 or language == ENGLISH or (first > 0 and language != "de")
 
+    def lacks_identifier(self, matched: int, words: bytes, is_dated: bool) -> bool:
+        """Whether the question names identifiers, and a memory has at most parts of them.
+
+        One whole identifier is enough, unless the memory also has another one's series without
+        any of the numbers asked for: "libssl3: fix CVE-2031-1" for "CVE-2031-2 in libssl3".
+        """
+        asked = self._identifiers
+        if is_dated:
+            asked = [identifier for identifier in asked if identifier.terms & ~self.dates]
+        if not asked:
+            return False
+        whole = [identifier for identifier in asked if identifier.is_in(matched, words)]
+        if not whole:
+            # Without a digit it may be a word that has other spellings, such as "Ph.D".
+            return any(identifier.has_digit or matched & identifier.parts for identifier in asked)
+        for identifier in whole:
+            matched &= ~identifier.parts
+        return any(matched & identifier.series for identifier in asked)
+
+    @cached_property
+    def _identifiers(self) -> list[_AskedIdentifier]:
+        if not self.words.identifier_count:
+            return []
+        return [
+            _AskedIdentifier(
+                np.array(identifier.parts, dtype=np.uint32).tobytes(),
+                _mask(self.words, identifier.parts),
+                _mask(self.words, identifier.terms),
+                _mask(self.words, [identifier.series] if identifier.series else []),
+                identifier.has_digit,
+            )
+            for identifier in whole_identifiers(self.text)
+        ]
+
     def closeness(
         self,
         matched: int,
@@ -159,6 +211,8 @@ class Question:
         identifiers = wanted & ((1 << self.words.identifier_count) - 1)
         if identifiers and not matched & identifiers:
             return 0  # vectors cannot tell one identifier from another
+        if identifiers and self.lacks_identifier(matched, words, is_dated):
+            return 0
         similar = max(0, similarity) * 100 // UNIT
         if not wanted:
             return 100 if is_dated else similar

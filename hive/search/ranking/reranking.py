@@ -45,7 +45,8 @@ def rerank(
     found = sorted(((model.relevance(query, texts[at]), at) for at in places), key=lambda x: -x[0])
     for place, (odds, at) in zip(places, found, strict=True):
         score = max(0, round(SCORE_SCALE * (1 + odds / RELEVANCE_MAX) / 2))
-        hits[place] = ranked[at]._replace(score=score, is_strong=odds >= STRONG_RELEVANCE)
+        is_strong = odds >= STRONG_RELEVANCE and not ranked[at].lacks_identifier
+        hits[place] = ranked[at]._replace(score=score, is_strong=is_strong)
     has_answer = any(each.is_strong for each in hits[: len(texts)])
     for at, each in enumerate(hits):
         if at not in places:  # its own score has another scale

@@ -367,6 +367,7 @@ class Retrieval:
                     is_upcoming[n] and not is_dated,
                     has_all_terms=mask == question.all_terms,
                     is_dated=is_dated,
+                    lacks_identifier=question.lacks_identifier(mask, words[n], is_dated),
                 )
             )
         return found

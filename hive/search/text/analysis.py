@@ -20,8 +20,8 @@ import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import cache
-from itertools import chain, filterfalse, pairwise
-from typing import Final
+from itertools import chain, filterfalse, islice, pairwise
+from typing import Final, NamedTuple
 
 import numpy as np
 import tantivy
@@ -59,6 +59,8 @@ SHORT_HASH_LENGTHS: Final = range(7, 13)
 CODE_LENGTH_MIN: Final = 5
 """A word this long that contains a digit counts as an identifier."""
 KEYWORD_COUNT_MAX: Final = 4
+IDENTIFIER_COUNT_MAX: Final = 256
+PATH_SEGMENT_COUNT_MAX: Final = 8
 TERM_BYTES_MAX: Final = 1_024
 TRUNCATED_LETTERS: Final = 5
 UNACCENTED_PERCENT: Final = 3
@@ -102,6 +104,10 @@ _JOINED_PAIR: Final = re.compile(r"(?<![^\W_])([^\W_]++)([-._@/:])(?=([^\W_]+))"
 _NUMBER_SEQUENCE: Final = re.compile(r"(?<!\d)\d++([-.:/])\d++(?:\1\d++)+")
 _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
 _WORD: Final = re.compile(r"[^\W_]+")
+_COMPOUND: Final = re.compile(r"[^\W_]++(?>(?:[-._@/:][^\W_]++)*)(?:\+\+|#(?!\w))?")
+_PATH_SEPARATOR: Final = re.compile(r"(?<!\d)/|/(?!\d)")
+# Such as 2.5, 10:30, 128gb or 10-year-old.
+_AMOUNT: Final = re.compile(r"\d{1,4}(?:[.:]\d{1,3})?[-a-z]*+")
 _LONG_HEX: Final = re.compile(r"\b[0-9a-f]{32,128}\b")
 _CONTRACTION: Final = re.compile("(?<=\\w)['\u2019](?:s|d|m|ll|re|ve)\\b")
 STOP_WORDS: Final = frozenset(ENGLISH_WORDS.split("|"))
@@ -165,6 +171,18 @@ class QueryTerms:
         return found
 
 
+class Identifier(NamedTuple):
+    """A whole identifier of a query, such as `CVE-2031-4100`."""
+
+    parts: list[int]
+    """The terms of its words and numbers, in order."""
+    terms: list[int]
+    """Its identifier terms, such as `cve-2031` and `2031-4100`."""
+    series: int | None
+    """The term of the word before its number, if it starts that way."""
+    has_digit: bool
+
+
 def terms(text: str) -> NDArray[np.uint32]:
     """The terms under which a text is indexed. Accepts any string."""
     spaced, runs = _split_scripts(text)
@@ -221,6 +239,29 @@ def analyse_query(text: str, count_max: int, *, is_question: bool = False) -> Qu
     if stop_code == JAPANESE:  # a stem is often one kanji, whose pairs change with every ending
         return _with_auxiliary(found, _hashes(re.findall(_IDEOGRAPH, _folded(kept))), count_max)
     return _with_auxiliary(found, _arabic_forms(kept), count_max) if stop_code == ARABIC else found
+
+
+def whole_identifiers(text: str) -> list[Identifier]:
+    """The identifiers of a query, without amounts.
+
+    A path or URL is reduced to its shortest ending that is an identifier, such as `main.py` or
+    `issues/12`, because texts usually omit the rest.
+    """
+    spaced, _ = _split_scripts(text)
+    compounds = dict.fromkeys(_COMPOUND.findall(without_plain_words(spaced)))
+    found = []
+    for compound in islice(filterfalse(_AMOUNT.fullmatch, compounds), IDENTIFIER_COUNT_MAX):
+        segments = _PATH_SEPARATOR.split(compound)[-PATH_SEGMENT_COUNT_MAX:]
+        for start in reversed(range(len(segments))):
+            ending = "/".join(segments[start:])
+            stems = _stems(ending)
+            if stems and (own := _identifier_terms(ending, stems)):
+                parts = _hashes(stems)
+                is_numbered = len(stems) > 1 and stems[0].isalpha() and stems[1].isdigit()
+                series = parts[0] if is_numbered else None
+                found.append(Identifier(parts, own, series, _has_digit(ending)))
+                break
+    return found
 
 
 def is_question(text: str) -> bool:
@@ -280,12 +321,16 @@ def without_plain_words(text: str) -> str:
 def _query_terms(text: str, count_max: int) -> QueryTerms:
     spaced, runs = _split_scripts(text)
     stems = _stems(spaced)
-    codes = [stem for stem in stems if len(stem) >= CODE_LENGTH_MIN and _has_digit(stem)]
-    identifiers = list(dict.fromkeys(_hashes([*_identifiers(spaced), *codes])))[: count_max // 2]
+    identifiers = _identifier_terms(spaced, stems)[: count_max // 2]
     found = list(dict.fromkeys(identifiers + _hashes([*stems, *_bigrams(runs)])))
     return QueryTerms(
         found[:count_max], len(identifiers), bool(identifiers) or len(text.split()) == 1
     )
+
+
+def _identifier_terms(folded: str, stems: list[str]) -> list[int]:
+    codes = [stem for stem in stems if len(stem) >= CODE_LENGTH_MIN and _has_digit(stem)]
+    return list(dict.fromkeys(_hashes([*_identifiers(folded), *codes])))
 
 
 def _with_syllables(found: QueryTerms, text: str, count_max: int) -> QueryTerms:
