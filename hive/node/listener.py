@@ -37,6 +37,8 @@ from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
 from hive.node.runtime.maintenance.replication_lag import sample_lag
+from hive.node.standbys import channel
+from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
@@ -60,6 +62,7 @@ RELAYED_LABELS: Final = (
     JoinMessage.LABEL,
     MemberMessage.LABEL,
     WorkloadRequest.LABEL,
+    *channel.LABELS,
     issuer.EnrolmentLetter.LABEL,
     issuer.RenewalLetter.LABEL,
     issuer.RenewalWithChain.LABEL,
@@ -92,6 +95,7 @@ class Listening(Renewing, Copy, Protocol):
     records: Records
     renewer: Renewer
     workloads: Workloads
+    standbys: Standbys
 
 
 class Listener:
@@ -154,6 +158,7 @@ class Listener:
                 nursery.start_soon(self._follow_seeds)
                 nursery.start_soon(node.networking.server_dialler.run)
                 nursery.start_soon(node.workloads.run, bool(node.settings.http))
+                await nursery.start(node.standbys.run)
                 task_status.started()
                 await trio.sleep_forever()
         finally:
@@ -256,7 +261,9 @@ class Listener:
             await self.datagrams.accept(stream)
 
     async def _answer_request(self, untrusted: bytes) -> bytes:
-        """Answers anonymous workload and organisation requests. An empty reply ends the stream."""
+        """Answers the requests that are not for the issuer. An empty reply ends the stream."""
+        if label_of_untrusted(untrusted) in channel.LABELS:
+            return await self._node.standbys.answer(untrusted)
         if label_of_untrusted(untrusted) == WorkloadRequest.LABEL:
             return await self._node.workloads.exchange.answer(untrusted)
         return await self._node.identity.org_requests.answer(untrusted)
@@ -340,11 +347,14 @@ class Listener:
             has_jumped = watch.has_jumped()
             if has_jumped or (was_alone and not is_alone):
                 self._maintenance_due.set()
+            if has_jumped:
+                node.standbys.resumed()
             was_linked = {} if has_jumped else linked
             linked = self._complete_links(links)
             if linked != was_linked:
                 new = [peer for peer, link in linked.items() if link is not was_linked.get(peer)]
                 nursery.start_soon(self._follow_relays, new)
+                node.standbys.links_opened(new)
             try:
                 if await node.networking.addresses.announce_changes(node.driver.ask):
                     links.close_all()

@@ -44,6 +44,7 @@ from hive.node.reporting.metrics import Metrics
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
+from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.trust.signers import Signers
 from hive.node.workloads.service import Workloads
@@ -90,6 +91,7 @@ class NodeParts:
     sessions: Sessions
     agents: Agents
     workloads: Workloads
+    standbys: Standbys
 
     # Storage.
     indexer: Indexer

@@ -31,7 +31,7 @@ from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
 from hive.protocol.refusals import BODY_MISMATCH
 from hive.store.backups.backup import RESTORED
-from hive.trust.records import IssuerRecord, OrgRecord, RevocationRecord
+from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord, RevocationRecord
 
 SEED_BYTES: Final = 32
 EMBEDDED_ADDRESS: Final = Address("127.0.0.1", 1, 1)
@@ -115,6 +115,8 @@ def _on_news(node: NodeParts, news: events.News) -> None:
     match news:
         case events.TrustNews(label=label, outcome="admitted"):
             node.identity.clone_watch.admitted(label)
+            if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
+                node.standbys.trust_changed()
             if label == RevocationRecord.LABEL:
                 node.identity.departure.revocation_admitted()
             elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):
