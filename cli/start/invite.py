@@ -19,7 +19,7 @@ from ..common.output import table
 from ..common.session import Session
 from ..common.times import moment
 
-_FOR_NODES = ("--zone", "--cell", "--writer", "--uses")
+_FOR_NODES = ("--zone", "--cell", "--writer", "--standby", "--uses")
 _FOR_ORGS = ("--namespace", "--share", "--share-nothing", "--nodes")
 _FOR_NEW_INVITES = (*_FOR_NODES, *_FOR_ORGS, "--region", "--allow", "--assertion", "--hours", "-o")
 _WITHOUT_EFFECT = {
@@ -42,6 +42,11 @@ _WITHOUT_EFFECT = {
     "--writer",
     is_flag=True,
     help="Let the node issue agents within --allow (default: everything), and join with one.",
+)
+@click.option(
+    "--standby",
+    is_flag=True,
+    help="Let the node stand in for this one: it gets the issuer key, the agents and their tokens.",
 )
 @click.option(
     "--uses",
@@ -110,6 +115,7 @@ def invite(
     uses: int = 1,
     is_list: bool = False,
     cancel: bool = False,
+    standby: bool = False,
 ) -> None:
     """Invite nodes, an agent or an organisation; list or cancel invites.
 
@@ -120,6 +126,9 @@ def invite(
 
     An invite works once, unless --uses admits several nodes with the same rights. They are named
     NAME-1, NAME-2 and so on, or ask for a name of their own.
+
+    Use --standby also for your own second machine, and to promote a node that has already joined.
+    On a laptop, it restarts the node if that does not listen on the network yet.
 
     An invited organisation also needs `hive org approve` from the root's holders.
     """
@@ -138,6 +147,9 @@ def invite(
     refuse_flags(f"with --kind {kind}", *_WITHOUT_EFFECT[kind])
     if kind == "agent":
         warn_ignored("with --kind agent", "--region")
+    if standby:
+        reason = "with --standby, which gives one node all of the issuer's rights"
+        refuse_flags(reason, "--allow", "--assertion", *(["--uses"] if uses > 1 else []))
     if share_nothing:
         refuse_flags("with --share-nothing", "--share")
     if kind == "agent" and not allowed:
@@ -167,6 +179,11 @@ def invite(
         only_new: dict[str, Any] = {"writer": True} if writer else {}  # an older node refuses it
         if uses > 1:
             only_new["uses"] = uses
+        if standby:
+            from .standby import make_laptop_reachable
+
+            make_laptop_reachable(session)
+            only_new["standby"] = True
         made = session.call_node(
             "invite",
             name=name,
@@ -197,6 +214,8 @@ def invite(
             f"Next: {name} runs `hive join INVITE --listen HOST:PORT --up` and tells you its "
             "fingerprint."
         )
+    elif standby:
+        session.say(f"Next: run `hive join INVITE --up` on {name}, while this node runs.")
     elif kind == "node" and not writer:
         session.say("The node will join without an agent. To let it write at once, add --writer.")
         if idle := [each["prefix"] for each in allowed if "issue_agent" not in each["actions"]]:
@@ -204,7 +223,12 @@ def invite(
                 f"warning: --allow has no effect on {', '.join(map(repr, idle))} without --writer. "
                 "It limits the agents that a node issues, not what the node stores."
             )
-    if made.get("is_name_in_use"):
+    if made.get("is_name_in_use") and standby:
+        session.say(
+            f"Note: {name} has already joined, and keeps its data if it passes this invite. If a "
+            f"new node replaces it, run `hive revoke {name}` before joining."
+        )
+    elif made.get("is_name_in_use"):
         session.say(
             f"Note: your organisation already has a node or agent named {name}. Choose another "
             f"name or, if this replaces it, run `hive revoke {name}` before joining."

@@ -140,7 +140,7 @@ def join(
     """Create a node's home and join a federation with an invite.
 
     INVITE is the text or file from `hive invite`, or `-` for stdin. The inviting node must be
-    running. Keys are generated here and stay here. A service should use `hive up --join` instead.
+    running. The node's keys never leave it. A service should use `hive up --join` instead.
 
     With an organisation's invite, this prints a fingerprint and waits for the root's holders to
     approve it. After an interruption, run the same command again.
@@ -148,19 +148,30 @@ def join(
     With a server's invite from `hive mcp share NAME --at HOST`, it listens on that address's port
     and waits for the inviter's node to connect.
 
+    With a standby's invite, it also fetches the issuer key. A home that has already joined the
+    inviter's organisation becomes a full standby, and keeps its name and data.
+
     With --move, an existing home joins and takes its memories, agents and tokens along.
     It first says who will be able to read them. Old ids and namespace names keep working.
-    An organisation moves with an organisation's invite; its other nodes follow with a writer's.
+    An organisation moves with an organisation's invite; its other nodes follow with a node's.
 
     --custody applies to the root, organisation, issuer and agent keys, but not to the node's own.
     """
-    from hive.federation.invites import ORG, read_token
+    from hive.federation.invites import ORG, STANDBY, read_token
     from hive.node.home import Home, require_vacant
 
     require_one_stdin_reader(session, invite)
     text = _text_of(str(invite))
     if read_token(text)[0] != ORG:
         warn_ignored("with a node's invite, which needs no approval", "--no-wait")
+    if not move:
+        refuse_flags("without --move", "--into", "--dry-run", "--yes")
+    if read_token(text)[0] == STANDBY:
+        from .standby import has_joined, promote
+
+        if has_joined(session, text):
+            promote(session, text, is_up=is_up, is_dry_run=dry_run)
+            return
     if server := server_of(text):
         refuse_flags("with a server's invite, which needs a new home", "--move")
         listen = listen if typed_flags("--listen") else server_listen(server)
@@ -192,7 +203,6 @@ def join(
         )
         move_home(session, text, options, join_in)
         return
-    refuse_flags("without --move", "--into", "--dry-run", "--yes")
     if Home(session.home).exists:  # keys alone belong to an attempt that can be continued
         try:
             require_vacant(session.home)
@@ -220,15 +230,15 @@ def server_of(invite: str) -> str:
 
 
 def _own_machine_listen(text: str) -> str:
-    """Where a person's further machine can reach their first one; empty for any other invite."""
-    from hive.federation.invites import WRITER, read_token
+    """Where a standby or a person's further machine can reach its inviter; else empty."""
+    from hive.federation.invites import STANDBY, WRITER, read_token
     from hive.node.issuer.own_machines import personal_namespace
     from hive.transport.addresses import format_address
     from hive.trust.identity.invite import Invite
 
     kind, body = read_token(text)
-    invite = Invite.from_body_untrusted(body) if kind == WRITER else None
-    if invite is None or not personal_namespace(invite.capabilities):
+    invite = Invite.from_body_untrusted(body) if kind in (WRITER, STANDBY) else None
+    if invite is None or not (kind == STANDBY or personal_namespace(invite.capabilities)):
         return ""
     host = default_host(invite.addresses)
     return format_address((host, free_port(host)))
@@ -318,7 +328,9 @@ def _text_of(argument: str) -> str:
         if read_token(argument)[0] or argument.lstrip().startswith(_ARMOUR):
             return argument
         if _DAMAGED.search(argument):  # the error for a missing file would print the secret
-            hint = "copy the whole line again: it starts with hive:org: or hive:writer:"
+            hint = (
+                "copy the whole line again: it starts with hive:org:, hive:writer: or hive:standby:"
+            )
             raise MalformedFrame("the invite is truncated or altered", hint=hint)
     content = read_file_bounded(Path(argument), INVITE_BYTES_MAX)
     is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))

@@ -177,6 +177,14 @@ class FileKeyring:
         keys = self._read(name).keys
         return keys[0], keys[1]
 
+    def series(self, name: str) -> KeySeries:
+        """The content of a key file, for `put` in another keyring. Seeds are secret."""
+        return self._read(name)
+
+    def put(self, series: KeySeries) -> None:
+        """Creates or replaces a key file, durably."""
+        self._write(series)
+
     def _signer(self, algorithm: int, key: Material) -> StoredKey:
         if isinstance(key, bytes):
             return HeldKey(key_of(algorithm, key), self.custody_class)

@@ -38,9 +38,11 @@ from hive.wire.schema import Record, record
 
 ORG, WRITER = "org", "writer"
 """The kinds of one-line invite. They hold an `OrgInvite` and a node's `Invite`."""
+STANDBY: Final = "standby"
+"""Like `WRITER`. It is a kind of its own so that a reader sees what the invite hands over."""
 PROJECT: Final = "project"
 """The kind that holds a `ProjectInvite`."""
-_TOKEN: Final = re.compile(rf"\s*hive:({ORG}|{WRITER}|{PROJECT}):(.*)", re.DOTALL)
+_TOKEN: Final = re.compile(rf"\s*hive:({ORG}|{WRITER}|{STANDBY}|{PROJECT}):(.*)", re.DOTALL)
 _CHECK_BYTES: Final = 4
 
 Namespaces = Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), CAPABILITY_COUNT_MAX)]
@@ -53,7 +55,9 @@ def write_token(kind: str, body: bytes) -> str:
     return f"hive:{kind}:{base64.urlsafe_b64encode(checked).decode().rstrip('=')}"
 
 
-def read_token(untrusted: str, kinds: tuple[str, ...] = (ORG, WRITER)) -> tuple[str, bytes]:
+def read_token(
+    untrusted: str, kinds: tuple[str, ...] = (ORG, WRITER, STANDBY)
+) -> tuple[str, bytes]:
     """The kind and body; both are empty for any other text. Line wrapping is tolerated."""
     kind, body = _read_line(untrusted)
     if kind and kind not in kinds:

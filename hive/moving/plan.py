@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from hive.api.admin.moving import Survey
 from hive.errors import ConfigError, NotPermitted
-from hive.federation.invites import ORG, WRITER, OrgInvite, read_token
+from hive.federation.invites import ORG, OrgInvite, read_token
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace, prefixes_of
 from hive.memory.scopes import segment_of
@@ -52,7 +52,7 @@ class Offer:
             rights = tuple((name, ALL_ACTIONS) for name in org.namespaces)
             shared = (COMMONS, *org.shared)
             return cls(org.federation.hex(), org.name, "", org.addresses, rights, shared, True)
-        body = body if kind == WRITER else split_checkpoint(unarmour(INVITE, untrusted.encode()))[0]
+        body = body if kind else split_checkpoint(unarmour(INVITE, untrusted.encode()))[0]
         node = Invite.from_body_untrusted(body)
         rights = tuple((x.prefix, x.actions) for x in node.capabilities if x.actions & ISSUE_AGENT)
         if node.kind != "node" or not rights:

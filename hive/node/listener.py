@@ -50,6 +50,7 @@ from hive.transport.datagrams.interfaces import Interfaces
 from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.tls.contexts import TlsContexts
+from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.identity.tls import leaf_pem
 from hive.trust.records import NodeRecord
 from hive.wire.ids import PeerId, RecordId
@@ -214,7 +215,13 @@ class Listener:
         """Renews at once if a new organisation or issuer record may end an expiry or add rights."""
         node = self._node
         own = node.records.member_chain(node.own.record)
-        if not own or own.is_under_void_record or node.identity.renewal.has_unissued_rights():
+        is_standby = own is not None and has_standby_mark(own.capabilities)  # a key may be new
+        if (
+            not own
+            or is_standby
+            or own.is_under_void_record
+            or node.identity.renewal.has_unissued_rights()
+        ):
             self._maintenance_due.set()
 
     def has_live_record(self, peer: StreamPeer) -> bool:
@@ -280,6 +287,7 @@ class Listener:
             self._answer_request,
             node.identity.head_collector,
             node.facades,
+            node.identity.standby_keys,
         )
 
     async def _serve(self, stream: FrameStream, untrusted: bytes) -> bool:

@@ -62,7 +62,28 @@ def org_join(machine: Machine, text: str, home: Path | None = None) -> OrgJoin:
 async def enrol_node(issuer: Machine, machine: Machine, name: str = "", region: str = "") -> None:
     """`hive invite --writer` and `hive join --up`. The name defaults to the machine's."""
     invited = await _call(issuer, "invite", name=name or machine.name, writer=True, region=region)
-    text = invited["invite"]
+    await join_node(machine, invited["invite"])
+
+
+async def enrol_standby(
+    issuer: Machine, machine: Machine, name: str = "", region: str = ""
+) -> None:
+    """`hive invite --standby` and `hive join --up`. The name defaults to the machine's."""
+    invited = await _call(issuer, "invite", name=name or machine.name, standby=True, region=region)
+    await join_node(machine, invited["invite"])
+
+
+async def promote(issuer: Machine, machine: Machine) -> None:
+    """`hive invite --standby`, and `hive join` on a running node of the same organisation."""
+    invited = await _call(issuer, "invite", name=machine.name, standby=True)
+    promoted = await _call(machine, "issuer_standby", invite=invited["invite"])
+    if promoted["changed_settings"]:
+        await machine.stop()
+        await machine.start()
+
+
+async def join_node(machine: Machine, text: str) -> None:
+    """`hive join --up` with a node's invite."""
     await trio.to_thread.run_sync(
         partial(join, machine.home.path, text, listen=machine.listen, run=trio.from_thread.run)
     )

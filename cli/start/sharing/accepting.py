@@ -57,7 +57,7 @@ def accept(
         lines.append(REVOCATION_COST)
     if status["has_other_nodes"]:
         lines.append(
-            "Your other machines follow with `hive invite NAME --writer` here and "
+            "Your other machines follow with `hive invite NAME --standby` here and "
             "`hive join INVITE --move` there."
         )
     run.session.say("\n".join(lines))

@@ -10,10 +10,11 @@ from typing import Any, cast
 import trio
 
 from hive.api.admin.agents import admit_own, capabilities_of, own_agent
+from hive.api.credentials.standbys import mark_own_record
 from hive.custody.location import PKCS11, VAULT, is_device
 from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError
-from hive.federation.invites import WRITER, write_token
+from hive.federation.invites import STANDBY, WRITER, write_token
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
@@ -29,6 +30,7 @@ from hive.node.identity.rotation import (
 )
 from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.own_machines import marked
+from hive.node.issuer.standby_role import standby_rights
 from hive.node.node import Node
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.node.presentation.views import View
@@ -39,7 +41,7 @@ from hive.trust.capability import CAPABILITY_COUNT_MAX, ISSUE_AGENT, without_ass
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed, parse_untrusted
-from hive.trust.identity.invite import INVITE, SECRET_BYTES, with_checkpoint
+from hive.trust.identity.invite import INVITE, SECRET_BYTES, invite_id, with_checkpoint
 from hive.trust.identity.issuing import NodePlace
 from hive.trust.identity.rotation import next_generation
 from hive.trust.links import commitment_of
@@ -61,6 +63,7 @@ async def invite(
     writer: bool = False,
     uses: int = 1,
     personal: str = "",
+    standby: bool = False,
 ) -> View:
     """An invite, kept in the ledger before it is shown; an empty zone or cell binds nobody."""
     if kind not in ("node", "agent"):
@@ -75,16 +78,26 @@ async def invite(
         (require_agent_name if kind == "agent" else require_record_name)(name)
     if writer and kind != "node":
         raise ConfigError("only a node can be invited as a writer", hint="omit `writer`")
+    if standby and (kind != "node" or uses > 1 or capabilities):
+        hint = "omit `kind`, `uses` and `capabilities`, or use `writer` instead"
+        raise ConfigError("a standby is one node with all of the issuer's rights", hint=hint)
     wanted = capabilities_of(capabilities)
     if len(wanted) > CAPABILITY_COUNT_MAX:
         raise ConfigError("too many capabilities", hint=f"give at most {CAPABILITY_COUNT_MAX}")
     if issuer := node.identity.issuer_service.issuer():
         require_region(region, issuer[0].record.regions)
-        if writer:
+        if standby:
+            wanted = standby_rights(issuer[0].record, personal)
+        elif writer:
             wanted = wanted or without_assertions(issuer[0].record.capabilities)
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
             wanted = marked(wanted, personal) if personal else wanted
     reachable = node.identity.relays.for_invite()
+    secret = reachable.secret(clocks.entropy(SECRET_BYTES))
+    if standby and issuer:
+        role = node.identity.issuer_service.standby_role
+        await commit_in_order(node.store, [role.add_invite(invite_id(secret), personal)])
+        await mark_own_record(node)
     text, ledger = node.identity.issuer_service.invite(
         kind=kind,
         name=name,
@@ -93,14 +106,17 @@ async def invite(
         cell=cell,
         capabilities=wanted,
         addresses=reachable.addresses,
-        secret=reachable.secret(clocks.entropy(SECRET_BYTES)),
+        secret=secret,
         hours=hours,
         uses=uses,
     )
     await commit_in_order(node.store, [ledger])
     if kind == "node":
         body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
-        text = write_token(WRITER, body) if writer else armour(INVITE, body).decode("ascii")
+        form = STANDBY if standby else WRITER
+        text = (
+            write_token(form, body) if writer or standby else armour(INVITE, body).decode("ascii")
+        )
     return {
         "invite": text,
         "name": name,

@@ -204,7 +204,9 @@ def _checked_invitee(node: Node, name: str) -> str:
     if name == _founder(node):
         name = UNNAMED_ORG
     if name == ledger.org_name:
-        hint = "name the other person; for your own second machine, use `hive invite NAME --writer`"
+        hint = (
+            "name the other person; for your own second machine, use `hive invite NAME --standby`"
+        )
         raise ConfigError(f"{name} is your own organisation", hint=hint)
     if name not in org_names(node).values():
         require_available(ledger.founded, name, [name], (), ledger.org_name)

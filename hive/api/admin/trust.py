@@ -17,8 +17,14 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Pattern, Range
+from hive.api.credentials import standbys
 from hive.api.governance import require_listed_key
-from hive.api.hosts.invites import is_one_persons_laptop, warn_of_personal_memories
+from hive.api.hosts.invites import (
+    is_one_persons_laptop,
+    is_one_persons_org,
+    warn_of_handover,
+    warn_of_personal_memories,
+)
 from hive.api.hosts.projects import announce
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
@@ -79,9 +85,12 @@ async def invite(
     cell: str = "",
     writer: Annotated[bool, "Let the node issue agents, and join with one."] = False,
     uses: Annotated[int, Range(1, USES_MAX), "How many nodes may join with it."] = 1,
+    standby: Annotated[bool, "Hand over the issuer key, and share agents and tokens."] = False,
 ) -> View:
     """Create an invite for a new node or agent."""
     is_own = writer and uses == 1 and not capabilities and is_one_persons_laptop(call)
+    if standby:
+        is_own = is_one_persons_org(call)
     if kind == "node" and not region:
         region = _default_region(call, name)
     made = await identities.invite(
@@ -96,10 +105,14 @@ async def invite(
         writer=writer,
         uses=uses,
         personal=call.node.settings.namespace if is_own else "",
+        standby=standby,
     )
+    if standby:
+        warn_of_handover(call, name, is_own_machine=is_own)
+        made["is_own_machine"] = is_own
     readable = [each.get("prefix", "") for each in capabilities if "recall" in each["actions"]]
     warn_of_personal_memories(
-        call, name, [""] if kind == "node" else readable, is_own_machine=is_own
+        call, name, [""] if kind == "node" else readable, is_own_machine=is_own or standby
     )
     if kind == "node" and (failure := await announce(call, is_inviting=True)):
         call.warnings.append(f"{name} will not know where your projects are: {failure}")
@@ -242,11 +255,19 @@ async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
 
 
 @operation()
-async def issuer_standby(call: Call, key: str, custody: Custody = "", label: str = "") -> View:
+async def issuer_standby(
+    call: Call, key: str = "", custody: Custody = "", label: str = "", invite: str = ""
+) -> View:
     """Give this node its issuer's current key, to make it a standby or after a rotation.
 
     `key` is the secret key in base64, or the public key of `label` in the device `custody`.
+    With a standby's `invite` instead, the node fetches the key and also shares agents and tokens.
     """
+    if bool(key) == bool(invite):
+        raise ConfigError("a standby needs one source of its key", hint="give `key` or `invite`")
+    if invite:
+        changed = await standbys.promote(call.node, invite)
+        return {"node": call.node.own.name, "issues": True, "changed_settings": changed}
     node, octets = call.node, _decoded(key, "the key")
     material: Material = octets
     if is_device(custody):

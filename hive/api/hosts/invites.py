@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from hive.api.calls.call import Call
 from hive.memory.projects import CONVERSATIONS, UNNAMED_ORG
+from hive.node.home import ORG
 from hive.trust.capability import covers_namespace
 
 
@@ -24,6 +25,30 @@ def warn_of_personal_memories(
             call.warnings.append(
                 f'For the same projects on a new machine, set namespace = "{personal}" there.'
             )
+
+
+def warn_of_handover(call: Call, name: str, *, is_own_machine: bool) -> None:
+    """Says what a standby's invite hands over."""
+    keys = "the issuer key"
+    if is_own_machine:
+        keys = "your root, organisation and issuer keys with their successors"
+    call.warnings.append(
+        f"This invite hands over {keys}, all of the issuer's rights, and every agent's key and "
+        f"token. Protect the invite and {name or 'the standby'} like this node."
+    )
+    if in_devices := sorted(call.node.signers.in_devices):
+        call.warnings.append(
+            f"These keys stay in their devices: {', '.join(in_devices)}. To use one, the standby "
+            "must reach it at the same URI, with its own PIN or token."
+        )
+
+
+def is_one_persons_org(call: Call) -> bool:
+    """Whether a standby is its owner's further machine: nobody has named the organisation."""
+    node = call.node
+    is_unnamed = node.settings.namespace.split("/", 1)[-1] == UNNAMED_ORG
+    was_personal = bool(node.identity.issuer_service.standby_role.stored.personal)
+    return (is_unnamed or was_personal) and ORG in node.keyring.names()
 
 
 def is_one_persons_laptop(call: Call) -> bool:

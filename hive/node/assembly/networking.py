@@ -7,6 +7,8 @@ from functools import partial
 from hive.node.assembly.parts import NodeParts
 from hive.node.home import NODE
 from hive.node.identity.addresses import AdvertisedAddresses
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.issuer.standby_keys import StandbyKeys
 from hive.node.listener import RELAYED_LABELS, Listener
 from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.peer_cache import OrgPeers, PeerCache
@@ -54,6 +56,16 @@ def build_routing(node: NodeParts) -> None:
     )
     proxy = node.settings.outbound_proxy
     identity.router = Router(node.facades, identity.relays, identity.forwarder, proxy)
+    identity.standby_keys = StandbyKeys(
+        service=identity.issuer_service,
+        own=node.own,
+        keyring=node.keyring,
+        signers=node.signers,
+        settings=node.settings,
+        router=identity.router,
+        org_addresses=node.org_peer_addresses,
+        log=node.log,
+    )
 
 
 def build_first_contacts(node: NodeParts) -> None:
@@ -65,14 +77,14 @@ def build_first_contacts(node: NodeParts) -> None:
         node.log,
         node.settings.outbound_proxy,
     )
-    is_issuer = node.identity.issuer_service.is_open
+    is_first_node = node.identity.issuer_service.is_open and not node.store.meta(STANDBY_META)
     node.networking.first_catch_up = FirstCatchUp(
         node.facades,
         node.store,
         node.log,
         has_seeds=bool(node.settings.bootstrap),
-        is_issuer=is_issuer,
-        is_founder=is_issuer and _is_of_root_holder(node),
+        is_issuer=is_first_node,
+        is_founder=is_first_node and _is_of_root_holder(node),
     )
 
 

@@ -78,6 +78,8 @@ class Renewer:
         node = self._node
         try:
             node.identity.renewal.follow_rotations()
+            if node.address is not None:
+                await node.identity.standby_keys.fetch_outdated()
             await node.admit(await signing.run(node.identity.renewal.renew_parent_records))
         except HiveError as error:
             node.log.write("error", "household_not_renewed", reason=str(error), hint=error.hint)
@@ -98,6 +100,7 @@ class Renewer:
         )
         is_due = lacks_certificate or lacks_tag or (is_online and self._tries_new_key())
         is_due = is_due or (is_online and gains_by_renewal(node.trust, former))
+        is_due = is_due or service.is_own_mark_due()
         for letter in await node.identity.renewal.due_letters(is_leaf_missing=is_due):
             await self.renew(letter)
         if node.own.record != former:  # the agents that this node issued may now last longer

@@ -8,6 +8,7 @@ from hive.node.identity.renewal import RecordRenewal
 from hive.node.issuer.clone_watch import CloneWatch
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.service import IssuerService
+from hive.node.issuer.standby_keys import StandbyKeys
 from hive.node.orgs.departure import DepartureWatch
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.last_contact import LastContact
@@ -21,6 +22,7 @@ class IdentityServices:
     """The steps in `hive.node.assembly` set each attribute."""
 
     issuer_service: IssuerService
+    standby_keys: StandbyKeys
     renewal: RecordRenewal
     certificate: NodeCertificate
     head_collector: HeadCollector

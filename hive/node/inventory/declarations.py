@@ -167,7 +167,7 @@ INVENTORY: Final = (
         Restore.REVERTED,
         Move.DROPPED,
         Erasure.NO_TEXT,
-        meta=("issuer-schedule", "standby-issuer"),
+        meta=("issuer-schedule", "standby-issuer", "standby-role"),
     ),
     Item(
         "Unfinished key rotations",

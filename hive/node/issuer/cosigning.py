@@ -105,6 +105,8 @@ def _next_generation(
     if is_remote:
         service.require_confirmed(old.id)
     _require_successor(letter, record, old)
+    if service.has_outdated_mark(old.id):
+        raise NotPermitted("this standby lacks the current issuer key", hint="see `hive doctor`")
     now_ms = clocks.read().wall_us // 1_000
     if record.not_before_ms < now_ms - LATE_MS_MAX:
         raise NotPermitted(

@@ -8,11 +8,11 @@ count as a second use.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
-from typing import Final, cast
+from typing import Any, Final, cast
 
 import trio
 
@@ -21,14 +21,16 @@ from hive.custody.file import FileKeyring
 from hive.custody.folder import is_keyring
 from hive.custody.keyfile import read_private, write_private
 from hive.custody.passphrase import Passphrase
+from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, NotPermitted, StateError, TransportError
-from hive.federation.file import remedy_of
+from hive.federation.file import newest, remedy_of
 from hive.federation.invites import WRITER, OrgInvite, checkpoint_of, parse_invite, read_token
 from hive.node import clocks
 from hive.node.config import load, proxy_before_home
 from hive.node.home import (
     AGENT_PREFIX,
     DATAGRAM,
+    ISSUER,
     NODE,
     Home,
     Made,
@@ -40,13 +42,17 @@ from hive.node.home import (
     require_unused_store,
     settle,
 )
+from hive.node.issuer.handover import Handover, HandoverRequest
 from hive.node.issuer.inviter import ask_inviter
 from hive.node.issuer.messages import EnrolmentLetter, EnrolmentReply
 from hive.node.issuer.own_machines import personal_namespace
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.issuer.standby_role import KeyRecipient, StoredRole
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.relay.routes import invite_routes
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.protocol.policy.vouching import ENFORCES_POLICIES, READS_NEW_FORMATS
+from hive.protocol.ports import PutMeta
 from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import ISSUE_AGENT, without_assertions
 from hive.trust.crypto.boxes import NONCE_BYTES
@@ -62,8 +68,9 @@ from hive.trust.identity.invite import (
     seal_request,
 )
 from hive.trust.identity.issuing import NodePlace, issue_agent
+from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.links import issuable_of
-from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.verdicts import Admitted, TrustRefusal
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import DIGEST_BYTES, FederationId, RecordId, digest
@@ -86,19 +93,21 @@ def join(
     agent_name: str = "",
     custody: str = "",
     proxy: str = "",
-    run: Callable[..., tuple[tuple[bytes, ...], FederationId, bytes]] = trio.run,
+    run: Callable[..., Any] = trio.run,
 ) -> Made:
     """Creates a home and enrols its node with the invite.
 
     A single-use invite's name overrides `name`. With a reusable invite, the inviter numbers a name
     that is missing or taken. If neither the invite nor `cell` names a cell, the inviter
     chooses one that has room. With an invite made by `--writer`, or an `agent_name`, the node
-    issues its first agent. `proxy` is used for the request and saved as the node's setting.
+    issues its first agent. A standby gets the inviter's keys, settings and default agent.
+    `proxy` is used for the request and saved as the node's setting.
     `run` performs the request; in a worker thread of trio, pass `trio.from_thread.run`.
     """
     invite = read_node_invite(invite_text, path)
-    meta = start_from(checkpoint_of(invite_text))
-    has_agent = bool(agent_name) or read_token(invite_text)[0] == WRITER
+    meta = [*start_from(checkpoint_of(invite_text))]
+    is_standby = has_standby_mark(invite.capabilities)
+    has_agent = is_standby or bool(agent_name) or read_token(invite_text)[0] == WRITER
     _require_fitting(invite, invite.name or name, NodePlace(region, zone, cell), has_agent)
     settings = first_settings(invite.name or name, agent_name, listen, advertise, invite.addresses)
     settings, via = replace(settings, proxy=proxy), joining_proxy(Home(path), proxy)
@@ -110,23 +119,37 @@ def join(
     keyring = joining_keyring(home, passphrase)
     if agent_name:
         keyring.ensure(AGENT_PREFIX + agent_name, custody)
-    request = _node_request(invite, keyring, name, zone, cell)
+    request = node_request(invite, keyring, name, zone, cell)
     records, federation, leaf = run(enrol, path / LETTER_FILE, invite, request, via)
     node = cast("Signed[NodeRecord]", parse_untrusted(records[-1]))
     made, prefixes = node.record, tuple[str, ...]()
-    if has_agent:
-        agent_name = agent_name or _default_agent(made.name)
-        keyring.ensure(AGENT_PREFIX + agent_name, custody)
-        agent = _first_agent(keyring, node, agent_name)
-        records += (agent.to_bytes(),)
-        prefixes = tuple(dict.fromkeys(each.prefix for each in agent.record.capabilities))
     personal = personal_namespace(invite.capabilities)
+    parent: Signed[NodeRecord] | Signed[IssuerRecord] = node
+    agent_records: tuple[bytes, ...] = ()
+    if is_standby:
+        issuer = _newest_issuer(records, invite)
+        handover = run(
+            fetch_keys, invite, HandoverRequest(keyring.signer(NODE), issuer.record.key), via
+        )
+        meta += _become_standby(keyring, handover, invite)
+        settings = replace(settings, **handover.settings.by_name())
+        agent_records = () if custody else _take_default_agent(keyring, handover, agent_name)
+        if isinstance(keyring.signer(ISSUER), HeldKey):  # a device may not be unlocked here yet
+            parent = issuer
+    if has_agent and not agent_records:
+        name = agent_name or _default_agent(made.name)
+        agent_records = (_first_agent(keyring, parent, name, custody).to_bytes(),)
+    if agent_records:
+        agent = cast("AgentRecord", parse_untrusted(agent_records[-1]).record)
+        agent_name = agent.name
+        records = tuple(dict.fromkeys((*records, *agent_records)))
+        prefixes = tuple(dict.fromkeys(right.prefix for right in agent.capabilities))
     settings = replace(
         settings,
         name=made.name,
         agent=agent_name,
         federation=federation.hex(),
-        namespace=personal or next(iter(prefixes), ""),
+        namespace=personal or settings.namespace or next(iter(prefixes), ""),
         outbox=settings.outbox or bool(personal),
     )
     write_private(home.leaf, leaf)
@@ -142,6 +165,46 @@ def join(
         namespaces=prefixes,
         custody_class=keyring.custody_class,
     )
+
+
+async def fetch_keys(invite: Invite, request: HandoverRequest, proxy: Proxy | None) -> Handover:
+    """Asks the inviter for the keys of a standby that it has just enrolled."""
+    routes = invite_routes(invite.addresses, invite.secret)
+    reply = await ask_inviter(routes, request.letter, proxy, request.open)
+    if not reply.sealed:
+        hint = "run `hive doctor` on that node, then repeat this command"
+        raise NotPermitted("the inviting node did not hand over its keys", hint=hint)
+    return request.open(reply.sealed)
+
+
+def _newest_issuer(records: Sequence[bytes], invite: Invite) -> Signed[IssuerRecord]:
+    issuers = (
+        cast("Signed[IssuerRecord]", signed)
+        for signed in map(parse_untrusted, records)
+        if isinstance(signed.record, IssuerRecord) and signed.record.inception == invite.issuer
+    )
+    if not (found := newest(issuers)):
+        raise NotPermitted("the response names another issuer", hint="do not trust this node")
+    return found[0]
+
+
+def _become_standby(keyring: FileKeyring, handover: Handover, invite: Invite) -> list[PutMeta]:
+    """Stores the keys of a new home, and returns the writes that record its role."""
+    for series in handover.keys:
+        keyring.put(series)
+    personal = personal_namespace(invite.capabilities)
+    inviter = KeyRecipient(handover.sender, bool(personal))
+    role = StoredRole(personal, recipients=(inviter,), redeemed=invite.id)
+    return [role.write(), PutMeta(STANDBY_META, b"1")]
+
+
+def _take_default_agent(keyring: FileKeyring, handover: Handover, wanted: str) -> tuple[bytes, ...]:
+    """Stores the key of the inviter's agent and returns its records, unless another is wanted."""
+    for series in handover.agent_key:
+        if not wanted or series.name == AGENT_PREFIX + wanted:
+            keyring.put(series)
+            return handover.agent_records
+    return ()
 
 
 def read_node_invite(untrusted: str, home: Path | None = None) -> Invite:
@@ -169,16 +232,18 @@ def _default_agent(node_name: str) -> str:
     return re.sub("[./]", "-", short) + "-agent"
 
 
-def _first_agent(keyring: FileKeyring, node: Signed[NodeRecord], name: str) -> Signed[AgentRecord]:
-    pair = make_pair(keyring, AGENT_PREFIX + name)
+def _first_agent(
+    keyring: FileKeyring, parent: Signed[NodeRecord] | Signed[IssuerRecord], name: str, custody: str
+) -> Signed[AgentRecord]:
+    pair = make_pair(keyring, AGENT_PREFIX + name, custody)
     return issue_agent(
-        node,
-        keyring.signer(NODE),
+        parent,
+        keyring.signer(NODE if isinstance(parent.record, NodeRecord) else ISSUER),
         name=name,
         key=pair.key.public,
         next_key_digest=pair.next_key_digest,
         custody_class=keyring.signer(AGENT_PREFIX + name).custody_class,
-        capabilities=without_assertions(issuable_of(node.record)),
+        capabilities=without_assertions(issuable_of(parent.record)),
         not_before_ms=clocks.read().wall_us // 1_000,
     )
 
@@ -261,7 +326,7 @@ def _letter_mark(invite: Invite) -> bytes:
     return digest("hive/join", invite.secret)
 
 
-def _node_request(
+def node_request(
     invite: Invite, keyring: FileKeyring, name: str, zone: str, cell: str
 ) -> EnrolmentRequest:
     if NODE not in keyring.names():

@@ -33,6 +33,9 @@ UPLOAD_PAGE_COUNT: Final = 12
 RENEW_NODE, RENEW_AGENT, REBIRTH = "renew-node", "renew-agent", "rebirth"
 FIND_AGENT: Final = "find-agent"
 FIND_NODE: Final = "find-node"
+HAND_OVER: Final = "hand-over"
+PROMOTION: Final = "promotion"
+"""The kind of an enrolment request with which an existing node becomes a standby."""
 
 _Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
 
@@ -61,7 +64,7 @@ class RenewalLetter(Record):
 
     `kind` is "renew-node" (with a new datagram key), "renew-agent", or "rebirth" (a copied or
     restored node asks for a new identity under `key`). "find-agent" and "find-node" ask for the
-    newest record of a key.
+    newest record of a key. "hand-over" asks for a standby's keys; see `handover`.
     """
 
     kind: Annotated[str, Text(16)]

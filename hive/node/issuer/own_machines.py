@@ -19,6 +19,7 @@ from hive.trust.capability import (
     Capability,
     covers_namespace,
 )
+from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.records import IssuerRecord, NodeRecord
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import RecordId
@@ -60,7 +61,7 @@ def gains_by_renewal(trust: TrustState, record: RecordId) -> bool:
     node = signed.record if signed else None
     if not (isinstance(node, NodeRecord) and personal_namespace(node.capabilities)):
         return False
-    return any(
+    return not has_standby_mark(node.capabilities) and any(
         renewed_rights(node, issuer.record) != node.capabilities
         for issuer in issuers_of(trust)
         if issuer.record.org == node.org and issuer.id != node.issuer_record

@@ -13,6 +13,7 @@ from hive.node.facades.all import Facades
 from hive.node.issuer.cosigning import countersigned, extend_seal, member_to_seal, revocation_in
 from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.messages import (
+    HAND_OVER,
     PAGES_WANTED,
     EnrolmentLetter,
     PagesTaken,
@@ -23,6 +24,7 @@ from hive.node.issuer.messages import (
     RotationLetter,
 )
 from hive.node.issuer.service import IssuerService
+from hive.node.issuer.standby_keys import StandbyKeys
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing
 from hive.node.trust.seals import sized
@@ -58,7 +60,9 @@ class IssuerServer:
         answer_other: Callable[[bytes], Awaitable[bytes]] | None = None,
         heads: HeadCollector | None = None,
         facades: Facades | None = None,
+        standby_keys: StandbyKeys | None = None,
     ) -> None:
+        self._standby_keys = standby_keys
         self._facades = facades
         self._uploads: BoundedMap[bytes, PagedHeads] = BoundedMap(UPLOAD_COUNT_MAX)
         """The pages received for the rotations in progress, by the rotating identity."""
@@ -91,6 +95,8 @@ class IssuerServer:
                 return await self._enrol(EnrolmentLetter.from_body_untrusted(untrusted))
             case RenewalLetter.LABEL:
                 renewal = RenewalLetter.from_body_untrusted(untrusted)
+                if renewal.kind == HAND_OVER and self._standby_keys:
+                    return await self._standby_keys.answer(renewal)
                 made = await signing.run(service.renew, renewal, may_be_legacy=True, is_remote=True)
                 return await self._reply(*made)
             case RenewalWithChain.LABEL:
@@ -190,7 +196,9 @@ class IssuerServer:
             reply, ledger, record = await signing.run(service.enrol, letter)
             self._log_refusals("enrolment_refused")
             if ledger is not None:
-                await commit_in_order(self._store, [ledger])
+                role = service.standby_role.stored
+                writes = [ledger, role.write()] if role.invites else [ledger]
+                await commit_in_order(self._store, writes)
             if record:
                 await self._admit([record])
         return reply.to_body()

@@ -15,7 +15,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
-from typing import Final
+from typing import Any, Final
 
 from hive.custody.device import DeviceSigner
 from hive.custody.file import StoredKey
@@ -29,6 +29,7 @@ from hive.node.issuer.co_owners import with_co_owners
 from hive.node.issuer.messages import (
     FIND_AGENT,
     FIND_NODE,
+    PROMOTION,
     REBIRTH,
     RENEW_AGENT,
     RENEW_NODE,
@@ -38,8 +39,9 @@ from hive.node.issuer.messages import (
     RenewalLetter,
     RenewalReply,
 )
-from hive.node.issuer.own_machines import renewed_rights
+from hive.node.issuer.own_machines import personal_namespace, renewed_rights
 from hive.node.issuer.rate_limit import IssuanceLimit, IssuanceLimitConfig
+from hive.node.issuer.standby_role import StandbyRole
 from hive.node.issuer.use_tags import is_exposed, last_use, with_use
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.trust import signing
@@ -58,6 +60,7 @@ from hive.trust.identity.invite import (
     EnrolmentAnswer,
     EnrolmentRequest,
     Invite,
+    named_invite,
     seal_answer,
     write_invite,
 )
@@ -69,6 +72,11 @@ from hive.trust.identity.issuing import (
     narrowed,
     renew_agent,
     renew_node,
+)
+from hive.trust.identity.standbys import (
+    has_standby_mark,
+    is_under_current_issuer_key,
+    without_standby_mark,
 )
 from hive.trust.identity.tls import issue_leaf
 from hive.trust.links import issuable_of, org_of, signer_id_of
@@ -123,6 +131,7 @@ class IssuerService:
         self._own = own
         self._signers = signers
         self._counts = counts
+        self.standby_role = StandbyRole(trust, reader)
         self.allowance = IssuanceLimit(trust, IssuanceLimitConfig())
         self.invites = InviteLedger(
             last_use_seen=partial(last_use, trust, own.org),
@@ -172,7 +181,8 @@ class IssuerService:
         """Whether this node can issue now."""
         return self.issuer() is not None
 
-    def _require_issuer(self) -> tuple[Signed[IssuerRecord], StoredKey]:
+    def require_issuer(self) -> tuple[Signed[IssuerRecord], StoredKey]:
+        """Like `issuer`, but raises `NotPermitted` if there is none."""
         found = self.issuer()
         if found is None:
             raise self.closed or NotPermitted(
@@ -290,12 +300,13 @@ class IssuerService:
             raise StateError(
                 f"{hours} hours", hint=f"an invite's lifetime must be 1 to {INVITE_HOURS_MAX} hours"
             )
-        signed, _ = self._require_issuer()
+        signed, _ = self.require_issuer()
         now_ms = signing.now_ms()
         root, org = self.trust.root, self.trust.chain_of(signed.id)
         if root is None or org is None:
             raise StateError("the issuer's chain is unknown to this node", hint="run `hive repair`")
-        if kind == "node":
+        may_promote = has_standby_mark(capabilities) and self._is_name_taken(name)
+        if kind == "node" and not may_promote:
             self._require_free_place()
         invite = Invite(
             federation=self.trust.federation,
@@ -349,6 +360,8 @@ class IssuerService:
         """
         now_ms = signing.now_ms()
         try:
+            if self._is_foreign_standby_invite(named_invite(letter.sealed)):
+                return EnrolmentReply(b"", b""), None, b""
             judged = self.invites.spend(letter.sealed, now_ms)
         except MalformedFrame as error:
             self.refusals.append(f"enrolment: {error}")
@@ -364,25 +377,58 @@ class IssuerService:
                 self.invites.refund(letter.sealed)
             return _refused(judged.invite, _for_requester(error)), None, b""
 
+    def _is_foreign_standby_invite(self, id: Digest) -> bool:
+        """Only the node that made a standby's invite redeems it. A thief of another standby could
+        otherwise leave one in the shared ledger, and fetch the next issuer key with it."""
+        invite = self.invites.find(id)
+        is_for_standby = invite is not None and has_standby_mark(invite.capabilities)
+        return is_for_standby and id not in self.standby_role.stored.invites
+
     def _enrol(self, judged: Honoured) -> tuple[EnrolmentReply, PutMeta, bytes]:
-        issuer, held = self._require_issuer()
+        issuer, held = self.require_issuer()
         request = judged.request
         made: Signed[NodeRecord] | Signed[AgentRecord]
         leaf = b""
         before = self._made_before(judged, issuer) if judged.is_repeat else None
+        if request.kind == PROMOTION:
+            before = self._promoted(judged)
         if before is not None:
-            answer = self._granted(judged, self.path_to(before))
+            self._add_standby(judged.invite, self.trust.recalled(before))
+            path = self.path_to(before)
+            if has_standby_mark(judged.invite.capabilities):  # the issuer key may be newer
+                path = what_rests_under(self.trust, [issuer.id, before])
+            answer = self._granted(judged, path)
             sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
             return EnrolmentReply(sealed, self.leaf_for(before)), self._kept(), b""
         if judged.invite.kind == "node":
             made = self._new_node(issuer, held, judged)
             leaf = issue_leaf(made.record, issuer.record, held)
             self._signed_node(made.id)
+            self._add_standby(judged.invite, made)
         else:
             made = self._new_agent(issuer, held, judged.invite, request)
         answer = self._granted(judged, (*self.path_to(issuer.id), made.to_bytes()))
         sealed = seal_answer(judged.invite.secret, answer, clocks.entropy(NONCE_BYTES))
         return EnrolmentReply(sealed, leaf), self._kept(), made.to_bytes()
+
+    def _promoted(self, judged: Honoured) -> RecordId:
+        """The record of an existing node that redeems a standby's invite."""
+        found = self.newest_of(judged.request.key, self.org)
+        chain = self.trust.chain_of(found) if found else None
+        if not has_standby_mark(judged.invite.capabilities):
+            raise NotPermitted("the invite is not for a standby")
+        if chain is None or chain.kind != NodeRecord.LABEL:
+            raise StateError("it has not met this node", hint="run `hive up` here, then retry")
+        if self.trust.is_locally_revoked(chain):
+            raise NotPermitted("this node was revoked", hint="join with an empty home")
+        self.require_confirmed(chain.leaf)
+        return chain.leaf
+
+    def _add_standby(self, invite: Invite, node: Signed[Any] | None) -> None:
+        """Lets a node that joined as a standby fetch the keys. The server commits the role."""
+        if node is not None and has_standby_mark(invite.capabilities):
+            personal = personal_namespace(invite.capabilities)
+            self.standby_role.add_recipient(node.record.inception, personal)
 
     def _granted(self, judged: Honoured, path: tuple[bytes, ...]) -> EnrolmentAnswer:
         records = with_co_owners(self.trust, judged.invite, path, signing.now_ms())
@@ -589,7 +635,7 @@ class IssuerService:
         if isinstance(old.record, NodeRecord | AgentRecord):
             now_ms = signing.now_ms()
             self.allowance.require(old.record, now_ms, is_rebirth=letter.kind == REBIRTH)
-        made = self._renewed(letter, parent, held, old)
+        made = self._renewed(letter, parent, held, old, is_remote)
         leaf = b""
         if isinstance(made.record, NodeRecord) and isinstance(parent.record, IssuerRecord):
             leaf = issue_leaf(made.record, parent.record, held)
@@ -602,14 +648,14 @@ class IssuerService:
     ) -> tuple[Signed[IssuerRecord] | Signed[NodeRecord], StoredKey]:
         """An agent stays under the node that issued it, also once that node has the issuer key."""
         if letter.kind != RENEW_AGENT:
-            return self._require_issuer()
+            return self.require_issuer()
         old = self.trust.recalled(RecordId(letter.record_id))
         own_node = self._own_node_if_parent_of(old.record) if old else None
         return own_node or self.require_agent_parent()
 
     def _found_node(self, letter: RenewalLetter) -> RenewalReply:
         """The trust chain of a node that lost its store. Any node of any organisation answers."""
-        _require_own_signature(letter)
+        require_own_signature(letter)
         now_ms = clocks.read().wall_us // 1_000
         self.trust.load_key(letter.key, now_ms)
         nodes = [s for s in self.trust.bearers_of(letter.key) if isinstance(s.record, NodeRecord)]
@@ -623,7 +669,7 @@ class IssuerService:
 
     def _found(self, letter: RenewalLetter) -> RenewalReply:
         """The newest record of an agent, for a requester that proves it holds the key."""
-        _require_own_signature(letter)
+        require_own_signature(letter)
         found = self.newest_of(letter.key, self._own.org)
         signed = self.trust.signed(found) if found else None
         if found is None or signed is None or not isinstance(signed.record, AgentRecord):
@@ -636,13 +682,14 @@ class IssuerService:
         parent: Signed[IssuerRecord] | Signed[NodeRecord],
         held: StoredKey,
         old: Signed,  # type: ignore[type-arg]
+        is_remote: bool,
     ) -> Signed[NodeRecord] | Signed[AgentRecord]:
         now_ms = signing.now_ms()
         record = old.record
         if letter.kind == RENEW_AGENT and isinstance(record, AgentRecord):
             require_same_parent(self.trust, old, parent.record, now_ms)
             return renew_agent(parent, held, old, not_before_ms=now_ms)
-        issuer, held = self._require_issuer()
+        issuer, held = self.require_issuer()
         if letter.kind == RENEW_NODE and isinstance(record, NodeRecord):
             key, backends = letter.datagram_key, self._tagged(record.storage_backends, now_ms)
             return renew_node(
@@ -652,7 +699,7 @@ class IssuerService:
                 datagram_key=key,
                 not_before_ms=now_ms,
                 backends=backends,
-                capabilities=renewed_rights(record, issuer.record),
+                capabilities=self._renewed_rights(old, issuer.record, is_remote),
             )
         if letter.kind == REBIRTH and isinstance(record, NodeRecord):
             backends = self._tagged(backends_of_clone(record), now_ms)
@@ -665,13 +712,50 @@ class IssuerService:
                 next_key_digest=Digest(letter.next_key_digest),
                 place=NodePlace(record.region, record.zone, record.cell, backends),
                 custody_class=record.custody_class,
-                capabilities=record.capabilities,
+                capabilities=self._renewed_rights(old, issuer.record, is_remote),
                 not_before_ms=now_ms,
             )
         raise StateError(f"a {letter.kind!r} request does not apply to this record")
 
+    def _renewed_rights(
+        self, old: Signed[NodeRecord], issuer: IssuerRecord, is_remote: bool
+    ) -> tuple[Capability, ...]:
+        node = old.record
+        if not is_remote and (rights := self.standby_role.own_rights(node, issuer)):
+            return rights
+        if self.has_outdated_mark(old.id):
+            return without_standby_mark(node.capabilities)
+        is_standby = has_standby_mark(node.capabilities)
+        return node.capabilities if is_standby else renewed_rights(node, issuer)
 
-def _require_own_signature(letter: RenewalLetter) -> None:
+    def has_outdated_mark(self, record: RecordId) -> bool:
+        """Whether an earlier issuer key marked this record as a standby's.
+
+        The current key must not repeat that mark, which a thief may have made. A real standby
+        fetches the current key and renews itself.
+        """
+        chain = self.trust.chain_of(record)
+        if chain is None or not has_standby_mark(chain.capabilities):
+            return False
+        return not is_under_current_issuer_key(self.trust, chain)
+
+    def is_own_mark_due(self) -> bool:
+        """Whether this node should renew now, to be recognised as a full standby."""
+        own = self.trust.signed(self._own.record)
+        held = self.issuer()
+        if held is None or own is None or not isinstance(own.record, NodeRecord):
+            return False
+        issuer = held[0].record
+        if not (rights := self.standby_role.own_rights(own.record, issuer)):
+            return False
+        signer = self.trust.recalled(RecordId(own.record.issuer_record))
+        has_newer_key = (
+            signer is not None and getattr(signer.record, "generation", 0) < issuer.generation
+        )
+        return has_newer_key or rights != own.record.capabilities
+
+
+def require_own_signature(letter: RenewalLetter) -> None:
     if not is_sound(letter.key):
         raise NotPermitted("the key is not a valid public key")
     if not verify(letter.key, "renewal", letter.subject(), letter.signature):

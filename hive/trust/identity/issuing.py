@@ -253,7 +253,7 @@ def renew_node(
     not_before_ms: int,
     life_ms: int = NODE_LIFE_MS,
     backends: tuple[str, ...] | None = None,
-    capabilities: tuple[Capability, ...] = (),
+    capabilities: tuple[Capability, ...] | None = None,
 ) -> Signed[NodeRecord]:
     """The same key and generation with new dates and a new datagram key."""
     record = dataclasses.replace(
@@ -261,7 +261,7 @@ def renew_node(
         issuer_record=issuer.id,
         datagram_key=datagram_key,
         storage_backends=old.record.storage_backends if backends is None else backends,
-        capabilities=capabilities or old.record.capabilities,
+        capabilities=old.record.capabilities if capabilities is None else capabilities,
         previous=renewal_of(old),
         not_before_ms=not_before_ms,
         not_after_ms=not_before_ms + life_ms,

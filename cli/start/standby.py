@@ -1,0 +1,79 @@
+"""The steps that a standby's invite adds to `hive invite` and `hive join`."""
+
+from __future__ import annotations
+
+from hive.federation.invites import parse_invite
+from hive.memory.projects import UNNAMED_ORG
+from hive.node.home import Home
+from hive.node.layout import MOVE_FOLDER
+
+from ..common.flags import warn_ignored
+from ..common.new_node import start_node
+from ..common.session import Session
+from .sharing.reachability import ensure_running, listen_address, network_changes, restart_with
+
+_FOR_NEW_NODES = (
+    "--name",
+    "--agent",
+    "--region",
+    "--zone",
+    "--cell",
+    "--listen",
+    "--advertise",
+    "--proxy",
+    "--custody",
+    "--into",
+    "--outbox",
+)
+
+
+def make_laptop_reachable(session: Session) -> None:
+    """Gives a person's node a fixed port on the network. At first it listens only on loopback."""
+    if not _is_laptop(session):
+        return
+    ensure_running(session)
+    listen = listen_address(session, None)
+    if changes := network_changes(session, listen, ""):
+        session.say(f"Restarting your node, so that it listens on {listen}.")
+        restart_with(session, changes)
+
+
+def has_joined(session: Session, invite: str) -> bool:
+    """Whether the home is complete, and already in the invite's federation."""
+    home = Home(session.home)
+    if not home.exists or home.is_unfinished or (home.path / MOVE_FOLDER).exists():
+        return False
+    return home.settings().federation == parse_invite(invite).federation.hex()
+
+
+def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> None:
+    """Makes the home's node a full standby, whether it runs or not."""
+    warn_ignored("because this home has already joined", *_FOR_NEW_NODES)
+    if is_dry_run:
+        text = "This node would become a full standby, and keep its data. Nothing was changed."
+        session.emit({"dry_run": True, "home": str(session.home)}, text)
+        return
+    was_running = session.is_node_running()
+    if was_running:
+        ensure_running(session)  # replaces a node that a host started with an earlier release
+    done = session.call("issuer_standby", invite=invite)
+    if changed := ", ".join(done["changed_settings"]):
+        session.say(f"Took these settings from the inviter: {changed}.")
+    if changed and was_running and _is_laptop(session):
+        restart_with(session, {})
+    elif changed and was_running:
+        session.say("Restart the node to apply them.")
+    elif is_up and not was_running:
+        done |= start_node(session, session.passphrase(Home(session.home).keys))
+    session.warn(done)
+    session.emit(done, f"{done['node']} is a full standby.")
+
+
+def _is_laptop(session: Session) -> bool:
+    """Whether MCP hosts start this home's node, so that a command may restart it too."""
+    home = Home(session.home)
+    if not home.exists:
+        return False
+    settings = home.settings()
+    is_unnamed = settings.namespace.split("/", 1)[-1] == UNNAMED_ORG
+    return is_unnamed and (settings.outbox or (home.path / "mcp").exists())

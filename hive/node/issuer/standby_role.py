@@ -1,0 +1,108 @@
+"""What a full standby stores about its role, and the rights in its own node record.
+
+Keys pass only between a node and those that it invited, in both directions. A mark in a node record
+is not enough, because a thief of the issuer key can mark any node and would then get the next key
+too. For the same reason, the role is never shared with other nodes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Annotated, Final
+
+from hive.lazy_dataclass import dataclass
+from hive.node.issuer.own_machines import marked, personal_namespace
+from hive.node.issuer.standby import STANDBY_META
+from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.trust.capability import (
+    CAPABILITY_COUNT_MAX,
+    ISSUE_AGENT,
+    NAMESPACE_BYTES_MAX,
+    Capability,
+)
+from hive.trust.identity.standbys import has_standby_mark, marked_nodes, standby_mark
+from hive.trust.records import IssuerRecord, NodeRecord
+from hive.trust.verification.state import TrustState
+from hive.wire.codec import Array, Flag, Octets, Text
+from hive.wire.ids import DIGEST_BYTES
+from hive.wire.schema import Many, Part, Record, part, record
+
+ROLE_META: Final = "standby-role"
+ENTRY_COUNT_MAX: Final = 1_024
+"""Of invites and of key recipients. The oldest are dropped."""
+_MARK_COUNT: Final = 2
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class KeyRecipient(Part):
+    """A node that may fetch this node's keys."""
+
+    node: Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
+    is_own_machine: Annotated[bool, Flag()]
+    """Whether it also gets the root and organisation keys, and each key's successor."""
+
+
+@record("standby-role", 1, bytes_max=128 * 1_024)
+@dataclass(frozen=True, slots=True)
+class StoredRole(Record):
+    personal: Annotated[str, Text(NAMESPACE_BYTES_MAX)] = ""
+    """The personal namespace, if all these nodes are one person's machines."""
+    invites: Annotated[
+        tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), ENTRY_COUNT_MAX)
+    ] = ()
+    """The ids of the standby invites that this node made."""
+    recipients: Annotated[tuple[KeyRecipient, ...], Many(ENTRY_COUNT_MAX)] = ()
+    redeemed: Annotated[bytes, Octets(0, DIGEST_BYTES)] = b""
+    """The id of the invite with which this node last became a standby."""
+
+    def write(self) -> PutMeta:
+        return PutMeta(ROLE_META, self.to_body())
+
+
+class StandbyRole:
+    """The caller commits the writes that its methods return."""
+
+    def __init__(self, trust: TrustState, reader: StoreReader) -> None:
+        self._trust = trust
+        self._reader = reader
+        self.stored = noted(reader, ROLE_META, StoredRole.from_body_untrusted) or StoredRole()
+
+    def add_invite(self, invite: bytes, personal: str) -> PutMeta:
+        invites = (*self.stored.invites, invite)[-ENTRY_COUNT_MAX:]
+        self.stored = replace(self.stored, personal=personal, invites=invites)
+        return self.stored.write()
+
+    def add_recipient(self, node: bytes, personal: str) -> PutMeta:
+        others = (recipient for recipient in self.stored.recipients if recipient.node != node)
+        recipients = (*others, KeyRecipient(node, bool(personal)))[-ENTRY_COUNT_MAX:]
+        self.stored = replace(self.stored, personal=personal, recipients=recipients)
+        return self.stored.write()
+
+    def set_redeemed(self, invite: bytes) -> PutMeta:
+        self.stored = replace(self.stored, redeemed=invite)
+        return self.stored.write()
+
+    def own_rights(self, own: NodeRecord, issuer: IssuerRecord) -> tuple[Capability, ...]:
+        """For this node's next record; empty if it neither is nor has a full standby."""
+        if self.stored.invites or self.stored.recipients:
+            return standby_rights(issuer, self.stored.personal)
+        model = own.capabilities
+        if not model and not self._reader.meta(STANDBY_META):
+            # A first node may have been restored to a time before it invited its standbys.
+            standbys = marked_nodes(self._trust, own.org)
+            model = standbys[0].capabilities if standbys else ()
+        return standby_rights(issuer, personal_namespace(model)) if has_standby_mark(model) else ()
+
+
+def standby_rights(issuer: IssuerRecord, personal: str) -> tuple[Capability, ...]:
+    """The issuer's rights, with the marks of a standby and of a person's own machine.
+
+    Rights that do not fit are not lost, because a standby issues agents with the issuer key.
+    """
+    issuable = [right for right in issuer.capabilities if right.actions & ISSUE_AGENT]
+    rights: Sequence[Capability] = issuable[: CAPABILITY_COUNT_MAX - _MARK_COUNT]
+    if personal:
+        rights = marked(rights, personal)
+    return *rights, standby_mark(issuer)
