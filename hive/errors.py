@@ -14,14 +14,36 @@ A refusal is a value first (`hive.protocol.refusals.Refusal`); `Refused` is its 
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Final
+
+RETRYABLE_REFUSALS: Final = (
+    "clock_ahead",
+    "durability_not_met",
+    "law_changed",
+    "log_ahead",
+    "log_handed_over",
+    "no_lease",
+    "not_fresh",
+    "parent_ahead",
+    "replication_lag",
+    "store_failed",
+    "store_full",
+    "writer_not_valid",
+)
+"""The refusals whose cause is the node's state, and not the write."""
 
 
 class HiveError(Exception):
     """Every error hive raises on purpose; `hint` says to a person what to do next."""
 
-    def __init__(self, message: str, *, hint: str = "") -> None:
+    is_retryable: bool = False
+    """Whether the same call can succeed later or on another node. It may have had an effect."""
+
+    def __init__(self, message: str, *, hint: str = "", is_retryable: bool | None = None) -> None:
         super().__init__(message)
         self.hint = hint
+        if is_retryable is not None:
+            self.is_retryable = is_retryable
 
 
 class LocalError(HiveError):
@@ -84,6 +106,7 @@ class Refused(RemoteError):
         )
         self.reason = reason
         self.step = step
+        self.is_retryable = reason in RETRYABLE_REFUSALS
         self.ids: list[str] = []
 
     def __reduce__(self) -> tuple[object, ...]:
@@ -93,6 +116,8 @@ class Refused(RemoteError):
 
 class ResourceError(HiveError):
     """Disk or network did not serve."""
+
+    is_retryable = True
 
 
 class StoreError(ResourceError):
@@ -113,6 +138,8 @@ class QuorumNotMet(ResourceError):
 
 class NotYetDurable(QuorumNotMet):
     """The deltas in `ids` are stored on this node, but have not met their durability class."""
+
+    is_retryable = False  # the same call would store them again
 
     def __init__(self, message: str, *, hint: str = "", ids: Sequence[str] = ()) -> None:
         super().__init__(message, hint=hint)

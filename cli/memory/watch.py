@@ -9,7 +9,7 @@ from typing import Any, Final
 
 import click
 
-from hive.client.watching import is_transient, jitter
+from hive.client.watching import jitter
 from hive.errors import HiveError
 from hive.node import clocks
 
@@ -89,7 +89,7 @@ def _poll(
             is_embedded = client.is_embedded
             page = client.call("changes", wait_s=0 if is_embedded else wait_s, **asked)
     except HiveError as error:
-        if not (is_started and is_transient(error)):
+        if not (is_started and error.is_retryable):
             raise
         session.say(f"Trying again: {error}")
         is_embedded, page = True, {}
@@ -105,6 +105,7 @@ def event_line(change: Mapping[str, Any]) -> str:
     event = change.get("event") or ("memory" if "metadata" in change else change["kind"])
     if event in ("memory", "link"):
         key = f" [{line(change['key'], TEXT_WIDTH // 2)}]" if "key" in change else ""
+        key += " (superseded)" if change.get("state") == "superseded" else ""
         return f"{unbroken(head)}  {event}{key}: {line(change['text'], TEXT_WIDTH)}"
     targets = ", ".join(id[:12] for id in change["targets"])
     about = f' "{line(change["about"]["text"], TEXT_WIDTH // 2)}"' if "about" in change else ""

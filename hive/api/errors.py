@@ -55,8 +55,18 @@ def to_problem(error: HiveError, status: int | None = None) -> dict[str, Any]:
 
 def from_plain(plain: Mapping[str, Any]) -> HiveError:
     """The exception that `to_plain` or `to_problem` described."""
+    error = _exception(plain)
+    if "retryable" in plain:
+        error.is_retryable = bool(plain["retryable"])
+    elif "connected clients" in str(error):  # the full control socket of release 0.8 or older
+        error.is_retryable = True
+    return error
+
+
+def _exception(plain: Mapping[str, Any]) -> HiveError:
     cls = _CLASSES.get(plain.get("code", "")) or _CLASSES.get(plain.get("type", ""), HiveError)
-    message, hint = plain.get("message") or plain.get("detail", ""), plain.get("hint", "")
+    message = plain.get("message") or plain.get("detail", "")
+    hint = plain.get("hint", "")
     if plain.get("has_line"):
         return errors.LineError(message, hint=hint)
     if cls is errors.NotYetDurable:
@@ -64,7 +74,8 @@ def from_plain(plain: Mapping[str, Any]) -> HiveError:
     if cls is not Refused:
         return cls(message, hint=hint)
     refused = Refused(plain["reason"], plain["step"], hint=hint)
-    refused.args, refused.ids = (message,), list(plain.get("ids", ()))
+    refused.args = (message,)
+    refused.ids = list(plain.get("ids", ()))
     return refused
 
 
@@ -74,4 +85,4 @@ def _fields(error: HiveError) -> dict[str, Any]:
     stored = {}
     if isinstance(error, errors.NotYetDurable) or (isinstance(error, Refused) and error.ids):
         stored = {"ids": error.ids}
-    return {"code": code, "hint": error.hint, **refusal, **stored}
+    return {"code": code, "hint": error.hint, "retryable": error.is_retryable, **refusal, **stored}

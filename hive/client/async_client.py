@@ -18,6 +18,7 @@ from hive.client.faults import closed, closed_early, forked, silent
 from hive.client.graph import AsyncGraphMethods
 from hive.client.links import AsyncLink, require_signable
 from hive.client.pool import SocketPool
+from hive.client.positions import Positions
 from hive.client.requests import Token, credentials_for, is_url
 from hive.errors import HiveError
 from hive.node.layout import control_socket
@@ -252,16 +253,14 @@ class AsyncClient(AsyncGraphMethods):
     async def watch(self, query: str = "", **more: Any) -> AsyncIterator[results.Change]:
         """`Client.watch`. It starts at the first iteration, unless it is given a `cursor`."""
         arguments = {**more, "query": query}
-        first = await self.call("changes", **arguments | {"wait_s": 0})
-        opened = await self._opened()
-        link = getattr(opened, "direct", opened)  # a cursor is valid on one node only
-        call = partial(link.call, "changes")
-        stream = getattr(link, "stream", None)
-        pages = watching.follow_async(arguments, first, call, stream, self._pause)
+        positions = Positions(more.get("cursor"))
+        first = await self.call("changes", **positions.first_call(arguments))
+        links = watching.links_of(await self._opened())
+        pages = watching.follow_async(arguments, first, links, self._pause)
         self._watches.add(pages)
         try:
             async for page in pages:
-                for change in page["changes"]:
+                for change in positions.new_changes(page):
                     yield change
         finally:
             await self._end_watch(pages)

@@ -18,6 +18,7 @@ from hive.client.faults import forked
 from hive.client.graph import GraphMethods
 from hive.client.links import Link as Link
 from hive.client.links import require_signable
+from hive.client.positions import Positions
 from hive.client.remote import Remote
 from hive.client.requests import Credentials, Token, credentials_for, is_url
 from hive.errors import ConfigError, TransportError
@@ -157,18 +158,17 @@ class Client(GraphMethods):
     def watch(self, query: str = "", **more: Any) -> Iterator[results.Change]:
         """The changes that match a query, `where` and `key_prefix`, from now on without end.
 
-        It reconnects by itself, and raises `TransportError` after ten minutes without the node.
+        It reconnects by itself, and raises the last error after ten minutes without the node.
+        To continue after a change in another run, pass that change's `cursor`.
         """
         arguments = {**more, "query": query}
-        first = self.call("changes", **arguments | {"wait_s": 0})
-        link = getattr(self._link, "direct", self._link)  # a cursor is valid on one node only
-        call = partial(link.call, "changes")
-        changes = watching.follow(
-            arguments, first, call, getattr(link, "stream", None), self._closed
-        )
+        positions = Positions(more.get("cursor"))
+        first = self.call("changes", **positions.first_call(arguments))
+        pages = watching.follow(arguments, first, watching.links_of(self._link), self._closed)
+        changes = (change for page in pages for change in positions.new_changes(page))
 
         def in_own_process() -> Iterator[results.Change]:
-            with closing(changes):
+            with closing(pages):
                 while True:
                     self._require_own_process()
                     yield next(changes)

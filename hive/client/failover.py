@@ -1,10 +1,10 @@
 """Spreads a client over several nodes: it stays with one until that one fails.
 
-A node has failed if it does not answer, if a call fails for a reason that lies with the node, or if
+A node has failed if it does not answer, if a call fails with a retryable error, or if
 `/readyz?for=reads` says so. The probe finds a node whose answers succeed but are incomplete, as in
 its first catch-up or after it was retired. If no other node is ready, the client stays.
 
-A call is repeated on the next node only if it was never sent or only reads. Nodes do not share
+A call is repeated on the next node only if it was never sent or only reads. The client sends no
 idempotency keys, so repeating a write whose response was lost could store it twice.
 
 The client reads its own writes: before it uses another node, it waits until that node has the
@@ -32,7 +32,6 @@ from hive.errors import (
     NotYetDurable,
     NotYetReplicated,
     Refused,
-    ResourceError,
     TransportError,
 )
 from hive.node import clocks
@@ -40,17 +39,6 @@ from hive.wire.clock import SECOND_US
 
 CUT_OFF: Final = ("no_lease", "not_fresh", "replication_lag")
 """Refusals by a node that has lost contact with the others."""
-NODE_REFUSALS: Final = (
-    *CUT_OFF,
-    "clock_ahead",
-    "durability_not_met",
-    "log_ahead",
-    "log_handed_over",
-    "store_failed",
-    "store_full",
-    "writer_not_valid",
-)
-"""The refusals that make a node not ready for writes. Another node may accept the same write."""
 PROBE_INTERVAL_US: Final = 5 * SECOND_US
 
 L = TypeVar("L")
@@ -82,18 +70,19 @@ class _Rotation(Generic[L]):
         """The link to the node that is in use."""
         return self._links[self._current]
 
-    def _in_turn(self) -> Iterator[L]:
+    def in_turn(self) -> Iterator[L]:
+        """Every link, beginning with the one in use."""
         first = self._current
         return iter((*self._links[first:], *self._links[:first]))
 
     def _due_for_probe(self, arguments: Mapping[str, Any]) -> list[L]:
         """The links to probe before a call, the current one first. Usually there are none."""
         now_us = clocks.read().monotonic_us
-        is_bound = len(self._links) == 1 or arguments.get("cursor")  # valid on one node only
+        is_bound = len(self._links) == 1 or arguments.get("cursor")  # another node may refuse it
         if is_bound or now_us < self._probe_at_us:
             return []
         self._probe_at_us = now_us + PROBE_INTERVAL_US
-        return list(self._in_turn())
+        return list(self.in_turn())
 
     def _settle_on(self, link: L, is_ready: bool | None) -> bool:
         """Takes a probe's answer. Returns False if the next link must be probed."""
@@ -133,7 +122,7 @@ class _Rotation(Generic[L]):
             self._acknowledged(link, verb, {"ids": error.ids})
             raise
         except HiveError as error:
-            if not _is_fault_of_node(error):
+            if not error.is_retryable:
                 self._last_write_passed &= verb not in WRITES
                 raise
             self._current = (self._links.index(link) + 1) % len(self._links)
@@ -178,12 +167,6 @@ class _Rotation(Generic[L]):
         return TransportError(f"no node answered: {causes}", hint=failures[0].hint)
 
 
-def _is_fault_of_node(error: HiveError) -> bool:
-    if isinstance(error, Refused):
-        return error.reason in NODE_REFUSALS
-    return isinstance(error, ResourceError)
-
-
 def _depends_on_memories(verb: str, arguments: Mapping[str, Any]) -> bool:
     """False for a call that a stale node serves just as well, such as a write without a key."""
     if verb not in ("remember", "remember_many"):
@@ -204,7 +187,7 @@ class FailoverLink(_Rotation[HttpLink]):
             if self._settle_on(link, link.is_ready(for_reads=self._last_write_passed)):
                 break
         errors: dict[HttpLink, HiveError] = {}
-        for link in self._in_turn():
+        for link in self.in_turn():
             with self._attempt(link, verb, errors):
                 if barrier := self._barrier(link, verb, arguments):
                     with self._catching_up(link, barrier):
@@ -227,7 +210,7 @@ class AsyncFailoverLink(_Rotation[AsyncHttpLink]):
             if self._settle_on(link, await link.is_ready(for_reads=self._last_write_passed)):
                 break
         errors: dict[AsyncHttpLink, HiveError] = {}
-        for link in self._in_turn():
+        for link in self.in_turn():
             with self._attempt(link, verb, errors):
                 if barrier := self._barrier(link, verb, arguments):
                     with self._catching_up(link, barrier):

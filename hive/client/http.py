@@ -28,8 +28,8 @@ RETRY_S_MAX: Final = 30
 """The most that the pauses between the attempts of a shed call add up to."""
 KEEP_ALIVE_S: Final = 2
 """Shorter than the server's idle timeout, so that no request races a closing connection."""
-STREAM_COUNT_MAX: Final = 16
-"""Half of the pool. Further watches poll, so that calls still get a connection."""
+_WATCH_POOL: Final = {"limits": httpx2.Limits(max_connections=None, keepalive_expiry=KEEP_ALIVE_S)}
+"""Each stream or long poll holds a connection, so they do not share the pool of other calls."""
 PROBE_S: Final = 1
 _READINESS: Final = {200: True, 503: False}
 _TOKEN: Final = re.compile(r"\w+|[\w-]+\.[\w-]+\.[\w-]*", re.ASCII)
@@ -42,7 +42,7 @@ class NotSent(TransportError):
 
 
 class _Retries:
-    """Decides whether to repeat a call that the node refused for load, and so did not run."""
+    """Decides whether to repeat a call. A node sends `Retry-After` only if it did not run it."""
 
     def __init__(self, timeout: httpx2.Timeout) -> None:
         self._left_s = min(RETRY_S_MAX, timeout.read or RETRY_S_MAX)
@@ -53,11 +53,11 @@ class _Retries:
             return None
         try:
             pause_s = max(1, int(response.headers["retry-after"])) + jitter() / 2
-            is_shed = response.json()["code"] == "ResourceError"
-        except (KeyError, TypeError, ValueError):
+            error = from_plain(response.json())
+        except (AttributeError, KeyError, TypeError, ValueError):
             return None  # another error, or a proxy's: the call may have run
         self._left_s -= pause_s
-        return pause_s if is_shed and self._left_s > 0 else None
+        return pause_s if error.is_retryable and self._left_s > 0 else None
 
 
 class HttpLink:
@@ -65,15 +65,17 @@ class HttpLink:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._http = httpx2.Client(**options)
+        self._watch_http = httpx2.Client(**{**options, **_WATCH_POOL})
         self._streams: dict[PageParser, socket.socket | None] = {}
         """Each stream's socket, once its response has begun."""
 
     def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        retries = _Retries(self._http.timeout)
+        http = self._watch_http if verb == "changes" and arguments.get("wait_s") else self._http
+        retries = _Retries(http.timeout)
         while True:
-            with _transport_errors(self._http):
-                response = self._http.post(_path(verb), content=to_json(verb, arguments))
+            with _transport_errors(http):
+                response = http.post(_path(verb), content=to_json(verb, arguments))
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             time.sleep(pause_s)
@@ -91,14 +93,15 @@ class HttpLink:
     def stream(self, arguments: Mapping[str, Any]) -> Pages | None:
         """The pages of the change stream; None if the watch must poll."""
         path = stream_path(arguments)
-        return self._pages(path) if path and len(self._streams) < STREAM_COUNT_MAX else None
+        return self._pages(path) if path else None
 
     def _pages(self, path: str) -> Pages:
         parser = PageParser()
         self._streams[parser] = None
         try:
-            with _transport_errors(self._http):
-                response = self._http.send(_stream_request(self._http, path), stream=True)
+            with _transport_errors(self._watch_http):
+                request = _stream_request(self._watch_http, path)
+                response = self._watch_http.send(request, stream=True)
                 with closing(response):
                     if not response.is_success:
                         response.read()
@@ -117,6 +120,7 @@ class HttpLink:
                 # `SSLSocket.shutdown` would drop the TLS state that the other thread is using.
                 socket.socket.shutdown(connection, socket.SHUT_RDWR)
         self._http.close()
+        self._watch_http.close()
 
 
 class AsyncHttpLink:
@@ -124,14 +128,15 @@ class AsyncHttpLink:
 
     def __init__(self, options: Mapping[str, Any]) -> None:
         self._http = httpx2.AsyncClient(**options)
-        self._streams: set[PageParser] = set()
+        self._watch_http = httpx2.AsyncClient(**{**options, **_WATCH_POOL})
 
     async def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         """Runs one operation."""
-        retries = _Retries(self._http.timeout)
+        http = self._watch_http if verb == "changes" and arguments.get("wait_s") else self._http
+        retries = _Retries(http.timeout)
         while True:
-            with _transport_errors(self._http):
-                response = await self._http.post(_path(verb), content=to_json(verb, arguments))
+            with _transport_errors(http):
+                response = await http.post(_path(verb), content=to_json(verb, arguments))
             if (pause_s := retries.pause_s(response)) is None:
                 return _result(response)
             await anyio.sleep(pause_s)
@@ -149,31 +154,28 @@ class AsyncHttpLink:
     def stream(self, arguments: Mapping[str, Any]) -> AsyncPages | None:
         """The pages of the change stream; None if the watch must poll."""
         path = stream_path(arguments)
-        return self._pages(path) if path and len(self._streams) < STREAM_COUNT_MAX else None
+        return self._pages(path) if path else None
 
     async def _pages(self, path: str) -> AsyncPages:
         parser = PageParser()
-        self._streams.add(parser)
-        try:
-            with _transport_errors(self._http):
-                response = await self._http.send(_stream_request(self._http, path), stream=True)
-                async with aclosing(response):
-                    if not response.is_success:
-                        await response.aread()
-                        _result(response)
-                    chunks = response.aiter_bytes()
-                    try:
-                        async for chunk in chunks:
-                            for page in parser.feed(chunk):
-                                yield page
-                    finally:
-                        await _unwind(chunks)
-        finally:
-            self._streams.remove(parser)
+        with _transport_errors(self._watch_http):
+            request = _stream_request(self._watch_http, path)
+            async with aclosing(await self._watch_http.send(request, stream=True)) as response:
+                if not response.is_success:
+                    await response.aread()
+                    _result(response)
+                chunks = response.aiter_bytes()
+                try:
+                    async for chunk in chunks:
+                        for page in parser.feed(chunk):
+                            yield page
+                finally:
+                    await _unwind(chunks)
 
     async def aclose(self) -> None:
         """Closes the connections."""
         await self._http.aclose()
+        await self._watch_http.aclose()
 
 
 def http_options(
@@ -189,7 +191,7 @@ def http_options(
         raise ConfigError("the URL must be http or https, without user or query", hint=hint)
     fixed = {} if callable(token) else {"Authorization": _bearer(token)}
     try:
-        verify = ssl.create_default_context(cafile=ca_file) if ca_file else True
+        verify = ssl.create_default_context(cafile=ca_file) if ca_file else None
     except OSError as error:
         raise ConfigError(f"{ca_file} cannot be loaded: {error}", hint="give a PEM file") from None
     if parsed.scheme == "http":  # unused, so skip the 80 ms of loading the system's authorities
@@ -202,7 +204,7 @@ def http_options(
         "auth": partial(_with_current_token, token) if callable(token) else None,
         "timeout": httpx2.Timeout(wait_s, connect=min(wait_s, CONNECT_S)),
         "limits": httpx2.Limits(max_connections=32, keepalive_expiry=KEEP_ALIVE_S),
-        "verify": verify,
+        "verify": verify or httpx2.create_ssl_context(trust_env=not is_local),
         # A proxy from the environment would see the token of a plain HTTP request.
         "trust_env": parsed.scheme == "https" and not is_local,
     }

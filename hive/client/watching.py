@@ -2,19 +2,20 @@
 
 A watch alternates between a `changes` call that does not wait, and a stream from its cursor.
 The call decides whether a failure is final. A page is delivered only together with its cursor, so
-no event is missed or repeated. Where a stream is impossible, long polls take its place.
+no event is missed. Where a stream is impossible, long polls take its place. While its node is away,
+a watch offers the cursor to the client's other nodes.
 """
 
 from __future__ import annotations
 
 import math
 import threading
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping, Sequence
 from contextlib import aclosing, closing
 from typing import Any, Final
 
 from hive.client.faults import closed_early
-from hive.errors import HiveError, ResourceError, StateError, TransportError, Unauthenticated
+from hive.errors import HiveError, TransportError, Unauthenticated
 from hive.node import clocks
 from hive.wire.clock import SECOND_US
 
@@ -40,14 +41,9 @@ Pages = Generator[Page, None, None]
 AsyncPages = AsyncGenerator[Page, None]
 
 
-def is_overload(error: HiveError) -> bool:
-    """Whether the node refused a call for its load or its connection limit."""
-    is_full = type(error) is StateError and "connected clients" in str(error)
-    return is_full or type(error) is ResourceError
-
-
-def is_transient(error: HiveError) -> bool:
-    return isinstance(error, TransportError) or is_overload(error)
+def links_of(link: Any) -> list[Any]:
+    """The links to single nodes behind a client's link, beginning with the one in use."""
+    return list(link.in_turn()) if hasattr(link, "in_turn") else [getattr(link, "direct", link)]
 
 
 def jitter() -> float:
@@ -70,7 +66,11 @@ class Backoff:
 class _Progress:
     """What one watch asks for next. It does no I/O."""
 
-    def __init__(self, arguments: Arguments, first: Page) -> None:
+    def __init__(self, arguments: Arguments, first: Page, links: Sequence[Any]) -> None:
+        self._links = links
+        self.link = links[0]
+        self._cursor_link = links[0]
+        """The node that gave the cursor. Only its errors are final."""
         self._wait_s = arguments.get("wait_s", WAIT_S)
         self._stream_attempts = 0 if "wait_s" in arguments else STREAM_ATTEMPTS
         self._stream_retry_s = STREAM_RETRY_S
@@ -84,8 +84,13 @@ class _Progress:
         self._backoff = Backoff()
         self._failing_since_us: int | None = None
 
+    def open_stream(self) -> Any:
+        """The pages of a stream; None if the watch must poll."""
+        can_stream = self._wants_stream and hasattr(self.link, "stream")
+        return self.link.stream(self.arguments) if can_stream else None
+
     @property
-    def wants_stream(self) -> bool:
+    def _wants_stream(self) -> bool:
         is_retry_due = clocks.read().monotonic_us >= self._stream_retry_at_us
         return self._is_connected and (self._stream_attempts > 0 or is_retry_due)
 
@@ -95,6 +100,7 @@ class _Progress:
 
     def received(self, page: Page, *, is_streamed: bool) -> None:
         self.arguments["cursor"] = page["cursor"]
+        self._cursor_link = self.link
         if is_streamed:
             self._stream_attempts = STREAM_ATTEMPTS + 1  # its own end is no failed attempt
             self._stream_retry_s = STREAM_RETRY_S
@@ -106,12 +112,13 @@ class _Progress:
     def stream_ended(self, error: HiveError | None) -> float:
         """The pause before the next call."""
         self._is_connected = False
-        if not (error and is_overload(error)):
+        is_node_busy = error and error.is_retryable and not isinstance(error, TransportError)
+        if not is_node_busy:
             self._stream_attempts -= 1
         if self._stream_attempts <= 0:
             self._stream_retry_at_us = clocks.read().monotonic_us + self._stream_retry_s * SECOND_US
             self._stream_retry_s = min(STREAM_RETRY_S_MAX, 2 * self._stream_retry_s)
-        return self._backoff.next_pause_s() if error is None or is_transient(error) else 0
+        return self._backoff.next_pause_s() if error is None or error.is_retryable else 0
 
     def poll_failed(self, error: HiveError) -> float:
         """The pause before the next call. Raises the error if it is final."""
@@ -121,33 +128,34 @@ class _Progress:
             return 0  # the client's token function may have a newer one
         now_us = clocks.read().monotonic_us
         self._failing_since_us = self._failing_since_us or now_us
-        if not is_transient(error) or now_us - self._failing_since_us >= OUTAGE_S_MAX * SECOND_US:
+        is_too_long = now_us - self._failing_since_us >= OUTAGE_S_MAX * SECOND_US
+        if self.link is self._cursor_link and (is_too_long or not error.is_retryable):
             raise error
-        return self._backoff.next_pause_s()
+        self.link = self._links[(self._links.index(self.link) + 1) % len(self._links)]
+        return self._backoff.next_pause_s() if self.link is self._cursor_link else 0
 
 
 def follow(
     arguments: Arguments,
     first: Page,
-    call: Callable[[Arguments], Page],
-    stream: Callable[[Arguments], Pages | None] | None,
+    links: Sequence[Any],
     closed: threading.Event,
-) -> Generator[Any, None, None]:
-    """The changes of the first page and all later ones. `stream` returns None if it cannot."""
-    progress = _Progress(arguments, first)
-    yield from first["changes"]
+) -> Pages:
+    """The first page and all later ones."""
+    progress = _Progress(arguments, first, links)
+    yield first
     while True:
-        pages = stream(progress.arguments) if stream and progress.wants_stream else None
+        pages = progress.open_stream()
         try:
             if pages is None:
-                page = call(progress.poll)
+                page = progress.link.call("changes", progress.poll)
                 progress.received(page, is_streamed=False)
-                yield from page["changes"]
+                yield page
                 continue
             with closing(pages):
                 for page in pages:
                     progress.received(page, is_streamed=True)
-                    yield from page["changes"]
+                    yield page
             pause_s = progress.stream_ended(None)
         except HiveError as error:
             pause_s = progress.stream_ended(error) if pages else progress.poll_failed(error)
@@ -158,18 +166,17 @@ def follow(
 async def follow_async(
     arguments: Arguments,
     first: Page,
-    call: Callable[[Arguments], Awaitable[Page]],
-    stream: Callable[[Arguments], AsyncPages | None] | None,
+    links: Sequence[Any],
     pause: Callable[[float], Awaitable[None]],
 ) -> AsyncPages:
-    """Like `follow`, but it yields the pages. `pause` raises if the client is closed."""
-    progress = _Progress(arguments, first)
+    """Like `follow`. `pause` raises if the client is closed."""
+    progress = _Progress(arguments, first, links)
     yield first
     while True:
-        pages = stream(progress.arguments) if stream and progress.wants_stream else None
+        pages = progress.open_stream()
         try:
             if pages is None:
-                page = await call(progress.poll)
+                page = await progress.link.call("changes", progress.poll)
                 progress.received(page, is_streamed=False)
                 yield page
                 continue

@@ -135,6 +135,7 @@ class _Session:
         error = StateError(
             "the node closed this connection, because it has too many connected clients",
             hint="nothing was done; connect again",
+            is_retryable=True,
         )
         with contextlib.suppress(OSError):  # the client has gone
             os.write(self._stream.socket.fileno(), _failure(error))
@@ -245,7 +246,7 @@ class _Session:
                 return
             if request.is_long_poll or not self._slots.has_room(self, agent, Use.CALL):
                 refusal = self._slots.refuse()
-                raise StateError(str(refusal), hint=refusal.hint)
+                raise StateError(str(refusal), hint=refusal.hint, is_retryable=True)
             self._has_borrowed_slot = True
         self._slots.take(self, agent)
         self._pending.discard(self)

@@ -335,6 +335,10 @@ class Change(Entry):
     event: NotRequired[Annotated[str, "memory, link, dispute, confirmation or retraction."]]
     reason: NotRequired[Annotated[str, "Of a dispute, confirmation or retraction."]]
     about: NotRequired[Annotated[Entry, "Its relevant target, unless that is forgotten."]]
+    subject: NotRequired[Annotated[str, "Of a link, until it is erased."]]
+    relation: NotRequired[str]
+    object: NotRequired[str]
+    cursor: NotRequired[Annotated[str, "Added by the Python clients' `watch`."]]
 
 
 class Changes(Warned):

@@ -27,14 +27,22 @@ def change_of(call: Call, event: Event) -> Change:
     """An event as an entry of the change feed."""
     targets = [id.hex() for id in event.targets]
     change = cast("Change", {**entry(call, event.held), "targets": targets})
-    if content := views.content_in(call.node.retention.as_of_now(event.held).delta):
+    delta = call.node.retention.as_of_now(event.held).delta
+    if content := views.content_in(delta):
         change["metadata"] = parse_metadata(content.metadata)
         if content.key is not None:
             change["key"] = content.key
         if event.held.delta.id in call.node.graph.uncommitted:
             change["state"] = "uncommitted"
+        elif event.is_superseded and change["state"] == "live":
+            change["state"] = "superseded"
+    elif isinstance(link := views.body_of(delta), LinkBody | LinkBodyV2):
+        change["subject"] = link.subject
+        change["relation"] = link.relation
+        change["object"] = link.object
     if event.name:
-        change["event"], change["reason"] = event.name, event.reason
+        change["event"] = event.name
+        change["reason"] = event.reason
     if event.about:
         change["about"] = _with_link_text(entry(call, event.about), event.about)
     return _with_link_text(change, event.held) if event.name == "link" else change

@@ -38,6 +38,7 @@ class Event(NamedTuple):
     reason: str = ""
     about: Held | None = None
     """Its first relevant target that is not forgotten."""
+    is_superseded: bool = False
 
 
 def plain_event(call: Call, held: Held) -> Event:

@@ -193,7 +193,7 @@ class Feed:
             else:
                 batch = node.store.rows_after(Row(at.row), count)
                 candidates = self._readable(batch, work)
-            events = await self._events_in(candidates)
+            events = await self._with_states(await self._events_in(candidates))
             if self.topic:
                 work.filtered_bytes += self.topic.compared_characters - compared
             for event in events:
@@ -259,6 +259,13 @@ class Feed:
         if self.topic:
             return await self._passing(await self.topic.relevant(readable))
         return await self._passing([plain_event(self.call, held) for held in readable])
+
+    async def _with_states(self, events: Sequence[Event]) -> Sequence[Event]:
+        """Marks replayed versions that were replaced. A live event does not wait for the index."""
+        if self._examined or not events:
+            return events
+        replaced = await self.call.node.lives.superseded([event.held for event in events])
+        return [event._replace(is_superseded=event.held.row in replaced) for event in events]
 
     async def _add_remote(self, topic: Topic, page: Changes) -> None:
         call = self.call

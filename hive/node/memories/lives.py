@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import TypeVar
 
 from hive.graph.index import GraphIndex
 from hive.graph.lives import ALL, LifeReader
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
@@ -46,6 +49,21 @@ class Lives:
 
         return await self.read(namespace, look_up, org=org, is_quick=len(keys) == 1 and not whole)
 
+    async def superseded(self, stored: Sequence[Held]) -> set[int]:
+        """The rows of the memories among these deltas that a later version has replaced."""
+        groups: dict[tuple[str, str], list[Held]] = {}
+        for held in stored:
+            if held.delta.header.kind == Kind.MEMORY:
+                owner = held.delta.header.namespace, self._graph.deltas.org(held.delta)
+                groups.setdefault(owner, []).append(held)
+        rows: set[int] = set()
+        for (namespace, org), group in groups.items():
+            look_up = partial(_superseded_rows, group)
+            rows |= await self.read(
+                namespace, look_up, org=bytes.fromhex(org), is_quick=len(group) == 1
+            )
+        return rows
+
     async def outliving(self, id: bytes, at_ms: int) -> list[tuple[int, DeltaId]]:
         """A memory's versions that do not expire by a time: groups of one author, with one id."""
 
@@ -77,3 +95,13 @@ class Lives:
         if org and not self._order.orders_any([namespace]):  # coordinated keys span organisations
             need = Need.of_org(namespace, org)
         return await self._graph.read_always(run, is_quick=is_quick, need=need)
+
+
+def _superseded_rows(group: Sequence[Held], reader: LifeReader) -> set[int]:
+    rows: set[int] = set()
+    for held in group:
+        life = reader.of(held)
+        version = life.get(held.delta.id)
+        if version and life.state(version, "current") == "superseded":
+            rows.add(held.row)
+    return rows

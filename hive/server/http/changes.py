@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from pydantic import BaseModel, Json, ValidationError
 from starlette.requests import Request
+from starlette.responses import Response
 from starlette.types import Receive, Scope, Send
 
 from hive.api.calls.schema import ECHO_MAX
@@ -24,6 +25,7 @@ from hive.node.concurrency.turns import Patience
 from hive.server.hangup import while_connected
 from hive.server.http.shedding import mark_idle
 
+EVENT_STREAM: Final = "text/event-stream"
 _HEADERS: Final = (
     (b"content-type", b"text/event-stream; charset=utf-8"),
     (b"x-accel-buffering", b"no"),
@@ -68,9 +70,18 @@ class StreamEndpoint:
             self._api, _arguments(scope), scope["auth"], patience
         )
         await send({"type": "http.response.start", "status": 200, "headers": list(_HEADERS)})
-        retry_ms = RETRY_MS_MIN + RETRY_MS_STEP * clocks.entropy(1)[0]
-        await _send_page(send, first, f"retry: {retry_ms}\n")
+        await _send_page(send, first, _retry_field())
         return stream
+
+
+def as_event_stream(problem: Response) -> Response:
+    """A retryable refusal for an `EventSource`, which gives up at any status but 200."""
+    body = _event("error", json.loads(bytes(problem.body)), _retry_field())
+    return Response(body, media_type=EVENT_STREAM)
+
+
+def _retry_field() -> str:
+    return f"retry: {RETRY_MS_MIN + RETRY_MS_STEP * clocks.entropy(1)[0]}\n"
 
 
 def _arguments(scope: Scope) -> dict[str, Any]:

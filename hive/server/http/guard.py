@@ -30,6 +30,7 @@ from hive.errors import (
 from hive.node.concurrency.turns import Overloaded
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
+from hive.server.http.changes import EVENT_STREAM, as_event_stream
 from hive.server.http.direct import BODY_BUFFERED, STREAM_PATH
 from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
@@ -40,8 +41,10 @@ LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
 BUCKET_COUNT_MAX: Final = 4_096
 CONCURRENT_COUNT_MAX: Final = 64
-"""Requests of one agent, or of one address on routes without a token. An agent may have as many
-streams besides, because a worker's stream stays open while it makes calls about an event."""
+"""Requests of one agent, or of one address on routes without a token."""
+WATCH_COUNT_MAX: Final = 1_024
+"""Streams and long polls of one agent. They count apart, so that they cannot block its calls."""
+WATCH_PATHS: Final = (STREAM_PATH, "/v1/changes")
 FAILURE_BURST_COUNT: Final = 100
 FAILURE_REFILL_US: Final = 100_000
 FAILURE_DELAY_S: Final = 1
@@ -49,7 +52,7 @@ FAILURE_DELAY_S: Final = 1
 
 _HOST: Final = re.compile(r"(?:\[([0-9a-f:.]+)\]|([\w.-]+))(?::\d{1,5})?", re.ASCII)
 _CHECKED: Final = {
-    name.encode(): name for name in ("host", "origin", "authorization", "content-length")
+    name.encode(): name for name in ("host", "origin", "authorization", "content-length", "accept")
 }
 _DEFAULT_HEADERS: Final = {
     b"cache-control": b"no-store",
@@ -93,8 +96,8 @@ class Guard:
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
             is_exempt = "auth" not in scope or scope["path"] == "/metrics"
             load = nullcontext() if is_exempt else self._shedder.admitted(account, scope)
-            is_stream = scope["path"] == STREAM_PATH
-            with self._admitted(account, is_call=not is_exempt, is_stream=is_stream), load:
+            is_watch = scope["path"] in WATCH_PATHS
+            with self._admitted(account, is_call=not is_exempt, is_watch=is_watch), load:
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
@@ -102,7 +105,12 @@ class Guard:
                 self._api.node.driver.metrics.counts["http_calls_shed"] += 1
                 scope["state"]["connection"].is_last_request = True
             is_401 = isinstance(error, Unauthenticated)
-            await exchange.fail(problem(error, challenge(self._api, scope) if is_401 else None))
+            response = problem(error, challenge(self._api, scope) if is_401 else None)
+            cause = error.error if isinstance(error, Rejected) else error
+            wants_events = scope["path"] == STREAM_PATH and headers.get("accept") == EVENT_STREAM
+            if wants_events and cause.is_retryable:
+                response = as_event_stream(response)
+            await exchange.fail(response)
         except Exception as defect:  # noqa: BLE001 (reported to the client and the log)
             await exchange.fail(problem(internal_error(self._api.node.log, defect)))
 
@@ -130,12 +138,13 @@ class Guard:
             raise Rejected(429, Unauthenticated(message, hint=error.hint)) from None
 
     @contextmanager
-    def _admitted(self, account: str, *, is_call: bool, is_stream: bool) -> Iterator[None]:
-        kind = "streams" if is_stream else "requests"
-        if self._running[account, kind] >= CONCURRENT_COUNT_MAX:
-            if is_call and not is_stream:
+    def _admitted(self, account: str, *, is_call: bool, is_watch: bool) -> Iterator[None]:
+        kind = "watches" if is_watch else "requests"
+        count_max = WATCH_COUNT_MAX if is_watch else CONCURRENT_COUNT_MAX
+        if self._running[account, kind] >= count_max:
+            if is_call and not is_watch:
                 self._api.node.calls.overload.note_lost()
-            message = f"more than {CONCURRENT_COUNT_MAX} {kind} at once"
+            message = f"more than {count_max} {kind} at once"
             raise Overloaded(message, is_over_share=True)
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):
             hint = "retry in a second; the operator can raise http_requests_per_s"

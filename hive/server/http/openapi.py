@@ -43,6 +43,7 @@ class _Problem(TypedDict):
     detail: str
     code: Annotated[str, "The error's class, such as NotFound."]
     hint: Annotated[str, "What to do about it."]
+    retryable: bool
     reason: NotRequired[Annotated[str, "The refusal code, if `code` is Refused."]]
     step: NotRequired[Annotated[int, "The ingress step that refused it."]]
     ids: NotRequired[Annotated[list[str], "What was stored, with NotYetDurable or Refused."]]

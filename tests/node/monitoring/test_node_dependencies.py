@@ -16,9 +16,9 @@ from unittest.mock import MagicMock
 import httpx2
 import pytest
 
-from hive.client.failover import NODE_REFUSALS, AsyncFailoverLink
+from hive.client.failover import AsyncFailoverLink
 from hive.client.http import AsyncHttpLink, http_options
-from hive.errors import HiveError
+from hive.errors import HiveError, Refused
 from hive.node.config import MIB
 from hive.protocol.refusals import REASONS, Fault
 from hive.server.http.app import open_app
@@ -215,7 +215,7 @@ def test_all_five_views_of_health_agree(in_world, request, tmp_path, outage, cod
 
 def test_clients_know_each_refusal_that_makes_a_node_not_ready():
     own = {code for code, reason in REASONS.items() if reason.fault is Fault.OURSELVES}
-    assert own - set(NODE_REFUSALS) == {"law_changed", "parent_ahead"}  # both concern one write
+    assert all(Refused(code, 0).is_retryable for code in own)
 
 
 @pytest.mark.integration

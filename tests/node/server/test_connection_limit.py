@@ -28,6 +28,10 @@ WAITING_COUNT = 14
 PENDING_COUNT = 4
 
 
+def is_retryable(error):
+    return error.is_retryable
+
+
 def issue(served, count):
     items = [{"name": f"agent-{number}"} for number in range(count)]
     issued = served.operator.call("agent_issue_many", items=items, tokens=True)
@@ -160,12 +164,24 @@ def test_watchers_leave_slots_for_calls(watched):
     assert outcome(post(watched, watched.tokens[0], "destination")) == (200, None)
 
 
+def test_a_full_node_tells_an_event_source_to_return(watched):
+    accept = {"Accept": "text/event-stream"}
+    stream = watched.http.get("/v1/changes/stream", headers=accept)
+    assert stream.status_code == 200
+    assert stream.headers["content-type"].startswith("text/event-stream")
+    fields = dict(line.split(": ", 1) for line in stream.text.strip().splitlines())
+    assert json.loads(fields["data"])["retryable"]
+    assert int(fields["retry"]) >= 1_000
+    wrong_token = accept | {"Authorization": "Bearer wrong"}
+    assert watched.http.get("/v1/changes/stream", headers=wrong_token).status_code == 401
+
+
 def test_watchers_leave_slots_for_their_own_calls_on_the_control_socket(watched, held):
     for token in watched.tokens[2 : 2 + 2 * PENDING_COUNT]:
         client = held(connect(watched.home, token=token))
         assert client.call("destination")
         await_slots(watched, WAITING_COUNT)
-    with pytest.raises(StateError, match="connected clients"):
+    with pytest.raises(StateError, match="connected clients", check=is_retryable):
         client.call("changes", wait_s=1)
 
 
@@ -184,7 +200,7 @@ def test_every_caller_of_a_full_node_is_told_to_retry(full):
     callers = [post(full, full.tokens[0], "remember", b'{"text": "x"}') for _ in range(40)]
     assert Counter(map(outcome, callers)) == {(503, "1"): 40}
     client = connect(full.home, token=full.tokens[0])
-    with client, pytest.raises(StateError, match="connected clients"):
+    with client, pytest.raises(StateError, match="connected clients", check=is_retryable):
         client.remember("x")
     assert full.rows == before
 
@@ -216,11 +232,11 @@ def test_the_operators_programs_leave_room_for_its_commands(full, held, monkeypa
     monkeypatch.setattr(control, "LATE_PATIENCE_S", 600)
     programs = [held(connect(full.home)) for _ in range(PENDING_COUNT)]
     assert all(program.call("destination") for program in programs)
-    with pytest.raises(StateError, match="connected clients"):
+    with pytest.raises(StateError, match="connected clients", check=is_retryable):
         programs[0].call("changes", wait_s=1)
     monkeypatch.setattr(control, "LATE_PATIENCE_S", 0)
     assert programs[1].status()
-    with pytest.raises(StateError, match="connected clients"):
+    with pytest.raises(StateError, match="connected clients", check=is_retryable):
         programs[1].call("destination")
 
 
@@ -230,7 +246,7 @@ def test_one_agent_cannot_take_the_slots_of_others(small, held):
         held(poll(small, greedy))
         await_slots(small, count)
     assert outcome(poll(small, greedy)) == (503, "1")
-    with pytest.raises(StateError, match="connected clients"):
+    with pytest.raises(StateError, match="connected clients", check=is_retryable):
         held(connect(small.home, token=greedy)).call("changes", wait_s=1)
     assert held(connect(small.home, token=other)).call("destination")
 

@@ -114,16 +114,17 @@ def test_other_protocols_leave_the_server_running(served, data):
 
 def test_abandoned_and_unread_requests_free_their_slot(tmp_path, monkeypatch):
     monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
+    monkeypatch.setattr(guard, "WATCH_COUNT_MAX", 1)
     monkeypatch.setattr(connection, "SEND_S", 1)
     with serving(tmp_path) as served:
 
-        def status():
-            return served.http.post("/v1/destination").status_code
+        def status(operation="destination"):
+            return served.http.post(f"/v1/{operation}").status_code
 
         with served.raw(served.head("changes", 14) + b'{"wait_s": 60}'):
             assert served.http.get("/healthz").is_success
-            eventually(lambda: status() == 429, "the poll holds the slot")
-        eventually(lambda: status() == 200, "the poll is cancelled")
+            eventually(lambda: status("changes") == 429, "the poll holds the slot")
+        eventually(lambda: status("changes") == 200, "the poll is cancelled")
         served.operator.remember_many([{"text": "x", "metadata": {"a": "x" * 30_000}}] * 400)
         with served.raw(served.head("list", 14) + b'{"count": 400}') as unread:
             assert unread.recv(12) == b"HTTP/1.1 200"

@@ -13,9 +13,10 @@ from server_world import serving
 
 from hive import AsyncClient, ConfigError, TransportError, Unauthenticated, connect
 from hive.api import change_stream
+from hive.api.errors import from_plain
 from hive.client import watching
 from hive.client.event_stream import PageParser, stream_path
-from hive.errors import ResourceError, StateError
+from hive.errors import ResourceError, StoreError
 from hive.server.http import guard
 
 
@@ -124,6 +125,7 @@ def test_closing_the_async_client_ends_a_waiting_watch(served, way, backend, mon
 
 def test_an_agent_with_the_most_streams_can_still_make_calls(served, monkeypatch):
     monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
+    monkeypatch.setattr(guard, "WATCH_COUNT_MAX", 1)
     with served.http.stream("GET", "/v1/changes/stream") as first:
         with served.http.stream("GET", "/v1/changes/stream") as second:
             assert (first.status_code, second.status_code) == (200, 429)
@@ -141,7 +143,7 @@ class Script(threading.Event):
         self.requests = []
         self.pauses_s = []
 
-    def call(self, arguments):
+    def call(self, verb, arguments):
         self.requests.append(arguments["wait_s"])
         if isinstance(answer := next(self.answers), Exception):
             raise answer
@@ -155,9 +157,10 @@ class Script(threading.Event):
     def wait(self, seconds):
         self.pauses_s.append(seconds)
 
-    def take(self, count):
+    def take(self, count, *others):
         first = {"changes": [], "cursor": "start"}
-        return list(islice(watching.follow({}, first, self.call, self.stream, self), count))
+        pages = watching.follow({}, first, [self, *others], self)
+        return list(islice((change for page in pages for change in page["changes"]), count))
 
 
 def test_a_watch_polls_a_node_that_has_no_stream():
@@ -175,11 +178,25 @@ def test_a_watch_that_polls_tries_a_stream_again_ever_less_often(monkeypatch):
     assert node.requests == attempt * 2 + [10] * 6 + attempt + [10] * 12 + attempt + [10]
 
 
-@pytest.mark.parametrize("error", [ResourceError("overloaded"), StateError("connected clients")])
+@pytest.mark.parametrize(
+    "error",
+    [
+        ResourceError("overloaded"),
+        StoreError("Postgres is starting"),
+        from_plain({"code": "StateError", "message": "too many connected clients"}),
+    ],
+)
 def test_a_watch_keeps_asking_a_full_node_for_a_stream(error):
     node = Script(error, "a", error, "b", "c")
     assert node.take(3) == ["a", "b", "c"]
     assert node.requests == ["stream", 0, "stream", 0, 0, "stream", 0]
+
+
+def test_a_watch_moves_only_to_a_node_that_accepts_its_cursor():
+    lost = TransportError("lost")
+    stranger = Script(lost, *[ConfigError("the cursor is damaged")] * 2)
+    assert Script(lost, lost, "back").take(1, stranger) == ["back"]
+    assert Script(lost, lost).take(2, stranger, Script(lost, "a", "b")) == ["a", "b"]
 
 
 def test_clients_return_at_different_times_and_give_up_after_a_long_outage(monkeypatch):
