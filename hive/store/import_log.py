@@ -13,6 +13,7 @@ import fcntl
 import hashlib
 import json
 import os
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -22,11 +23,20 @@ from typing import Final, NamedTuple
 from hive import system
 from hive.errors import StoreError
 from hive.files import replace_file, sync_directory
-from hive.store.import_history import marks_file, with_hashed_names
+from hive.store.import_history import hash_name, marks_file, with_hashed_names
 
 CONTENT_BYTES_MAX: Final = 48 * 1_024
+BLOCKS_PER_CALL_MAX: Final = 32
+
+# The kinds of entries.
+SOURCE: Final = "source"
+EVENTS: Final = "events"
+IDS: Final = "ids"
+ERASED: Final = "erased"
+RECHECK: Final = "recheck"
 MARKS: Final = "marks"
-"""The kind of an entry that has lines of `hive.importers.marks`."""
+
+_ID: Final = re.compile("[0-9a-f]{64}")
 
 
 class Block(NamedTuple):
@@ -132,6 +142,33 @@ class ImportLog:
                 replace_file(self.path, _lines(_released_blocks(marks.read_bytes())))
         finally:
             os.close(folder)
+
+
+def is_id(value: object) -> bool:
+    return isinstance(value, str) and bool(_ID.fullmatch(value))
+
+
+def hashed_names(name: str) -> list[str]:
+    """Of a file's name in sources, and of the folders in that name."""
+    parts = name.split("/")
+    return [hash_name("/".join(parts[: count + 1])) for count in range(len(parts))]
+
+
+def link_ids_from(home: Path, namespace: str, name: str) -> set[str]:
+    """The ids of the links and memories that were imported from a file, folder or named source."""
+    wanted = hash_name(name.rstrip("/:"))
+    events: dict[str, list[str]] = {}
+    found: set[str] = set()
+    for entry in entries_in(block.content for block, _ in ImportLog(home).read(0, namespace)):
+        with suppress(ValueError, TypeError, LookupError):  # an agent can add any content
+            kind, *values = json.loads(entry.json_text)
+            if kind == EVENTS and wanted in values[1]:
+                events[entry.id] = values[2]
+            elif kind == IDS and values[0] in events:
+                pairs = zip(events[values[0]], values[1], strict=True)
+                # The actions "stored" and "stored again".
+                found.update(id for event, id in pairs if event[0] in "sa" and is_id(id))
+    return found
 
 
 def _lines(blocks: Iterable[Block]) -> bytes:
