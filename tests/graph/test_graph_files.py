@@ -51,7 +51,7 @@ def test_a_quote_in_tsv_is_text_and_unknown_columns_are_reported():
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("a,r\n", "line 1: no header"),
+        ("Not Found\n", "line 1: no header"),
         (HEADER + "a,r,b\na,r,b,2021,2020", "line 3: valid_until"),
         (HEADER + "a,r,b,01/02/2024", "line 2: valid_from"),
         (HEADER + "a,r,b,45000", "line 2: valid_from"),

@@ -17,7 +17,41 @@ GRAPHML = """<?xml version="1.0" encoding="UTF-8"?>
 <key id="d1" for="edge" attr.name="relation"><default>runs</default></key>
 <graph edgedefault="directed"><edge source="n0" target="Mill, Ltd"/>
 <node id="n0"><data key="d0">Zoë</data></node></graph></graphml>"""
+GEPHI = """<?xml version="1.0" encoding="UTF-8"?>
+<graphml xmlns="http://graphml.graphdrawing.org/xmlns">
+<key attr.name="label" attr.type="string" for="node" id="label"/>
+<key attr.name="Edge Label" attr.type="string" for="edge" id="edgelabel"/>
+<key attr.name="weight" attr.type="double" for="edge" id="weight"/>
+<key attr.name="Title" attr.type="string" for="node" id="title"/>
+<graph edgedefault="directed">
+<node id="0"><data key="label">Zoë</data><data key="title">Director</data></node>
+<node id="1"><data key="label">Mill, Ltd</data></node>
+<edge id="0" source="0" target="1"{}<data key="weight">1.0</data></edge></graph></graphml>"""
+MAIL = {"subject": "Budget", "object": "approval", "from": "z@example.org", "to": "m@example.org"}
+APOC_NODES = [
+    {"type": "node", "id": "0", "labels": ["Person"], "properties": {"name": "Zoë"}},
+    {"type": "node", "id": "1", "labels": ["Firm"], "properties": {"title": "Mill, Ltd"}},
+]
+APOC_EDGE = {
+    "id": "0",
+    "type": "relationship",
+    "label": "runs",
+    "properties": MAIL | {"predicate": "good"},
+    "start": {"id": "0", "labels": ["Person"]},
+    "end": {"id": "1", "labels": ["Firm"]},
+}
 FILES = {
+    "gephi label": GEPHI.format('><data key="edgelabel">runs</data>'),
+    "gephi kind": GEPHI.format(' label="runs">'),
+    "graphml of mail": GEPHI.format(' label="runs"><data key="subject">Budget</data>'),
+    "table of mail": 'source,target,label,subject\nZoë,"Mill, Ltd",runs,Budget',
+    "node-link of mail": json.dumps({"nodes": NODES, "edges": [EDGE | MAIL]}),
+    "apoc array": json.dumps([APOC_EDGE, *APOC_NODES]),
+    "apoc lists": json.dumps({"nodes": APOC_NODES, "rels": [APOC_EDGE]}),
+    "apoc maps": json.dumps({"nodes": dict(enumerate(APOC_NODES)), "rels": {"0": APOC_EDGE}}),
+    "apoc query": json.dumps({"a": APOC_NODES[0], "r": APOC_EDGE, "b": APOC_NODES[1]}),
+    "apoc path": json.dumps({"p": {"length": 1, "rels": [APOC_EDGE], "nodes": APOC_NODES}}),
+    "networkx list": "Zoë\tMill, Ltd\t{'weight': np.float64(0.5), 'label': 'runs'}\n",
     "sheet": 'Source;Relation;Target\nZoë;runs;"Mill, Ltd"',
     "own names win": 'source,target,type,subject,relation,object\na,b,c,Zoë,runs,"Mill, Ltd"',
     "neo4j": ':START_ID(Person),since:int,firm:END_ID(Firm),:TYPE\nZoë,3,"Mill, Ltd",runs',
@@ -94,12 +128,10 @@ def test_nodes_with_equal_labels_stay_distinct(ids, names):
         (b'{"nodes": [], "adjacency": [[]]}', "one list", "export"),
         (b"subject,verb,thing\na,r,b", "no header", "first row"),
         (b"who,age,city\nAnn,31,Delft", "no header", "first row"),
-        pytest.param(
-            b"".join(b"a\tb%d\tknows\n" % number for number in range(30)),
-            "no header",
-            "first row",
-            id="relation last",
-        ),
+        (b"citing,cited\n1,2\n2,3", "no header", "first row"),
+        (b"id,text\na,hello", "no header", "first row"),
+        (b"The pump was fixed today\nAll is well again now", "no header", "first row"),
+        (b"a b {'weight': }", "line 1: the attributes", "GraphML"),
     ],
 )
 def test_a_refusal_names_the_cause_and_the_way_out(content, message, hint):
@@ -118,3 +150,63 @@ def test_the_importer_of_memories_recognises_graph_files(tmp_path):
     assert not document("mail.csv", "from,to,text\nAnn,Bo,Hello").is_graph
     with pytest.raises(ConfigError, match="hive kg import"):
         document("graph.json", FILES["node-link"])
+
+
+@pytest.mark.parametrize(
+    ("text", "relation"),
+    [
+        ("a,b\nb,c", "related_to"),
+        ("a;b;\r\n;;\r\nb;c;\r\n", "related_to"),
+        ("# Directed graph\n#\n# FromNodeId\tToNodeId\na\tb\nb\tc\n", "related_to"),
+        ("% asym positive\na b  1 1082008561 \nb c  1 1082123439 \n", "related_to"),
+        ("a b\nb c\n", "related_to"),
+        ("source target\na b\nb c\n", "related_to"),
+        ("a b {}\nb c {'weight': 2, 'subject': 'x'}\n", "related_to"),
+        ("a b 0.5\nb c 1e-05\n", "related_to"),
+        ("a,b,0.5\nb,c,2\n", "related_to"),
+        ("a b {'w': 1, 'type': 'r', 'x': 2}\nb c {'w': 1, 'type': 'r', 'x': 2}", "r"),
+        ("a,b,r\nb,c,r", "r"),
+        ("a r b\nb r c", "r"),
+    ],
+)
+def test_an_edge_list_needs_no_header(text, relation):
+    assert list(LinkFile("f", text.encode())) == [
+        Fact("a", relation, "b"),
+        Fact("b", relation, "c"),
+    ]
+
+
+@pytest.mark.parametrize(
+    ("text", "first", "columns"),
+    [
+        ("Ann,age,31\nBo,age,40", ("Ann", "age", "31"), "subject, relation, object."),
+        ("1\t2\t5\n3\t4\t1", ("1", "related_to", "2"), "source, target, column 3."),
+        ("a,r,b,1971,\nb,r,c,,2020", ("a", "r", "b", 31_536_000_000), "valid_from, valid_until."),
+        ("".join(f"a\tb{n}\tr\n" for n in range(30)), ("a", "r", "b0"), "target, relation."),
+    ],
+    ids=["numbers as objects", "weights", "intervals", "relation last"],
+)
+def test_the_inferred_columns_are_reported(text, first, columns):
+    file = LinkFile("f", text.encode())
+    assert next(iter(file)) == Fact(*first)
+    assert columns in str(file.notes)
+
+
+@pytest.mark.parametrize(
+    ("node", "others", "name"),
+    [
+        ({"id": "Ann"}, [], "Ann"),
+        ({"id": "E1042"}, [], "E1042"),
+        ({"id": "0", "label": "Ann"}, [], "Ann"),
+        ({"id": "0", "first_name": "Ann", "last_name": "Lee"}, [], "Ann Lee"),
+        ({"id": "0", "type": "Employee"}, [], "0"),
+        ({"id": "0"}, [{"name": "Bo", "title": "Engineer"}], "0"),
+        ({"id": "0"}, [{"name": "Bo"}], "Director"),
+        ({"id": "0", "type": "Film"}, [{"name": "Bo", "title": "Engineer"}], "Director"),
+        ({"id": "0", "label": "Film"}, [{"label": "Film"}] * 2, "Director"),
+    ],
+)
+def test_a_title_names_a_work_but_no_person(node, others, name):
+    nodes = [node | {"title": "Director"}, *others]
+    graph = {"nodes": nodes, "edges": [{"source": node["id"], "target": "x"}]}
+    assert [fact.subject for fact in LinkFile("f", json.dumps(graph).encode())] == [name]

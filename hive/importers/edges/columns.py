@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -35,6 +35,9 @@ _OWN_NAMES: Final = {
     "subjectentity": "subject_entity",
     "objectentity": "object_entity",
     "invalidatedby": "invalidated_by",
+}
+_ATTRIBUTE_NAMES: Final = {
+    name: field for name, field in _OWN_NAMES.items() if field not in ("subject", "object")
 }
 _END_STEMS: Final = (
     ("subject", "object"),
@@ -68,6 +71,7 @@ _RELATION_NAMES: Final = (
     "property",
     "interaction",
     ":type",
+    "edgelabel",
     "label",
     "labele",
     "type",
@@ -120,14 +124,31 @@ def has_own_names(keys: Sequence[str]) -> bool:
     return {_OWN_NAMES.get(normalised_key(key)) for key in keys}.issuperset(REQUIRED)
 
 
+@lru_cache(maxsize=256)
 def is_end_name(key: str) -> bool:
     return any(normalised_key(key) in ends for ends in _END_NAMES)
+
+
+def edge_pairs(
+    source: object, target: object, attributes: Mapping[str, object], relation: object = None
+) -> Pairs:
+    """An edge whose format gives its ends, and perhaps its relation, apart from its attributes.
+
+    An attribute that could be taken for one of those, such as a mail's `subject`, is renamed.
+    """
+    pairs = [("source", source), ("target", target)]
+    if relation is not None:
+        pairs.append(("relation", relation))
+    for key, value in attributes.items():
+        is_relation = relation is not None and _OWN_NAMES.get(normalised_key(key)) == "relation"
+        pairs.append((f"edge.{key}" if is_relation or is_end_name(key) else key, value))
+    return pairs
 
 
 def fields_of(pairs: Pairs, findings: Findings) -> dict[str, str]:
     """An edge's values by hive's field names. Raises `ConfigError` if it lacks a required one."""
     ends = end_names(tuple(key for key, _ in pairs)) or _END_NAMES[0]
-    names = _OWN_NAMES | {ends[0]: "subject", ends[1]: "object"}
+    names = _ATTRIBUTE_NAMES | {ends[0]: "subject", ends[1]: "object"}
     fields: dict[str, str] = {}
     others: dict[str, object] = {}
     for key, value in pairs:

@@ -9,7 +9,7 @@ from xml.parsers import expat
 
 from hive.errors import ConfigError
 from hive.importers.edges.columns import UNDIRECTED_NOTE, Findings, Row
-from hive.importers.edges.nodes import Nodes, node_names
+from hive.importers.edges.nodes import Nodes, named_edge, node_names
 
 
 @dataclass(slots=True)
@@ -30,12 +30,9 @@ def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
         if edge.tag == "hyperedge":
             yield Row(place, ConfigError("a hyperedge is no link", hint="replace it with edges"))
             continue
-        # In hive's export, the edge has the names as signed, and the nodes the canonical names.
-        is_own = edge.data.keys() >= {"subject", "object", "known_at"}
-        keys = ("subject_entity", "object_entity") if is_own else ("source", "target")
-        ids = (edge.attributes.get(end, "") for end in ("source", "target"))
-        ends = {key: names.get(id, id) for key, id in zip(keys, ids, strict=True)}
-        yield Row(place, list((edge.data | ends).items()))
+        source = edge.attributes.get("source", "")
+        target = edge.attributes.get("target", "")
+        yield Row(place, named_edge(source, target, edge.data, names))
 
 
 class _Reader:

@@ -8,21 +8,22 @@ from itertools import chain
 from typing import Any, Final
 
 from hive.errors import ConfigError
+from hive.importers.edges import apoc
 from hive.importers.edges.columns import (
     FIELDS_HINT,
     REQUIRED,
     UNDIRECTED_NOTE,
     Findings,
     Row,
-    normalised_key,
+    end_names,
 )
-from hive.importers.edges.nodes import Nodes, node_names, with_names
+from hive.importers.edges.nodes import Nodes, named_edge, node_names, with_names
 from hive.importers.edges.sniffing import rdf_error
 from hive.importers.formats.json_values import InvalidJson, Value, values_of
 from hive.importers.products import ai_memory, mcp_memory
-from hive.importers.values import member, objects, typed
+from hive.importers.values import objects
 
-_EDGE_LISTS: Final = ("links", "edges", "relationships", "relations", "triples")
+_EDGE_LISTS: Final = ("links", "edges", "relationships", "relations", "triples", "rels")
 _NESTED_ATTRIBUTES: Final = ("data", "attributes", "properties")
 
 
@@ -36,14 +37,14 @@ def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
     try:
         for count, found in enumerate(values):
             value = found.value
-            keys = map(normalised_key, value) if isinstance(value, Mapping) else None
-            if keys is None or "subject" in keys:
+            if not isinstance(value, Mapping) or _is_triple(value):
                 yield _row(_place(found), value, {})
                 continue
             if not count:
                 _refuse_other_formats(name, value)
-            if value.get("type") in ("node", "relationship") and "id" in value:
-                yield from _apoc_rows(chain([found], values), findings)
+            if _is_apoc(value):
+                records = ((_place(record), record.value) for record in chain([found], values))
+                yield from apoc.rows(records, findings)
             elif not found.position and (graph := graph_in(value)):
                 yield from _graph_rows(graph, findings)
             else:
@@ -51,6 +52,18 @@ def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
     except InvalidJson as error:
         message = f"{name}, line {error.line}: invalid JSON ({error})"
         raise ConfigError(message, hint=FIELDS_HINT) from None
+
+
+def _is_triple(record: Mapping[str, Any]) -> bool:
+    return end_names(tuple(record)) == ("subject", "object")
+
+
+def _is_apoc(record: Mapping[str, Any]) -> bool:
+    if apoc.is_element(record) or apoc.is_empty_graph(record):
+        return True
+    if graph := graph_in(record):  # its nodes alone do not show how its edges are written
+        return apoc.is_export([graph.get(key) for key in _EDGE_LISTS])
+    return apoc.is_export(record)
 
 
 def _refuse_other_formats(name: str, record: Mapping[str, Any]) -> None:
@@ -72,9 +85,12 @@ def _row(place: str, edge: object, names: Mapping[str, str]) -> Row:
         return Row(place, list(zip(REQUIRED, edge, strict=True)))
     if not isinstance(edge, Mapping):
         return Row(place, ConfigError("a link must be a JSON object", hint=FIELDS_HINT))
-    if "subject" in map(normalised_key, edge):
+    flat = _flattened(edge)
+    if all(end in flat and str(flat[end]) in names for end in ("source", "target")):
+        return Row(place, named_edge(str(flat.pop("source")), str(flat.pop("target")), flat, names))
+    if _is_triple(edge):
         return Row(place, list(edge.items()))
-    return Row(place, with_names(list(_flattened(edge).items()), names))
+    return Row(place, with_names(list(flat.items()), names))
 
 
 def _flattened(record: Mapping[str, Any]) -> dict[str, Any]:
@@ -127,23 +143,3 @@ def _adjacent_edges(graph: Mapping[str, Any], ids: list[str]) -> Iterator[dict[s
             if graph.get("directed") or str(target) not in done:  # else both ends list the edge
                 yield neighbour | {"source": source, "target": target}
         done.add(source)
-
-
-def _apoc_rows(values: Iterator[Value], findings: Findings) -> Iterator[Row]:
-    nodes: Nodes = {}
-    edges = []
-    for found in values:
-        record = typed(found.value, dict, _place(found))
-        properties = member(record, "properties", dict)
-        if record.get("type") == "node":
-            nodes[str(record.get("id"))] = properties
-            continue
-        edge = properties | {"relation": record.get("label")}
-        for key, field in (("start", "subject"), ("end", "object")):
-            node = member(record, key, dict)
-            nodes.setdefault(str(node.get("id")), member(node, "properties", dict))
-            edge[field] = node.get("id")
-        edges.append((_place(found), list(edge.items())))
-    names = node_names(nodes, findings)
-    for place, pairs in edges:
-        yield Row(place, with_names(pairs, names))

@@ -1,32 +1,33 @@
-"""Edge tables: CSV and TSV with a header, or triples without one."""
+"""Edge tables: CSV and TSV with a header, or edge lists without one."""
 
 from __future__ import annotations
 
 import csv
 import re
-from collections.abc import Iterator
+from collections import Counter
+from collections.abc import Iterable, Iterator
 from itertools import islice, zip_longest
 from typing import Final, Literal, NamedTuple
 
 from hive.errors import ConfigError
 from hive.importers.edges.columns import (
     FIELDS_HINT,
-    REQUIRED,
     Findings,
     Row,
+    edge_pairs,
     end_names,
     has_own_names,
-    is_end_name,
 )
+from hive.importers.edges.headerless import infer_columns, parse_attributes, split_attributes
 from hive.importers.edges.nodes import Nodes, node_names, with_names
 from hive.importers.text import lines_with_ends
 
 HEADER_LINE_MAX: Final = 20
 """A table's header may follow a few title lines."""
 _SAMPLE_LINE_COUNT: Final = 1_000
-_TRIPLE_SHARE_MIN: Final = 0.75
+_REGULAR_SHARE_MIN: Final = 0.75
 _DELIMITERS: Final = "\t|;,"
-_NUMBER: Final = re.compile(r"[-+\d.,:/ ]+")
+_COMMENT: Final = re.compile(r"(?:#+|%+)(?: |\s*$)")
 _QUOTE_HINT: Final = "put double quotes around a value that contains the delimiter"
 
 
@@ -38,9 +39,14 @@ class Layout(NamedTuple):
 
 
 def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
-    layout = find_header(text) or _triples(name, text)
+    layout = find_header(text) or _inferred_layout(name, text)
     if not layout.header_line:
-        findings.notes.add("The file has no header: every line is a subject, relation and object.")
+        findings.notes.add(
+            f"The file has no header, so every line is read as: {', '.join(layout.columns)}. "
+            "If that is wrong, add a header."
+        )
+        if len(layout.columns) == 2:
+            return _pair_rows(text, layout)
     found = _rows(name, text, layout)
     if {"_id", "_start", "_end"}.issubset(layout.columns):
         return _without_node_rows(found, findings)
@@ -65,36 +71,75 @@ def find_header(text: str) -> Layout | None:
     return None
 
 
-def _triples(name: str, text: str) -> Layout:
+def _inferred_layout(name: str, text: str) -> Layout:
     sample = islice(lines_with_ends(text), _SAMPLE_LINE_COUNT)
-    lines = [line for line in sample if line.strip(f"{_DELIMITERS} \r\n") and line[:2] != "# "]
-    for delimiter in _DELIMITERS:
-        split = (_cells(line.rstrip(f"{delimiter}\r\n"), delimiter) for line in lines)
-        triples = [cells for cells in split if len(cells) == 3]
-        if triples and len(triples) >= _TRIPLE_SHARE_MIN * len(lines) and _are_facts(triples):
-            return Layout(0, delimiter, list(REQUIRED))
+    lines = {
+        number: line
+        for number, line in enumerate(sample, 1)
+        if line.strip(f"{_DELIMITERS} \r\n") and not _COMMENT.match(line)
+    }
+    candidates = [
+        (delimiter, _regular_rows(lines.values(), delimiter)) for delimiter in _DELIMITERS
+    ]
+    # A name may contain another delimiter, so triples have priority.
+    candidates.sort(key=lambda candidate: not any(len(row) == 3 for row in candidate[1]))
+    for delimiter, found in candidates:
+        if columns := infer_columns(found, is_spaced=False):
+            return Layout(0, delimiter, columns)
+    is_delimited = any(found for _, found in candidates)
+    found = [] if is_delimited else _regular_rows(lines.values(), " ")
+    if found and end_names(tuple(header := _cells(lines[min(lines)].strip(), " "))):
+        return Layout(min(lines), " ", header)
+    # One line of a few words is more likely a message, such as "Not Found" from a failed download.
+    is_list = len(found) > 1 or any(split_attributes(line, " ")[1] for line in lines.values())
+    if is_list and (columns := infer_columns(found, is_spaced=True)):
+        return Layout(0, " ", columns)
     raise ConfigError(
         f"{name}, line 1: no header with subject, relation and object was found, "
-        "and the lines are not such triples",
+        "and the lines are neither such triples nor pairs of names",
         hint=FIELDS_HINT,
     )
 
 
-def _are_facts(triples: list[list[str]]) -> bool:
-    """Rules out an unknown header, and a middle column of numbers or of entities."""
-    first = triples[0][0].strip().lower()
-    if is_end_name(first) or first in ("id", "name") or first.endswith(":id"):
-        return False
-    if 2 * sum(bool(_NUMBER.fullmatch(cells[1])) for cells in triples) >= len(triples):
-        return False
-    relations = {cells[1] for cells in triples}
-    objects = {cells[2] for cells in triples}
-    return len(relations) <= max(HEADER_LINE_MAX, 2 * len(objects))
+def _regular_rows(lines: Iterable[str], delimiter: str) -> list[list[str]]:
+    """The rows of the usual width, or none if too few have it. Empty last columns are dropped."""
+    split = [_cells(_without_attributes(line), delimiter) for line in lines]
+    for width, count in Counter(map(len, split)).most_common(1):
+        if width > 1 and count >= _REGULAR_SHARE_MIN * len(split):
+            regular = [cells for cells in split if len(cells) == width]
+            while width and not any(cells[width - 1] for cells in regular):
+                width -= 1
+            return [cells[:width] for cells in regular]
+    return []
+
+
+def _without_attributes(line: str) -> str:
+    """The commas among networkx's attributes are no delimiters, whichever one precedes them."""
+    for separator in f"{_DELIMITERS} ":
+        line, _ = split_attributes(line, separator)
+    return line.strip(" \r\n")
 
 
 def _cells(line: str, delimiter: str) -> list[str]:
     start = line[: csv.field_size_limit()]
     return next(csv.reader([start], delimiter=delimiter, skipinitialspace=True))
+
+
+def _pair_rows(text: str, layout: Layout) -> Iterator[Row]:
+    """Each line has two names, and perhaps networkx's dictionary of attributes."""
+    for number, line in enumerate(lines_with_ends(text), 1):
+        ends, attributes = split_attributes(line, layout.delimiter)
+        cells = _cells(ends.strip(" \r\n"), layout.delimiter)
+        if _COMMENT.match(line) or not "".join(cells).strip():
+            continue
+        place = f"line {number}"
+        if not attributes or len(cells) != 2:
+            yield _row(place, layout.columns, cells)
+            continue
+        try:
+            yield Row(place, edge_pairs(cells[0], cells[1], parse_attributes(attributes)))
+        except ConfigError as error:
+            yield Row(place, error)
 
 
 def _rows(name: str, text: str, layout: Layout) -> Iterator[Row]:
@@ -111,7 +156,7 @@ def _rows(name: str, text: str, layout: Layout) -> Iterator[Row]:
         for cells in reader:
             if is_unquoted:
                 cells = [_unquoted(cell) for cell in cells]
-            is_comment = (len(cells) == 1 or not offset) and "".join(cells).startswith("# ")
+            is_comment = (len(cells) == 1 or not offset) and _COMMENT.match(delimiter.join(cells))
             if "".join(cells).strip() and cells != header and not is_comment:
                 yield _row(place, header, cells)
             place = f"line {offset + reader.line_num + 1}"
