@@ -12,8 +12,9 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from itertools import chain, islice
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
@@ -66,6 +67,8 @@ class Query(NamedTuple, Generic[T]):
     """Its name in cursors, which must never change. The default is the function's name."""
     summarise: Callable[[Graph, Page[T]], Summary] | None = None
     """A function of `hive.graph.summaries`, for the first page."""
+    inner_names: Callable[[T], Iterable[str]] | None = None
+    """The names in an item from which the query continues."""
 
 
 def cursor_name(query: Query[T], scope: Scope) -> bytes:
@@ -112,6 +115,13 @@ class Pager:
         if query.summarise and not cursor:
             page = page._replace(summary=query.summarise(new_graph(), page))
         names = suggestions(new_graph(), query.names, is_empty=not page.items)
+        if query.inner_names and scope.as_of_ms is not None:
+            inner = dict.fromkeys(chain.from_iterable(map(query.inner_names, page.items)))
+            suggested = {variant.name for variant in names}
+            uncrossed = new_graph().uncrossed(list(inner))
+            further = (variant for variant in uncrossed if variant.name not in suggested)
+            with suppress(WorkLimitReached):  # suggestions are only advice
+                names = tuple(islice(chain(names, further), SUGGESTION_COUNT_MAX))
         return page._replace(suggestions=names)
 
     def _page(self, graph: Graph, query: Query[T], count: int, cursor: str | None) -> Page[T]:

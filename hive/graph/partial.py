@@ -17,8 +17,8 @@ from hive.graph.deltas import Deltas, FetchedDeltas
 from hive.graph.index import GraphIndex
 from hive.graph.model import Link, Origin, Scope
 from hive.graph.paging import Page, Pager, Query
-from hive.graph.view import End, Naming, View, WorkLimitReached
-from hive.graph.words import ID
+from hive.graph.view import End, NameUse, Naming, View, WorkLimitReached
+from hive.graph.words import ID, folded, key_of, plain_spelling
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version
@@ -57,7 +57,7 @@ def _read(view: View, what: str, name: str) -> Iterator[bytes]:
         yield from view.naming_ids(name)
         return
     if what == "spelling":
-        yield from (id for _, id, _ in view.spellings(name))
+        yield from (id for _, id, _ in (*view.spellings(name), *view.case_variants(name)))
         return
     if what == "versions":
         yield from (each.id for each in reversed(view.versions(name)))
@@ -93,6 +93,11 @@ class _RecordingView(View):
         if not ID.fullmatch(name):
             self._lookups["spelling", name] = None
         return super().spellings(name)
+
+    def case_variants(self, name: str) -> list[NameUse]:
+        if not ID.fullmatch(name):
+            self._lookups["spelling", name] = None
+        return super().case_variants(name)
 
     def versions(self, name: str) -> list[Version]:
         if ID.fullmatch(name):
@@ -134,16 +139,31 @@ class PartialGraph:
         return lookup not in self._fetched
 
     def sources(self, names: Iterable[str]) -> dict[str, set[str]]:
-        """For each name, the namespaces of the fetched statements that mention it."""
+        """For each name, the namespaces of the fetched statements that mention it.
+
+        Other cases and accents count too: asking for one would disclose a private name.
+        """
         spaces, db = list(self.index.spaces), self.index.db
         sql = """SELECT space FROM links WHERE subject = :name OR object = :name
             UNION SELECT space FROM names WHERE name = :name OR entity = :name
             UNION SELECT space FROM marks WHERE target = :name"""
-        found = {name: {spaces[n] for (n,) in db.execute(sql, {"name": name})} for name in names}
+        found = {
+            name: {
+                spaces[number]
+                for variant in self._with_case_variants(name)
+                for (number,) in db.execute(sql, {"name": variant})
+            }
+            for name in names
+        }
         for name in filter(ID.fullmatch, found):
             if family := self.index.versions.family_of(bytes.fromhex(name)):
                 found[name].add(self.index.versions.owner(family)[0])
         return found
+
+    def _with_case_variants(self, name: str) -> list[str]:
+        sql = "SELECT DISTINCT name FROM spellings WHERE key = ? AND name != ?"
+        rows = self.index.db.execute(sql, (key_of(plain_spelling(name)), name))
+        return [name, *(other for (other,) in rows if folded(other) == folded(name))]
 
     def run(
         self, scope: Scope, query: Query[T], count: int, cursor: str | None

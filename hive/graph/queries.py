@@ -2,14 +2,17 @@
 
 Each query is a generator whose order depends only on the deltas in scope, so a page costs what it
 returns and is the same on every node. A generator raises `WorkLimitReached` when it must stop.
+
+Between two links, a traversal or path also *crosses* to names that differ only in case or accents.
+An as-of query does not, because its digest must be the same in every release.
 """
 
 from __future__ import annotations
 
 import heapq
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from itertools import groupby
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from itertools import chain, groupby
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.graph.entities import Entities
@@ -66,6 +69,7 @@ class Graph:
         self.view = view
         self.entities = Entities(view)
         self._followed: dict[str, dict[str, str]] = {}
+        self._case_variants: dict[str, list[str]] = {}
 
     def variants(self, name: str) -> list[Variant]:
         """The other spellings of a name, and the aliases that any organisation has for them."""
@@ -121,6 +125,16 @@ class Graph:
         with_one = closest(distant, answered | {origin.org for *_, origin in with_all})
         return with_all + in_turns(with_one, lambda use: use[2].org)[:DISTANT_NAME_COUNT_MAX]
 
+    def uncrossed(self, names: Sequence[str]) -> Iterator[Variant]:
+        """The spellings of these names at which only an as-of query does not continue."""
+        known = set(names)
+        for name in names:
+            for other, _, origin in self.view.case_variants(name):
+                if other not in known and other not in self.followed(name):
+                    known.add(other)
+                    via = "spelling" if spelling(other) == spelling(name) else "similar"
+                    yield Variant(other, via, origin.org, origin.org_name)
+
     def followed(self, name: str) -> dict[str, str]:
         """The names whose links count as this name's in every organisation, each with why."""
         if name not in self._followed:
@@ -146,10 +160,13 @@ class Graph:
         """`traverse`, with the way in which each link was followed."""
         frontier = [start]
         visited = {start}
+        expanded: set[str] = set()
         returned: set[bytes] = set()
         for distance in range(1, depth + 1):
             following = []
-            for step in self._steps(frontier, direction):
+            crossed = self._crossed(frontier if distance > 1 else (), expanded)
+            expanded.update(frontier)
+            for step in chain(self._steps(frontier, direction), self._across(crossed, direction)):
                 if step.link.id not in returned:
                     returned.add(step.link.id)
                     yield step, distance
@@ -190,28 +207,32 @@ class Graph:
                 if target in also:
                     yield (*path[:-1], *_marked(path[-1:], also[target]))
                 return
+            crossed = list(self._crossed(names, visited | {target})) if path else []
             steps: Iterable[Step]
             if left < len(toward):
                 steps = (
                     step._replace(link=step.link._replace(via=via or step.link.via))
-                    for name, via in also.items()
+                    for name, via in (also | dict.fromkeys(crossed, "spelling")).items()
                     for step in toward[left].get(name, ())
                 )
             else:
-                steps = self._steps(names, direction)
+                steps = chain(self._steps(names, direction), self._across(crossed, direction))
             taken: set[tuple[bytes, str, str]] = set()
             for step in steps:
                 self.view.charge()
                 reached = self._reached(step)
-                if (key := (step.link.id, *step[1:])) not in taken and visited.isdisjoint(reached):
+                key = step.link.id, step.near, step.far
+                is_loop = step.near in crossed and step.near in reached
+                if visited.isdisjoint(reached) and not is_loop and key not in taken:
                     taken.add(key)
-                    further = visited.union(reached, also)
+                    further = visited.union(reached, also, {step.near}.intersection(crossed))
                     yield from extend((*path, step.link), reached, further, left - 1)
 
         for length in range(1, depth + 1):
             if length // 2 == len(toward):
                 level: dict[str, list[Step]] = defaultdict(list)
-                for back in self._steps(toward[-1], _REVERSED[direction]):
+                ends = [*toward[-1], *self._crossed(toward[-1] if len(toward) > 1 else (), ())]
+                for back in self._steps(ends, _REVERSED[direction]):
                     for name in self._reached(back):
                         level[name].append(Step(back.link, back.far, back.near))
                 if not level:
@@ -298,6 +319,24 @@ class Graph:
                 for end in _NEAR_ENDS[direction]:
                     for link in _marked(self.view.links_at(end, name, org), via):
                         yield Step(link, name, link.object if end == "subject" else link.subject)
+
+    def _crossed(self, names: Iterable[str], excluded: Container[str]) -> Iterator[str]:
+        """The further names at which a chain continues that has reached these."""
+        if self.view.scope.as_of_ms is not None:
+            return
+        seen = set()
+        for name in names:
+            if name not in self._case_variants:
+                uses = self.view.case_variants(name)
+                self._case_variants[name] = [other for other, _, _ in uses]
+            for other in self._case_variants[name]:
+                if not (other in seen or other in excluded or other in self.followed(name)):
+                    seen.add(other)
+                    yield other
+
+    def _across(self, crossed: Iterable[str], direction: Direction) -> Iterator[Step]:
+        for step in self._steps(crossed, direction):
+            yield step._replace(link=step.link._replace(via="spelling"))
 
     def _spellings(self, name: str) -> Iterator[tuple[str, str | None, str]]:
         """The name in every organisation's links, each alias in its own, and what is followed."""

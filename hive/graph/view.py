@@ -22,7 +22,7 @@ from hive.graph.index import GraphIndex
 from hive.graph.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Link, Origin, Scope
-from hive.graph.words import ID, key_of, plain_spelling, spelling
+from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
 from hive.wire.ids import DeltaId
@@ -365,6 +365,18 @@ class View:
     def accented(self, name: str) -> list[NameUse]:
         """Like `spellings`, for the names that also differ in accents."""
         return self._spelled_like(name, lambda other: spelling(other) != spelling(name))
+
+    def case_variants(self, name: str) -> list[NameUse]:
+        """The names that differ from this one only in case or accents, sorted."""
+        if not self.may_have_variants(name):
+            return []
+        return self._spelled_like(name, lambda other: folded(other) == folded(name))
+
+    def may_have_variants(self, name: str) -> bool:
+        """A quick test for other spellings, in or out of scope."""
+        self.note_work()
+        sql = "SELECT 1 FROM spellings WHERE key = ? AND name != ? LIMIT 1"
+        return bool(self._index.db.execute(sql, (key_of(plain_spelling(name)), name)).fetchall())
 
     def _spelled_like(self, name: str, is_wanted: Callable[[str], bool]) -> list[NameUse]:
         plain = plain_spelling(name)

@@ -42,8 +42,8 @@ _STOP_WORDS: Final = frozenset(_STOP_TEXT.split())
 
 def spelling(name: str) -> str:
     """What names have in common that differ only in case, spaces, hyphens or underscores."""
-    folded = unicodedata.normalize("NFKC", name).casefold()
-    return _SPACING.sub(_space_between_digits, folded)
+    caseless = unicodedata.normalize("NFKC", name).casefold()
+    return _SPACING.sub(_space_between_digits, caseless)
 
 
 @lru_cache(maxsize=16_384)
@@ -51,7 +51,16 @@ def plain_spelling(name: str) -> str:
     """`spelling` without accents."""
     if name.isascii():
         return spelling(name)
-    return _ACCENT.sub("", unicodedata.normalize("NFKD", spelling(name))).translate(_PLAIN_LETTERS)
+    return _without_accents(spelling(name))
+
+
+def folded(name: str) -> str:
+    """What names have in common that differ only in case or accents."""
+    return _without_accents(unicodedata.normalize("NFKC", name).casefold())
+
+
+def _without_accents(text: str) -> str:
+    return _ACCENT.sub("", unicodedata.normalize("NFKD", text)).translate(_PLAIN_LETTERS)
 
 
 @lru_cache(maxsize=1_024)

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from hive.errors import ConfigError, StateError
-from hive.graph import results
+from hive.graph import partial, results
 from hive.graph.index import GraphIndex
 from hive.graph.model import Scope, format_time
 from hive.graph.paging import Pager, Query
@@ -203,3 +203,43 @@ def test_scrubbing_leaves_no_erased_text_in_any_file(index, tmp_path):
     assert b"kept" in content
     assert b"secret" not in content
     assert len(whole(index, EVERYTHING).items) == 333
+
+
+CHAIN = [("a", "Bé"), ("be", "c"), ("C", "d"), ("d", "e"), ("E", "f")]
+
+
+@pytest.mark.parametrize("length", range(2, 6))
+def test_a_chain_crosses_case_and_accents_and_shows_it(index, length):
+    feed(index, [link(*ends) for ends in (*CHAIN, ("b-e", "x"), ("A", "y"))])
+    feed(index, [link("BE", "z", 1, "acme", "secret")])
+    walked = whole(index, Query(results.neighbourhood, ("a", length, "out"))).items
+    (path,) = whole(index, Query(results.paths, ("a", CHAIN[length - 1][1], 6, "both"))).items
+    marks = [None, "spelling", "spelling", None, "spelling"]
+    for links in (walked, path["links"]):
+        assert [(found["subject"], found["object"]) for found in links] == CHAIN[:length]
+        assert [found.get("via") for found in links] == marks[:length]
+
+
+def test_an_as_of_digest_does_not_depend_on_other_spellings(index):
+    then = replace(COMMONS, as_of_ms=9)
+    feed(index, [link("a", "B")])
+    before = whole(index, around("a", 2), then)
+    feed(index, [link("b", "c")])
+    assert whole(index, around("a", 2), then) == before
+
+
+def test_a_path_may_link_two_spellings(index):
+    feed(index, [link("a", "b"), link("b", "B"), link("B", "B"), link("B", "c")])
+    for target, lengths in (("B", [2]), ("c", [2, 3])):
+        paths = whole(index, Query(results.paths, ("a", target, 5, "both"))).items
+        assert [path["length"] for path in paths] == lengths
+
+
+def test_holders_supply_other_spellings_which_are_as_private_as_the_name_reached(index):
+    made = [link("a", "Bé", 1, "acme", "secret"), link("be", "c")]
+    feed(index, made)
+    assert partial.statements(index, COMMONS, [("spelling", "Bé")], 9) == ([made[1].id], False)
+    with closing(partial.PartialGraph()) as fetched:
+        feed(fetched.index, made)
+        assert ("spelling", "Bé") in fetched.run(COMMONS, around("a", 2), 9, None)[1]
+        assert fetched.sources(["be"]) == {"be": {"commons", "secret"}}

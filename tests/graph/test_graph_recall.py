@@ -96,6 +96,17 @@ def test_two_spellings_of_a_relation_state_one_fact(graph):
     assert [len(links) for links in graph.choose("Where does Odile work?").facts] == [2]
 
 
+@pytest.mark.parametrize("org", ["acme", "bell"])
+@pytest.mark.parametrize("spelling", ["kestrel", "KÉSTREL"])
+def test_a_chain_crosses_case_and_accents(graph, org, spelling):
+    question = "Where is the employer of Odile based?"
+    graph.link(WORKS)
+    graph.link(f"{spelling},based_in,Ghent", "Kestrels,based_in,Hull", org=org)
+    graph.link("kesTrel,based_in,York", namespace="secret")
+    assert {*graph.recall(question)} == {WORKS, f"{spelling},based_in,Ghent"}
+    assert [key[0] for key in graph.choose(question).via_spelling] == [spelling]
+
+
 def test_two_hubs_meet_in_their_common_neighbour(graph):
     chain = ["Ann,position,Defender", "Ann,plays_for,Ghent"]
     graph.link(*chain, *many("d{},position,Defender", 600), *many("g{},plays_for,Ghent"))

@@ -10,7 +10,7 @@ from hive.graph.evidence import EvidenceReader, LinkEvidence
 from hive.graph.index import Lane
 from hive.graph.marks import Mark, in_turns
 from hive.graph.model import Link
-from hive.graph.recall.lookups import LinkFilter, Lookups
+from hive.graph.recall.lookups import LinkFilter, Lookups, fact_key
 from hive.graph.recall.question import Question
 from hive.graph.recall.selection import choose_links
 from hive.graph.results import link_view
@@ -62,6 +62,9 @@ def read_links(
     if not asked.folds:
         facts = [links[:1] for links in facts] + [[link] for links in facts for link in links[1:]]
     views = [_fact_view(lookups, links, own_org) for links in facts[: request.limit]]
+    for shown, links in zip(views, facts, strict=False):
+        if fact_key(links[0]) in chosen.via_spelling:
+            shown["via"] = "spelling"
     duplicates = {
         link["id"]: [other["id"] for other in link.get("also_stated_by", ())] for link in views
     }

@@ -18,7 +18,7 @@ from hive.graph.index import Lane
 from hive.graph.marks import MarkKind
 from hive.graph.model import OPEN_END, Link
 from hive.graph.view import End, View, WorkLimitReached, skip_scan
-from hive.graph.words import plain_spelling
+from hive.graph.words import folded, name_terms, plain_spelling
 
 SCAN_COUNT_MAX: Final = 512
 """Rows examined among a group's open links, those that end later, and those that have ended."""
@@ -126,6 +126,27 @@ class Lookups:
         distinct = list(dict.fromkeys(names))
         self.limit_count += len(distinct) > ALIAS_COUNT_MAX
         return distinct[:ALIAS_COUNT_MAX]
+
+    def case_variants(self, names: Sequence[str]) -> dict[str, list[str]]:
+        """For each organisation, its names that differ from these only in case or accents."""
+        varied = list(filter(self._view.may_have_variants, names))
+        if not varied:
+            return {}
+        wanted = set(map(folded, varied))
+        found = self.names(sorted({key for name in varied for key in name_terms(name)[:1]}))
+        return {
+            org: sorted(name for name in found[org].difference(names) if folded(name) in wanted)
+            for org in sorted(found)
+        }
+
+    def is_other_spelling(self, org: str, reached: str, group: Group) -> bool:
+        """Whether only `case_variants` leads from a name in one link to the next link's group."""
+        if reached == group.name:
+            return False
+        before = set(self.aliases(org, reached))
+        after = self.aliases(group.lane.org, group.name)
+        is_alike = not set(map(folded, before)).isdisjoint(map(folded, after))
+        return is_alike and before.isdisjoint(after)
 
     def naming_ids(self, link: Link) -> list[bytes]:
         """The statements that give other names to a link's ends."""

@@ -3,7 +3,8 @@
 A path starts at an entity that the question names, and follows up to three links in either
 direction. Its score is the number of the question's words that its names and relations match, less
 a cost for each step after the first. A step costs less while the question has unexplained words,
-and more if it passes through a hub or takes the words out of order.
+and more if it passes through a hub or takes the words out of order. Two links also meet at names
+that differ only in case or accents.
 
 Paths with the same start and relations are answers to the same *reading* of the question. Each
 further answer is worth less, and so is each further reading with the same first step. The best
@@ -256,12 +257,16 @@ class PathSearch:
         if path.links:
             last = path.links[-1]
             names = self._lookups.aliases(last.origin.org, path.groups[-1].far_end(last))
+            variants = self._lookups.case_variants(names)
             orgs = path.orgs[-1:]
             if any(link.origin.org in orgs for link in path.links):  # else the rest are done
                 orgs = path.orgs
-                for other in self._lookups.other_orgs(names, orgs):
+                for other in self._lookups.other_orgs([*chain(names, *variants.values())], orgs):
                     self._push(path._replace(orgs=(*orgs, other)), 0)
-            groups = (self._lookups.groups(org, names, self._question.stems) for org in orgs)
+            groups = (
+                self._lookups.groups(org, [*names, *variants.get(org, ())], self._question.stems)
+                for org in orgs
+            )
             steps = [self._step(path, group) for group in chain(*groups)]
         else:
             steps = self._first_steps(path)

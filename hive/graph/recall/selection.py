@@ -8,7 +8,7 @@ by attaching links to its facts.
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
 from hive.graph.model import Link
@@ -28,6 +28,8 @@ class ChosenLinks(NamedTuple):
     unfinished: list[Group]
     """The groups of which only some facts were chosen."""
     is_truncated: bool
+    via_spelling: frozenset[FactKey] = frozenset()
+    """The facts that a path reached through a name in another case or with other accents."""
 
 
 class _Candidate(NamedTuple):
@@ -69,7 +71,16 @@ def choose_links(
         or lookups.limit_count > 0
     )
     facts = [lookups.statements(link) for link in links.values()]
-    return ChosenLinks(facts, unfinished, is_truncated)
+    via_spelling = frozenset(key for path in taken for key in _via_spelling(lookups, path))
+    return ChosenLinks(facts, unfinished, is_truncated, via_spelling)
+
+
+def _via_spelling(lookups: Lookups, path: _Candidate) -> Iterator[FactKey]:
+    for position in range(1, len(path.groups)):
+        previous = path.links[position - 1]
+        reached = path.groups[position - 1].far_end(previous)
+        if lookups.is_other_spelling(previous.origin.org, reached, path.groups[position]):
+            yield fact_key(path.links[position])
 
 
 def _candidate(search: PathSearch, ranked: Ranked) -> _Candidate:
