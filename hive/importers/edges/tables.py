@@ -45,7 +45,8 @@ def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
             f"The file has no header, so every line is read as: {', '.join(layout.columns)}. "
             "If that is wrong, add a header."
         )
-        if len(layout.columns) == 2:
+        attributes = (split_attributes(line, layout.delimiter)[1] for line in lines_with_ends(text))
+        if len(layout.columns) == 2 and any(attributes):
             return _pair_rows(text, layout)
     found = _rows(name, text, layout)
     if {"_id", "_start", "_end"}.issubset(layout.columns):
