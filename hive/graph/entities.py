@@ -36,6 +36,13 @@ class Entities:
             self._references[name] = found
         return self._references[name]
 
+    def is_split(self, org: str, name: str) -> bool:
+        """Whether the organisation has split the name off, and not merged it again."""
+        if self.references(name).get(org, name) is not None:
+            return False
+        namings = self._view.namings(name)
+        return any(entity is None and origin.org == org for entity, _, origin in namings)
+
     def canonical(self, org: str, name: str) -> str:
         if self.references(name).get(org) is None:
             return name

@@ -327,8 +327,11 @@ class Graph:
         seen = set()
         for name in names:
             if name not in self._case_variants:
-                uses = self.view.case_variants(name)
-                self._case_variants[name] = [other for other, _, _ in uses]
+                self._case_variants[name] = [
+                    other
+                    for other, _, origin in self.view.case_variants(name)
+                    if not any(self.entities.is_split(origin.org, end) for end in (name, other))
+                ]
             for other in self._case_variants[name]:
                 if not (other in seen or other in excluded or other in self.followed(name)):
                     seen.add(other)

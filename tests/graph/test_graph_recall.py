@@ -107,6 +107,13 @@ def test_a_chain_crosses_case_and_accents(graph, org, spelling):
     assert [key[0] for key in graph.choose(question).via_spelling] == [spelling]
 
 
+@pytest.mark.parametrize(("org", "count"), [("acme", 1), ("bell", 2)])
+def test_only_its_own_split_keeps_an_organisations_spellings_apart(graph, org, count):
+    graph.link(WORKS, "kestrel,based_in,Ghent")
+    graph.write([EntityBody(ZERO, "split", "Kestrel", ("kestrel",))], org=org)
+    assert len(graph.recall("Where is the employer of Odile based?")) == count
+
+
 def test_two_hubs_meet_in_their_common_neighbour(graph):
     chain = ["Ann,position,Defender", "Ann,plays_for,Ghent"]
     graph.link(*chain, *many("d{},position,Defender", 600), *many("g{},plays_for,Ghent"))

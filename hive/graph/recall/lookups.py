@@ -135,9 +135,20 @@ class Lookups:
         wanted = set(map(folded, varied))
         found = self.names(sorted({key for name in varied for key in name_terms(name)[:1]}))
         return {
-            org: sorted(name for name in found[org].difference(names) if folded(name) in wanted)
+            org: [
+                name
+                for name in sorted(found[org].difference(names))
+                if folded(name) in wanted and not self._is_any_split(org, [name, *varied])
+            ]
             for org in sorted(found)
         }
+
+    def _is_any_split(self, org: str, names: Sequence[str]) -> bool:
+        try:
+            return any(self._entities_of(org).is_split(org, name) for name in names)
+        except WorkLimitReached:
+            self.limit_count += 1
+            return True
 
     def is_other_spelling(self, org: str, reached: str, group: Group) -> bool:
         """Whether only `case_variants` leads from a name in one link to the next link's group."""
@@ -161,11 +172,14 @@ class Lookups:
             self.limit_count += 1
             return []
 
-    def canonical(self, org: str, name: str) -> str:
+    def _entities_of(self, org: str) -> Entities:
         if org not in self._entities:
             self._entities[org] = Entities(self._view.with_names_of(org, ALIAS_STEP_COUNT_MAX))
+        return self._entities[org]
+
+    def canonical(self, org: str, name: str) -> str:
         try:
-            return self._entities[org].canonical(org, name)
+            return self._entities_of(org).canonical(org, name)
         except WorkLimitReached:
             self.limit_count += 1
             return name
