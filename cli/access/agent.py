@@ -192,15 +192,19 @@ def issue_many(
     "--limit", type=click.IntRange(1, BATCH_COUNT), help="Agents on one page.  [default: 1000]"
 )
 def list_(session: Session, **options: Any) -> None:
-    """List this node's agents by name, with their rights, assertions and last use."""
+    """List this node's agents by name, with their rights, assertions and last use.
+
+    An issuer's node then lists the agents on the organisation's other nodes.
+    """
     given = {name: value for name, value in options.items() if value}
     found = session.call("agents", **given)
-    session.emit(found, _shown(found["agents"]))
+    listed = [*found["agents"], *found.get("other_agents", ())]
+    session.emit(found, _shown(listed))
     if found.get("next"):
         session.say(f"There are more. Continue with --after {found['next']}.")
-    elif not found["agents"] and given:
+    elif not listed and given:
         session.say("No agent matches.")
-    elif not found["agents"]:
+    elif not listed:
         session.say("No agents yet. Run `hive doctor` to see how to add one.")
 
 
@@ -254,6 +258,8 @@ def _shown(agents: list[dict[str, Any]]) -> str:
             for right in each["capabilities"]
         )
         used = f"used {moment(ms)}" if (ms := each.get("last_use_ms")) else "no recorded use"
+        if each.get("key") == "elsewhere":
+            used = f"on {each['node'] or 'another node'}"
         rows.append((each["name"], each["inception"][:12], _state(each), used, rights))
     return table(rows)
 
@@ -264,6 +270,8 @@ def _state(agent: dict[str, Any]) -> str:
         return f"valid until {expiry}"
     if agent.get("revoked"):
         return "not valid, revoked"
+    if agent.get("key") == "elsewhere":
+        return "not revoked"
     return (
         "idle, renewed on use"
         if agent.get("key") in ("derived", "client")

@@ -36,6 +36,7 @@ def create(session: Session, **options: Any) -> None:
     """
     made = session.call("token_create", **options)
     session.emit(made, made["token"])
+    session.warn(made)
     if not session.is_json:
         session.say(f"Created token {made['id']} for {made['agent']}. It will not be shown again.")
 
@@ -67,10 +68,12 @@ def list_(session: Session, agent: str | None = None, offset: int | None = None)
 def revoke(session: Session, id: str) -> None:
     """Revoke a token immediately.
 
-    ID is the id that `hive token list` shows, or the token itself.
+    ID is the id that `hive token list` shows, or the token itself. It also ends on the full
+    standbys, and a warning names those that were not reached.
     """
     done = session.call("token_revoke", id=id)
     session.emit(done, f"Revoked token {done['id']} of {done['agent']}.")
+    session.warn(done)
 
 
 @command("task", example="hive token task nightly-42 --prefix acme/reports --expires-in 10m")

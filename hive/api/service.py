@@ -21,7 +21,6 @@ from hive.api.calls.operation import Operation
 from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.strict_interest import interest_notice
-from hive.api.calls.tokens import token_hash
 from hive.api.calls.visibility import await_writes
 from hive.api.durability import acknowledge, conclude_write, require_still_allowed
 from hive.api.memories.scoping import alias_warnings, resolve_aliases, resolve_scope
@@ -39,6 +38,7 @@ from hive.node import clocks
 from hive.node.concurrency import turns
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
+from hive.node.credentials.tokens import token_hash
 from hive.node.network import first_catch_up
 from hive.node.node import Node
 from hive.node.presentation.views import View
@@ -84,15 +84,16 @@ class Api:
 
     async def sign_in(self, token: str) -> Caller:
         """Like `authenticate`, but also accepts a workload's JWT, which may create its agent."""
+        await self.node.standbys.settled()
         if token.count(".") != 2:
             return self.authenticate(token)
         found = await self.node.workloads.authenticate(token.strip())
         return Caller(found.agent, expires_at_ms=found.expires_at_ms, rule=found.rule)
 
     def _task_caller(self, token: str) -> Caller:
-        claims = self._shared.task_tokens.open(token)
+        claims, signer = self._shared.task_tokens.open(token)
         agent = Inception(bytes.fromhex(claims.agent))
-        scope = TaskScope(claims.task, claims.prefix, claims.actions)
+        scope = TaskScope(claims.task, claims.prefix, claims.actions, signer)
         caller = Caller(agent, claims.parent_hash, claims.expires_at_ms, claims.rule, scope)
         self._shared.require_valid(self.node, caller, clocks.read().wall_us // 1_000)
         return caller
@@ -269,6 +270,8 @@ class Api:
         if found.destructive and isinstance(arguments, Mapping):
             require_unambiguous(arguments)  # first, because its hint also suits a float
         await validate(found, arguments)
+        if caller.token_hash or caller.rule:  # a standby may have revoked it in this node's absence
+            await self.node.standbys.settled()
         if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
             raise read_only.refusal()
         if verb == "signing_renew":

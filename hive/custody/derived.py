@@ -18,6 +18,8 @@ from hive.lazy_dataclass import dataclass
 from hive.trust.crypto.keys import Ed25519Key
 
 SEEDS: Final = "seeds"
+STANDBY_SEEDS: Final = "standby-seeds-"
+"""The prefix of the numbered entries with the seeds of the organisation's other standbys."""
 SHARED_SEED: Final = "workload-seed"
 """A seed that several nodes hold, so that they derive the same key for the same name."""
 
@@ -29,9 +31,11 @@ class DerivedKeys:
     seeds: Sequence[bytes]
     custody_class: str
     shared: Sequence[bytes] = ()
+    of_standbys: Sequence[bytes] = ()
+    """These give the keys of existing agents, and never a new one."""
 
     def __bool__(self) -> bool:
-        return bool(self.seeds or self.shared)
+        return bool(self.seeds or self.shared or self.of_standbys)
 
     def new(self, name: str, generation: int, *, is_shared: bool = False) -> HeldKey:
         """The key from the newest seed, or from the shared one."""
@@ -45,7 +49,8 @@ class DerivedKeys:
 
     def find(self, name: str, generation: int, key_digest: bytes) -> HeldKey | None:
         """The key with this digest, if any seed gives it."""
-        keys = (derive(seed, name, generation) for seed in (*self.seeds[::-1], *self.shared))
+        seeds = *self.seeds[::-1], *self.shared, *self.of_standbys
+        keys = (derive(seed, name, generation) for seed in seeds)
         key = next((key for key in keys if key.public.digest == key_digest), None)
         return HeldKey(key, self.custody_class) if key else None
 
@@ -53,6 +58,11 @@ class DerivedKeys:
         """The private keys with these digests, from `generation` on, to store in a key file."""
         found = (self.find(name, generation + at, each) for at, each in enumerate(key_digests))
         return [held.key.seed for held in found if held and isinstance(held.key, Ed25519Key)]
+
+
+def is_seed_list(name: str) -> bool:
+    """Whether a keyring entry lists seeds, and not one identity's keys."""
+    return name == SEEDS or name.startswith(STANDBY_SEEDS)
 
 
 def derive(seed: bytes, name: str, generation: int) -> Ed25519Key:

@@ -11,12 +11,13 @@ Any of these keys may be in a device instead. The file then holds a reference in
 
 from __future__ import annotations
 
+import itertools
 from collections.abc import Sequence
 from pathlib import Path
 from typing import TypeAlias
 
 from hive.custody import device
-from hive.custody.derived import SEEDS, SHARED_SEED, DerivedKeys
+from hive.custody.derived import SEEDS, SHARED_SEED, STANDBY_SEEDS, DerivedKeys, is_seed_list
 from hive.custody.device import DeviceSigner
 from hive.custody.folder import MARK, SUFFIX, is_keyring, key_files
 from hive.custody.keyfile import (
@@ -137,7 +138,29 @@ class FileKeyring:
         seeds, common = (
             [key for key in dict.fromkeys(keys) if isinstance(key, bytes)] for keys in (own, shared)
         )
-        return DerivedKeys(seeds, self.custody_class, common)
+        return DerivedKeys(seeds, self.custody_class, common, self._standby_seeds())
+
+    def _standby_seeds(self) -> list[bytes]:
+        names = (name for name in self.names() if name.startswith(STANDBY_SEEDS))
+        keys = dict.fromkeys(key for name in names for key in self._read(name).keys)
+        return [key for key in keys if isinstance(key, bytes)]
+
+    def add_standby_seed(self, seed: bytes) -> None:
+        """Stores another standby's seed durably, in the first such entry that has room."""
+        for number in itertools.count(1):
+            name = f"{STANDBY_SEEDS}{number}"
+            if not self._path(name).exists():
+                self.create(name, seed, seed)
+                return
+            if len((entry := self._read(name)).staged) < STAGED_COUNT_MAX:
+                self._replace(entry, (*entry.keys, seed))
+                return
+
+    def make_room_for_seed(self) -> None:
+        """If the list of own seeds is full, moves the oldest to those of the standbys."""
+        if len(seeds := self.derived().seeds) >= 2 + STAGED_COUNT_MAX:
+            self.add_standby_seed(seeds[0])
+            self._write(KeySeries.of(SEEDS, ED25519, seeds[1:]))
 
     def add_seed(self) -> None:
         """Appends a seed for derived keys, durably. Earlier seeds stay, for the keys they gave."""
@@ -168,7 +191,7 @@ class FileKeyring:
         return [
             {**device.describe(name, signer), "role": ("current", "next", "staged")[min(at, 2)]}
             for name in self.names()
-            if name != SEEDS
+            if not is_seed_list(name)
             for at, signer in enumerate(self.signers(name))
         ]
 

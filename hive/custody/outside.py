@@ -102,6 +102,12 @@ class OutsideKeys:
             )
         self._write(made)
 
+    def supplant(self, name: str, public: PublicKey, following: PublicKey) -> None:
+        """Like `keep`, but replaces any other key of this name."""
+        self._write(
+            OutsideKey(name=name, custody_class=SSH_AGENT, public=public, following=following)
+        )
+
     def promote(self, name: str, following: PublicKey) -> None:
         """The successor takes over and commits to another; nothing where it has done so."""
         entry = self.entry(name)

@@ -17,7 +17,6 @@ from hive.api.admin.moving import require_movable, survey_of
 from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.admin.revocations import revoke
 from hive.api.calls.call import OPERATOR, Call, SharedState, find_agent
-from hive.api.calls.tokens import TABLE_FILE, TokenTable
 from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError
@@ -34,6 +33,7 @@ from hive.moving.settings import moved_settings
 from hive.moving.switch import Switch
 from hive.node import config
 from hive.node.config import NodeConfig
+from hive.node.credentials.tokens import TABLE_FILE, TokenTable
 from hive.node.home import ORIGINALS, Home
 from hive.node.identity.records import compact
 from hive.node.inventory.items import Move
@@ -261,6 +261,8 @@ async def _copy_tokens(old: Path, new: Path, agents: Mapping[str, str], plan: Pl
         each["inception"] = agents[each["inception"]]
     if tokens:
         await TokenTable(new).add(*tokens)
+    if revoked := list(TokenTable(old).revoked()):  # a standby that moves later may have them
+        await TokenTable(new).revoke(revoked)
 
 
 def _keep_originals(old: Node, entries: OwnEntries, new: Home) -> None:

@@ -38,6 +38,7 @@ from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
 from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.standbys import channel
+from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
@@ -97,6 +98,7 @@ class Listening(Renewing, Copy, Protocol):
     renewer: Renewer
     workloads: Workloads
     standbys: Standbys
+    agent_reports: AgentReports
 
 
 class Listener:
@@ -160,6 +162,7 @@ class Listener:
                 nursery.start_soon(node.networking.server_dialler.run)
                 nursery.start_soon(node.workloads.run, bool(node.settings.http))
                 await nursery.start(node.standbys.run)
+                nursery.start_soon(node.agent_reports.run)
                 task_status.started()
                 await trio.sleep_forever()
         finally:
@@ -363,6 +366,7 @@ class Listener:
                 new = [peer for peer, link in linked.items() if link is not was_linked.get(peer)]
                 nursery.start_soon(self._follow_relays, new)
                 node.standbys.links_opened(new)
+                node.agent_reports.links_opened(new)
             try:
                 if await node.networking.addresses.announce_changes(node.driver.ask):
                     links.close_all()

@@ -20,13 +20,22 @@ from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
 from hive.node.home import AGENT_PREFIX, make_pair, require_names
 from hive.node.hosts.aliases import real_namespace
-from hive.node.identity.agent_table import CLIENT, AgentFilter, AgentRow, assertions_of
+from hive.node.identity.agent_table import (
+    CLIENT,
+    ELSEWHERE,
+    NEVER_MS,
+    AgentFilter,
+    AgentRow,
+    assertions_of,
+)
 from hive.node.identity.agents import NewAgent, require_hours
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer.client import not_granted_error
 from hive.node.issuer.enrolment import enrol
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.standbys.agents.identities import SharedRecords
+from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.trust import signing
 from hive.trust.capability import (
     ACTIONS,
@@ -41,7 +50,7 @@ from hive.trust.identity.invite import EnrolmentRequest, Invite, prove_possessio
 from hive.trust.identity.issuing import identity_of, names_of, narrowed
 from hive.trust.links import issuable_of
 from hive.trust.records import AgentRecord
-from hive.wire.ids import DIGEST_BYTES, Digest
+from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId
 
 KEY_FILE_COUNT: Final = 64
 """Agents that are issued one at a time get a key file until the keyring has this many.
@@ -128,9 +137,46 @@ def agents(node: Node) -> list[View]:
 
 
 async def agent_page(node: Node, wanted: AgentFilter, count: int) -> View:
-    """Matching agents by name; `next` is the `after` of the next page, or None."""
+    """Matching agents by name; `next` is the `after` of the next page, or None.
+
+    An issuer also lists the agents of other nodes, except by last use, which it does not know.
+    """
+    await node.standbys.settled()
     listed, last = await node.agents.page(wanted, count)
-    return {"agents": [_view(node, *each) for each in listed], "next": last or None}
+    others: list[Signed[AgentRecord]] = []
+    is_by_use = wanted.used_since_ms or wanted.used_until_ms != NEVER_MS
+    if node.identity.issuer_service.is_open and not is_by_use:
+        others, last_other = await node.agent_directory.page(wanted, count)
+        last = min(filter(None, (last, last_other)), default="")
+    if last:
+        listed = [agent for agent in listed if agent.row.name <= last]
+        others = [signed for signed in others if signed.record.name <= last]
+    return {
+        "agents": [_view(node, *agent) for agent in listed],
+        "other_agents": await paced_map(lambda signed: _other_view(node, signed), others),
+        "next": last or None,
+    }
+
+
+def _other_view(node: Node, signed: Signed[AgentRecord]) -> View:
+    record = signed.record
+    view = _view(node, AgentRow(record.name, Inception(record.inception), ELSEWHERE), signed, 0)
+    parent = node.trust.chain_of(RecordId(record.parent_record))
+    return {**view, "node": (parent.name or None) if parent else None}
+
+
+async def publish_agents(node: Node) -> None:
+    """Waits until the connected standbys, or else the issuer, know this node's new agents."""
+    await node.standbys.flush()
+    await node.agent_reports.flush()
+
+
+async def publish_key(node: Node, agent: bytes) -> None:
+    """`publish_agents` for an agent whose key file or record has changed."""
+    node.standbys.changed(SharedKeyFiles.name, [agent])
+    node.standbys.changed(SharedRecords.name, node.agent_directory.series_of(agent))
+    node.agent_reports.changed([agent])
+    await publish_agents(node)
 
 
 def agent_view(node: Node, name: str, signed: Signed[AgentRecord]) -> View:
@@ -165,7 +211,10 @@ async def issue_agents(
 ) -> list[Signed[AgentRecord]]:
     """Issues an agent with a derived key for each name and list of capabilities."""
     wanted = await paced_map(lambda item: NewAgent(item[0], _wanted(node, item[1]), hours), items)
-    return await node.agents.create(wanted)
+    await node.standbys.settled()
+    made = await node.agents.create(wanted)
+    await publish_agents(node)
+    return made
 
 
 async def issue_agent(
@@ -188,10 +237,13 @@ async def issue_agent(
             hint="specify the agent's key and its successor",
         )
     require_names(name)
+    await node.standbys.settled()
     has_file = custody or ssh_keys or node.signers.public(AGENT_PREFIX + name)
     if has_file or not _derives_keys(node):
         async with node.agents.creating:
-            return await _issue_with_file(node, name, capabilities, hours, ssh_keys, custody)
+            view = await _issue_with_file(node, name, capabilities, hours, ssh_keys, custody)
+        await publish_key(node, bytes.fromhex(view["inception"]))
+        return view
     (made,) = await issue_agents(node, [(name, capabilities)], hours)
     make_default(node, made.record)
     return agent_view(node, name, made)
@@ -208,12 +260,15 @@ async def issue_for_client(
         raise StateError(f"agent {row.name!r} already has this key", hint=hint)
     rights = _wanted(node, capabilities)
     new = NewAgent(name, rights, hours, key=key, next_key_digest=next_digest, custody_class=CLIENT)
+    await node.standbys.settled()
     (made,) = await node.agents.create([new])
+    await publish_agents(node)
     return agent_view(node, name, made)
 
 
 def _derives_keys(node: Node) -> bool:
-    return bool(node.signers.derived.seeds) or len(node.keyring.names()) >= KEY_FILE_COUNT
+    derived = node.signers.derived
+    return bool(derived.seeds or derived.of_standbys) or len(node.keyring.names()) >= KEY_FILE_COUNT
 
 
 async def _issue_with_file(
@@ -327,6 +382,7 @@ async def renew_agent(node: Node, name: str) -> View:
     if reply is None:
         raise not_granted_error(f"{name!r} was not renewed", heard)
     await admit_own(node, reply.records)
+    await publish_key(node, signed.record.inception)
     return agent_view(node, name, own_agent(node, name))
 
 
@@ -359,6 +415,7 @@ async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRe
     make_default(node, made)
     if not node.signers.is_fast(made.key):
         await open_session(node, made.name)
+    await publish_key(node, made.inception)
     return made
 
 

@@ -9,7 +9,7 @@ from typing import Any, cast
 
 import trio
 
-from hive.api.admin.agents import admit_own, capabilities_of, own_agent
+from hive.api.admin.agents import admit_own, capabilities_of, own_agent, publish_key
 from hive.api.credentials.standbys import mark_own_record
 from hive.custody.location import PKCS11, VAULT, is_device
 from hive.custody.signer import Signer
@@ -207,8 +207,14 @@ async def _rotate_once(node: Node, name: str, key_name: str, ssh_key: str, custo
 
 async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
     """No file changes: the new record's generation says which key to derive."""
-    old, derived = agent.record, node.signers.derived
-    key_name, generation = AGENT_PREFIX + old.name, old.generation + 1
+    if node.standbys.is_member:  # the agent may come from another standby's seed
+        async with node.agents.creating:
+            await node.agents.ensure_seed()
+    old = agent.record
+    derived = node.signers.derived
+    name = row.name if (row := node.agents.table.of(old.inception)) else old.name
+    key_name = AGENT_PREFIX + name
+    generation = old.generation + 1
     revealed = derived.find(old.name, generation, old.next_key_digest)
     if revealed is None:
         raise next_key_missing(old.name)
@@ -223,7 +229,7 @@ async def _rotate_derived(node: Node, agent: Signed[AgentRecord]) -> View:
     await record_begun(node, key_name, generation)
     await admit_own(node, (await signed_by_issuer(node, old, revealed, make)).records)
     node.agents.follow_rotation(Inception(old.inception))
-    return await _seal_old_key(node, old.name, key_name, revealed)
+    return await _seal_old_key(node, name, key_name, revealed)
 
 
 def _require_sealable(node: Node, old: Member) -> None:
@@ -233,6 +239,8 @@ def _require_sealable(node: Node, old: Member) -> None:
 
 
 async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) -> View:
+    if name != NODE and (agent := member(node, key_name)):
+        await publish_key(node, agent.record.inception)  # standbys switch before the old key ends
     collected: dict[str, CollectedHeads] = {}
     standing = await end_former_generations(node, collected)
     report = node.identity.head_collector.report(collected.get(key_name, NOT_COLLECTED))

@@ -340,11 +340,13 @@ def own_if_clone(node: Node, subject: Ended, reason: str) -> list[bytes]:
 def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     """The newest generation of the member with this name, label or inception.
 
-    A revoked member counts only if no other has the name.
+    A revoked member counts only if no other has the name, and so does another node's reader.
     A name that a node shares only with its clones means the original, unless this node is one.
     """
     trust, own = node.trust, node.own
     found: dict[bytes, AgentRecord | NodeRecord] = {}
+    if node.standbys.is_member and (local := node.agents.signed(name)):
+        name = name if local.record.name == name else local.record.inception.hex()
     plain, _, digits = name.partition("#")
     for signed in trust.named(plain, clocks.read().wall_us // 1_000):
         record, before = signed.record, found.get(signed.record.inception)
@@ -355,6 +357,8 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
         k: v for k, v in found.items() if not trust.is_signer_locally_revoked(_record_of(v))
     }
     found = standing or found
+    if len(found) > 1:
+        found = {id: member for id, member in found.items() if _is_in_use(node, member)} or found
     if own.inception not in found:
         found = {
             inception: each
@@ -363,7 +367,18 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
             or all(source.inception not in found for source in sources_of(each))
         }
     hint = "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id"
+    if not found:
+        hint += "; if the node that issued an agent has not reported it yet, revoke it there"
     return cast("AgentRecord | NodeRecord", _only(list(found.values()), name, hint))
+
+
+def _is_in_use(node: Node, member: AgentRecord | NodeRecord) -> bool:
+    """False for an agent that has another name here, or that belongs elsewhere and never wrote."""
+    if isinstance(member, NodeRecord):
+        return True
+    if node.agents.record_of(Inception(member.inception)):
+        return node.agents.find(member.name) == member.inception
+    return bool(heads_signed_by(node.store, member))
 
 
 def _issuer_named(node: Node, name: str) -> IssuerRecord:

@@ -9,7 +9,8 @@ from hive.api.calls.arguments import ITEM_COUNT_MAX, Offset
 from hive.api.calls.call import Call, Caller, find_agent
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
-from hive.api.calls.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
+from hive.node.credentials.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
+from hive.node.standbys.agents.tokens import SharedTokens
 from hive.wire.ids import Inception
 
 LIFETIME_S_MAX: Final = 100 * 365 * 86_400
@@ -32,6 +33,12 @@ class NewToken(TokenInfo):
     token: str
 
 
+class RevokedToken(TokenInfo):
+    """The token as it was."""
+
+    unreached: Annotated[list[str], "The standbys on which it may work until they reconnect."]
+
+
 class TokenList(TypedDict):
     """Oldest first."""
 
@@ -47,6 +54,7 @@ async def token_create(
     label: Annotated[str, Range(0, 200), "A note on what the token is for."] = "",
 ) -> NewToken:
     """Create a bearer token for an agent. The node keeps only its hash."""
+    await call.node.standbys.settled()
     inception = find_agent(call.node, agent)
     await call.node.agents.renew_if_expiring(inception, call.now_ms)
     holder = Call(call.node, call.shared, Caller(inception), None, True)
@@ -70,6 +78,9 @@ async def create_tokens(
         for secret, (inception, name) in zip(secrets, agents.items(), strict=True)
     ]
     await call.shared.tokens.add(*stored)
+    call.node.standbys.changed(SharedTokens.name, map(_key, stored))
+    if unreached := ", ".join(await call.node.standbys.flush()):
+        call.warnings.append(f"{unreached} not reached: new tokens work there after it reconnects")
     return [{**_info(each), "token": secret} for each, secret in zip(stored, secrets, strict=True)]
 
 
@@ -81,15 +92,27 @@ async def token_list(
     limit: Annotated[int, Range(1, ITEM_COUNT_MAX)] = ITEM_COUNT_MAX,
 ) -> TokenList:
     """List the node's tokens, without their secrets."""
+    await call.node.standbys.settled()
     inception = find_agent(call.node, agent).hex() if agent else ""
-    found = call.shared.tokens.all(inception, offset, limit + 1)
+    found = call.shared.tokens.all(
+        inception, offset, limit + 1, is_shared=call.node.standbys.is_member
+    )
     return {"tokens": [_info(each) for each in found[:limit]], "has_more": len(found) > limit}
 
 
 @operation(destructive=True)
-async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> TokenInfo:
+async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> RevokedToken:
     """Revoke a token. Open connections and waiting calls that use it fail too."""
-    return _info(await call.shared.tokens.remove(id))
+    await call.node.standbys.settled()
+    token = await call.shared.tokens.remove(id)
+    unreached = await call.node.standbys.deliver(SharedTokens.name, [_key(token)])
+    if names := ", ".join(unreached):
+        call.warnings.append(f"{names} not reached: the token may work there until it reconnects")
+    return {**_info(token), "unreached": unreached}
+
+
+def _key(token: StoredToken) -> bytes:
+    return bytes.fromhex(token["sha256"])
 
 
 def _info(token: StoredToken) -> TokenInfo:

@@ -28,7 +28,6 @@ from hive.api.calls.queueing import (
 from hive.api.calls.results import Written
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.spelling import likely_namespace
-from hive.api.calls.tokens import TokenTable
 from hive.api.calls.watch_states import WatchStates
 from hive.errors import (
     ConfigError,
@@ -142,8 +141,8 @@ class SharedState:
     """What all calls to one node share, whichever server they came through."""
 
     def __init__(self, node: Node) -> None:
-        self.tokens = TokenTable(node.home.path)
-        self.task_tokens = TaskTokens(node.keyring)
+        self.tokens = node.tokens
+        self.task_tokens = TaskTokens(node.keyring, node.trust, node.own)
         self.cursors = Cursors()
         self.locks = LogLocks()
         self.watches = WatchStates()
@@ -159,6 +158,8 @@ class SharedState:
             raise Unauthenticated("the token has expired", hint="get a new one from its source")
         if caller.token_hash:
             self.tokens.require(caller.token_hash)
+        if caller.task and caller.task.signer:
+            self.task_tokens.require_signer(caller.task.signer, caller.expires_at_ms)
         if caller.rule and caller.rule not in node.workloads.rules.active:
             raise Unauthenticated("the token's workload rule was removed", hint="sign in again")
         if caller.rule and caller.agent:

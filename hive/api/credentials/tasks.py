@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Final, NotRequired, TypedDict
+from typing import Annotated, NotRequired, TypedDict
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
@@ -11,11 +11,9 @@ from hive.api.calls.operation import operation
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import ConfigError, NotPermitted
 from hive.memory.deltas.tasks import TASK_NAME
-from hive.node.credentials.task_tokens import TaskClaims
+from hive.node.credentials.task_tokens import TASK_LIFETIME_S_MAX, TaskClaims
 from hive.trust.capability import ACTIONS, FORGET_ANY, FORGET_OWN, RECALL
 from hive.trust.identity.issuing import names_of
-
-TASK_LIFETIME_S_MAX: Final = 86_400
 
 
 class TaskToken(TypedDict):

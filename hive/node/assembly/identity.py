@@ -5,7 +5,9 @@ from __future__ import annotations
 from functools import partial
 
 from hive.node.assembly.parts import NodeParts
+from hive.node.credentials.tokens import TokenTable
 from hive.node.home import NODE
+from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agent_table import AgentTable
 from hive.node.identity.agents import Agents
 from hive.node.identity.certificate import NodeCertificate
@@ -25,6 +27,7 @@ from hive.node.orgs.renewal import MembershipRenewal
 from hive.node.orgs.root_signer import RootSigner
 from hive.node.workloads.service import Workloads
 from hive.protocol.policy.vouching import Vouching
+from hive.trust.verification.archive import RecordArchive
 
 
 def build_issuer(node: NodeParts) -> None:
@@ -62,6 +65,8 @@ def build_credentials(node: NodeParts) -> None:
         node.renewer.renew,
         node.log,
     )
+    node.agent_directory = AgentDirectory(RecordArchive(node.store), core.own.org, node.agents)
+    node.tokens = TokenTable(node.home.path)
     node.identity.certificate = NodeCertificate(
         node.home.leaf, core, node.identity.issuer_service, node.log
     )

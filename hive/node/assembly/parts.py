@@ -15,6 +15,7 @@ from hive.node.config import NodeConfig
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.coordination.outcomes import Outcomes
+from hive.node.credentials.tokens import TokenTable
 from hive.node.erasure.places import Places
 from hive.node.facades.all import Facades
 from hive.node.facades.approvals import Approvals
@@ -29,6 +30,7 @@ from hive.node.facades.writes import Writes
 from hive.node.home import Home
 from hive.node.hosts.deliveries import Deliveries
 from hive.node.hosts.projects import Projects
+from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.services import IdentityServices
@@ -44,6 +46,7 @@ from hive.node.reporting.metrics import Metrics
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
+from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.trust.signers import Signers
@@ -90,6 +93,9 @@ class NodeParts:
     renewer: Renewer
     sessions: Sessions
     agents: Agents
+    agent_directory: AgentDirectory
+    agent_reports: AgentReports
+    tokens: TokenTable
     workloads: Workloads
     standbys: Standbys
 

@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from hive.node.assembly.parts import NodeParts
+from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
+from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
+from hive.node.standbys.agents.reports import AgentReports
+from hive.node.standbys.agents.revocations import SharedRevocations
+from hive.node.standbys.agents.tokens import SharedTokens
 from hive.node.standbys.channel import Channel
 from hive.node.standbys.members import SharedMembers
 from hive.node.standbys.service import Standbys
@@ -19,3 +26,32 @@ def build_exchange(node: NodeParts) -> None:
         node.log,
     )
     node.standbys.add(SharedMembers(node.trust, node.own.org))
+    _share_agents(node)
+
+
+def _share_agents(node: NodeParts) -> None:
+    standbys = node.standbys
+    agents = node.agents
+    renewal = node.identity.renewal
+    standbys.add(SharedRevocations(node.trust, node.own.org))  # what ends access goes first
+    standbys.add(SharedTokens(node.tokens))
+    standbys.add(SharedSeeds(agents, node.signers))
+    standbys.add(SharedKeyFiles(agents, renewal, node.signers, node.keyring, node.admit))
+    standbys.add(SharedAgents(agents, node.agent_directory))
+    standbys.add(SharedRecords(agents, node.agent_directory))
+    node.agent_reports = AgentReports(
+        node.facades,
+        standbys,
+        node.agent_directory,
+        node.identity.issuer_service,
+        node.org_peer_addresses,
+        node.admit,
+        node.log,
+    )
+
+    def table_changed(inceptions: Sequence[bytes]) -> None:
+        standbys.changed(SharedAgents.name, inceptions)
+        node.agent_reports.changed(inceptions)
+
+    agents.table.on_change = table_changed
+    agents.on_new_seed = lambda seed: standbys.changed(SharedSeeds.name, [seed])

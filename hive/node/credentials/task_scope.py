@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
+from dataclasses import field, replace
 from typing import Final
 
 from hive.errors import NotPermitted
@@ -23,6 +23,8 @@ class TaskScope:
     name: str
     prefix: str
     actions: int
+    signer: bytes = field(default=b"", compare=False, repr=False)
+    """The key of the node that made the token."""
 
     def allows(self, action: int, namespace: str) -> bool:
         return self.actions & action == action and covers_namespace(self.prefix, namespace)

@@ -7,7 +7,7 @@ derived keys can be rebuilt from the store and the seeds.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -22,6 +22,8 @@ CLIENT: Final = "client"
 """The agent keeps its own key."""
 KEYRING: Final = "keyring"
 """The agent has a key file, or a key in a device or ssh-agent. These agents have no row."""
+ELSEWHERE: Final = "elsewhere"
+"""In an issuer's listing: the agent belongs to another node."""
 
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS agents (name TEXT PRIMARY KEY, inception BLOB NOT NULL UNIQUE,
@@ -80,6 +82,8 @@ class AgentTable:
 
     def __init__(self, home: Path) -> None:
         self.file = SqliteFile(home / AGENTS_FILE, _SCHEMA, _HINT)
+        self.on_change: Callable[[Sequence[bytes]], None] = lambda agents: None
+        """Gets the inceptions of agents that were added, removed or signed by a new key."""
 
     def get(self, name: str) -> AgentRow | None:
         rows = self.file.query(f"{_SELECT} WHERE name = ?", name) if name.isascii() else ()
@@ -96,6 +100,19 @@ class AgentTable:
         rows = self.file.query(_PAGE, wanted.after, wanted.prefix, *used, assertion, count)
         return [AgentRow(*row) for row in rows]
 
+    def scan(self) -> Iterator[AgentRow]:
+        """All rows, read a page at a time."""
+        after = ""
+        while rows := self.file.query(f"{_SELECT} WHERE name > ? ORDER BY name LIMIT 1000", after):
+            yield from map(AgentRow._make, rows)
+            after = rows[-1][0]
+
+    def inceptions(self) -> list[bytes]:
+        return [inception for (inception,) in self.file.query("SELECT inception FROM agents")]
+
+    def size(self) -> int:
+        return sum(count for (count,) in self.file.query("SELECT count(*) FROM agents"))
+
     def count(self, origin_prefix: str) -> int:
         """How many agents have a non-empty origin that starts with this text."""
         sql = "SELECT count(*) FROM agents WHERE origin > '' AND origin BETWEEN ? AND ?"
@@ -109,9 +126,17 @@ class AgentTable:
             for record, custody, origin in agents
         ]
         await self.file.write(("INSERT OR IGNORE INTO agents VALUES (?, ?, ?, ?, ?)", rows))
+        self.on_change([row[1] for row in rows])
+
+    async def put(self, agents: Iterable[tuple[AgentRow, AgentRecord]]) -> None:
+        """Adds or replaces rows that came from a standby."""
+        if rows := [(*row, json.dumps(assertions_of(record))) for row, record in agents]:
+            await self.file.write(("INSERT OR REPLACE INTO agents VALUES (?, ?, ?, ?, ?)", rows))
 
     async def remove(self, name: str) -> None:
-        await self.file.write(("DELETE FROM agents WHERE name = ?", [(name,)]))
+        if row := self.get(name):
+            await self.file.write(("DELETE FROM agents WHERE name = ?", [(name,)]))
+            self.on_change([row.inception])
 
     def last_use_ms(self, inception: bytes) -> int:
         """When the agent was last used; 0 if no use was recorded."""

@@ -13,8 +13,8 @@ node that served the call.
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Iterator, Sequence
-from typing import Final, NamedTuple, cast
+from collections.abc import Awaitable, Callable, Container, Iterator, Sequence
+from typing import Final, NamedTuple, TypeAlias, cast
 
 import trio
 
@@ -36,6 +36,7 @@ from hive.node.identity.records import agent_renewal, is_due
 from hive.node.identity.renewal import CHECK_INTERVAL_S, RecordRenewal
 from hive.node.issuer.messages import RenewalLetter
 from hive.node.issuer.service import IssuerService
+from hive.node.issuer.standby import STANDBY_META
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
@@ -43,10 +44,11 @@ from hive.protocol.core import Core
 from hive.trust.capability import Capability
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.envelope import Signed
-from hive.trust.identity.clones import retirements_of_sources
+from hive.trust.identity.clones import retirements_of_sources, sources_of
 from hive.trust.identity.issuing import narrowed, renew_agent
+from hive.trust.identity.standbys import secret_exposures
 from hive.trust.links import issuable_of
-from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, RecordId, digest
 from hive.wire.schema import Record
@@ -65,6 +67,10 @@ MOVED_PER_PASS: Final = 256
 _SCANNED: Final = "scanned"
 _MOVED: Final = "moved"
 _ADOPTED: Final = "adopted"
+_UNDER_ISSUER: Final = "under-issuer"
+_EXPOSURES: Final = "exposures"
+
+_Parent: TypeAlias = Signed[IssuerRecord] | Signed[NodeRecord]
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +130,9 @@ class Agents:
         """The watches that wait for a change. So many more agents may be active."""
         self._unsaved_uses: dict[Inception, int] = {}
         self._adopting = trio.Lock()
+        self.on_new_seed: Callable[[bytes], None] = lambda seed: None
+        self._seed_checked_at = -1
+        """The trust state's version at the last `ensure_seed`."""
         self.creating = trio.Lock()
         """Held from checking that a name is free until the agent with that name is stored."""
 
@@ -146,14 +155,30 @@ class Agents:
         if row := self.table.get(name) or self._unlisted(name):
             return row.inception
         # A key file can have another name than its record, after `hive keys recover`.
-        chains = (self._core.trust.chain_of(self._current[each]) for each in self._with_key_files())
+        chains = (self._core.trust.chain_of(self._current[each]) for each in self.with_key_files())
         return next((chain.identity for chain in chains if chain and chain.name == name), None)
 
-    def _with_key_files(self) -> Iterator[Inception]:
+    def with_key_files(self) -> Iterator[Inception]:
         for key in self._signers.publics(AGENT_PREFIX).values():
             for signed in self._core.trust.bearers_of(key)[-1:]:
                 if (inception := getattr(signed.record, "inception", None)) in self._current:
                     yield inception
+
+    def has_key_file(self, agent: Inception) -> bool:
+        return agent in self._current and agent not in self._active
+
+    def newest_record(self, agent: Inception) -> Signed[AgentRecord] | None:
+        """Of any agent of the organisation. It does not become active."""
+        signed = self._newest(AgentRow("", agent, KEYRING))
+        is_agent = signed is not None and isinstance(signed.record, AgentRecord)
+        return signed if signed and is_agent and signed.record.org == self._core.own.org else None
+
+    def local_name(self, record: AgentRecord, reserved: Container[str] = ()) -> str:
+        """The name for a standby's agent. A name that is in use here keeps its meaning."""
+        name = record.name
+        if name in reserved or self._signers.public(AGENT_PREFIX + name) or self.table.get(name):
+            return f"{name[:46]}-{record.inception.hex()[:8]}"
+        return name
 
     def record_of(self, agent: Inception) -> RecordId | None:
         """The agent's newest record. An idle agent becomes active."""
@@ -268,11 +293,12 @@ class Agents:
         secrets = self._signers.derived.secrets(record.name, record.generation, digests)
         if len(secrets) < len(digests):
             raise next_key_missing(record.name)
-        self._signers.keyring.create(AGENT_PREFIX + record.name, secrets[0], secrets[1])
+        name = row.name if (row := self.table.of(agent)) else record.name
+        self._signers.keyring.create(AGENT_PREFIX + name, secrets[0], secrets[1])
         self._signers.refresh()
         self.deactivate(agent)
         self._current[agent] = signed.id
-        await self.table.remove(record.name)
+        await self.table.remove(name)
 
     # Creation.
 
@@ -289,8 +315,8 @@ class Agents:
         none is issued."""
         async with self.creating:
             await self._validate(wanted)
-            if not self._signers.derived.seeds and not all(e.key or e.is_shared for e in wanted):
-                await self.add_seed()
+            if not all(new.key or new.is_shared for new in wanted):
+                await self.ensure_seed()
             made: list[Signed[AgentRecord]] = []
             for start in range(0, len(wanted), COMMIT_COUNT):
                 try:
@@ -307,12 +333,37 @@ class Agents:
         async with self.creating:
             await self._create([new])
 
+    async def ensure_seed(self) -> None:
+        """Adds a seed if this node has none, or if a thief of a standby may have it."""
+        version = self._core.trust.version
+        if not self._signers.derived.seeds:
+            await self.add_seed()
+        elif version != self._seed_checked_at:
+            known = self.table.note(_EXPOSURES)
+            if any(exposure not in known for exposure in self._exposures()):
+                self._signers.make_room_for_seed()
+                await self.add_seed()
+        self._seed_checked_at = version
+
+    def _exposures(self) -> list[bytes]:
+        return secret_exposures(self._core.trust, self._core.own.record)
+
+    async def add_standby_seeds(self, seeds: Sequence[bytes]) -> None:
+        """Their agents' rows come from the standby too, so the store needs no scan."""
+        if not self._signers.derived:
+            await self.table.set_note(_SCANNED, self._seeds_digest())
+        for seed in seeds:
+            self._signers.add_standby_seed(seed)
+
     async def add_seed(self) -> None:
         """Adds a seed for new derived keys. No agent uses it yet, so the table stays complete."""
         is_scanned = not self._signers.derived or self.table.note(_SCANNED) == self._seeds_digest()
         if not self._signers.derived:
             await self.table.set_note(_MOVED, self._authority())
         self._signers.add_seed()
+        self.on_new_seed(self._signers.derived.seeds[-1])
+        if exposures := self._exposures():
+            await self.table.set_note(_EXPOSURES, b"".join(exposures))
         if is_scanned:
             await self.table.set_note(_SCANNED, self._seeds_digest())
 
@@ -448,14 +499,35 @@ class Agents:
             await self._sign_all_again(is_wanted, *parent)
             await self.table.set_note(_ADOPTED, marker)
 
+    async def move_under_issuer(self) -> None:
+        """On a node that became a full standby, re-signs the agents that its own key issued.
+
+        Otherwise no other standby could renew them, and retiring this node would revoke them.
+        """
+        trust = self._core.trust
+        if not self._core.reader.meta(STANDBY_META) or self.table.note(_UNDER_ISSUER):
+            return
+        async with self._adopting:
+            issuer = self._issuer.issuer()
+            own = trust.signed(self._core.own.record)
+            if not (issuer and own and isinstance(own.record, NodeRecord)):
+                return
+            nodes = own.record.inception, *(source.inception for source in sources_of(own.record))
+
+            def is_wanted(chain: Chain) -> bool:
+                return chain.subjects[-2].inception in nodes and not trust.is_locally_revoked(chain)
+
+            await self._sign_all_again(is_wanted, *issuer)
+            await self.table.set_note(_UNDER_ISSUER, b"1")
+
     async def _sign_all_again(
-        self, is_wanted: Callable[[Chain], bool], node: Signed[NodeRecord], key: StoredKey
+        self, is_wanted: Callable[[Chain], bool], parent: _Parent, key: StoredKey
     ) -> None:
-        await self._sign_again(list(self._renewal.agents().values()), is_wanted, node, key)
+        await self._sign_again(list(self._renewal.agents().values()), is_wanted, parent, key)
         after = ""
         while rows := self.table.page(AgentFilter(after=after), COMMIT_COUNT):
             await self._sign_again(
-                list(filter(None, map(self._newest, rows))), is_wanted, node, key
+                list(filter(None, map(self._newest, rows))), is_wanted, parent, key
             )
             after = rows[-1].name
 
@@ -463,7 +535,7 @@ class Agents:
         self,
         agents: Sequence[Signed[AgentRecord]],
         is_wanted: Callable[[Chain], bool],
-        node: Signed[NodeRecord],
+        parent: _Parent,
         key: StoredKey,
     ) -> None:
         await trio.lowlevel.checkpoint()
@@ -471,10 +543,13 @@ class Agents:
         for each in agents:
             trust.load(each.id, now_ms)
             if (chain := trust.chain_of(each.id)) and is_wanted(chain):
-                made.append(renew_agent(node, key, each, not_before_ms=now_ms).to_bytes())
+                signed = await signing.run(renew_agent, parent, key, each, not_before_ms=now_ms)
+                made.append(signed.to_bytes())
         if made and (refused := [each for each in await self._admit(made) if each != "admitted"]):
             message = f"an agent's new record was refused: {refused[0]}"
             raise StateError(message, hint="see `hive doctor`")
+        if made:
+            self.table.on_change([signed.record.inception for signed in agents])
 
     # Background work.
 

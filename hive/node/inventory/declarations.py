@@ -347,15 +347,17 @@ INVENTORY: Final = (
         Move.CONVERTED,
         Erasure.NO_TEXT,
         files=("agents.sqlite", "agents.sqlite-*"),
+        kinds=("agents", "agent-records", "agent-keys", "agent-seeds"),
     ),
     Item(
-        "Hashes of bearer tokens",
+        "Hashes of bearer tokens, also of revoked ones",
         Scope.SHARED,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.CONVERTED,
         Erasure.NO_TEXT,
         files=("tokens.sqlite", "tokens.sqlite-*", "tokens.json"),
+        kinds=("tokens",),
     ),
     Item(
         "Responses for HTTP idempotency keys",

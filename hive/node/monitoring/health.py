@@ -39,6 +39,7 @@ from hive.node.monitoring.federation import (
     recovery,
     renewals,
     seals,
+    shared_state,
 )
 from hive.node.monitoring.findings import READS, WRITES, stopping, warning
 from hive.node.monitoring.refused_writes import write_findings
@@ -130,6 +131,7 @@ def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
         *projects.findings(node),
         *recovery.void_record_findings(node),
         *seals.findings(node),
+        *shared_state.findings(node),
         *network_checks.findings(node),
         *_defect_findings(node),
         *search.findings(node),

@@ -115,3 +115,11 @@ class AgentReport(Record):
 
     series: _Hashes
     records: _Records = ()
+
+
+@record("issuer-proof", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class IssuerProof(Record):
+    """The issuer key's signature of a session. It is empty in a request and in a refusal."""
+
+    signature: Annotated[bytes, Octets(0, SIGNATURE_BYTES)] = b""

@@ -82,7 +82,7 @@ class Standbys:
 
     def failures(self) -> list[tuple[Chain, str]]:
         """The standbys that the last attempt did not reach, with the reasons."""
-        remotes = self._remotes.values()
+        remotes = list(self._remotes.values())
         return [(remote.chain, remote.failure) for remote in remotes if remote.failure]
 
     def has_heard_from(self, member: Chain) -> bool:

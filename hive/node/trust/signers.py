@@ -70,6 +70,15 @@ class Signers:
         self.keyring.add_seed()
         self.derived = self.keyring.derived()
 
+    def make_room_for_seed(self) -> None:
+        assert isinstance(self.keyring, FileKeyring)
+        self.keyring.make_room_for_seed()
+
+    def add_standby_seed(self, seed: bytes) -> None:
+        assert isinstance(self.keyring, FileKeyring)
+        self.keyring.add_standby_seed(seed)
+        self.refresh()
+
     def activate(self, name: str, key: PublicKey, signer: Signer | None) -> None:
         """Adds the key of an active agent. `signer` is None if the agent signs for itself."""
         self._active[key.digest] = Named(name, signer) if signer else None

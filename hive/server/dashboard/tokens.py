@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.api.calls.tokens import token_hash
 from hive.errors import Unauthenticated
 from hive.node import clocks
+from hive.node.credentials.tokens import token_hash
 
 COUNT_MAX: Final = 64
 CODE_LIFETIME_MS: Final = 120_000

@@ -15,10 +15,11 @@ from dataclasses import replace
 
 from hive.trust.capability import Capability
 from hive.trust.identity.clones import source_revocation
-from hive.trust.records import IssuerRecord, NodeRecord
+from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord
+from hive.trust.revocation import COMPROMISED
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
-from hive.wire.ids import Inception
+from hive.wire.ids import Inception, RecordId
 
 
 def standby_mark(issuer: IssuerRecord) -> Capability:
@@ -57,6 +58,34 @@ def marked_nodes(trust: TrustState, org: bytes) -> list[Chain]:
     )
     chains = filter(None, (_marked_chain(trust, org, node) for node in inceptions))
     return sorted(chains, key=lambda chain: (chain.name, chain.identity))
+
+
+def secret_exposures(trust: TrustState, own_record: RecordId) -> list[bytes]:
+    """An id for each event after which a full standby should replace the secrets that it shares.
+
+    These are the revocation of a standby for a compromise, and each rotation of the issuer key,
+    because a thief can mark further nodes until then.
+    """
+    own = trust.chain_of(own_record)
+    if own is None or not has_standby_mark(own.capabilities):
+        return []
+    issuers = (signed.record for signed in trust.records_of(IssuerRecord))
+    rotations = dict.fromkeys(
+        issuer.key.digest
+        for issuer in issuers
+        if isinstance(issuer, IssuerRecord) and issuer.org == own.org and issuer.generation
+    )
+    thefts = [
+        signed.id
+        for signed in trust.records_of(RevocationRecord)
+        if isinstance(revocation := signed.record, RevocationRecord)
+        if (revocation.org, revocation.reason) == (own.org, COMPROMISED)
+        if any(
+            isinstance(member.record, NodeRecord) and has_standby_mark(member.record.capabilities)
+            for member in trust.named(revocation.subject.hex(), trust.now_ms)
+        )
+    ]
+    return [*rotations, *thefts]
 
 
 def is_under_current_issuer_key(trust: TrustState, chain: Chain) -> bool:

@@ -149,6 +149,11 @@ def removed_entries(
     return entries
 
 
+def name_tag(name: str) -> bytes:
+    """What the index has in place of a name, or of an inception in hex."""
+    return _tag(name.encode(errors="replace"))
+
+
 def _tag(value: bytes) -> bytes:
     return digest("hive/record-index", value)[:_TAG_BYTES]
 
@@ -189,7 +194,14 @@ class RecordArchive:
 
     def series_named(self, name: str) -> Iterator[bytes]:
         """The series of every node and agent with this name, or this inception in hex."""
-        return self._keys(b"M" + _tag(name.encode(errors="replace")))
+        return self._keys(b"M" + name_tag(name))
+
+    def named_series(self) -> Iterator[tuple[bytes, bytes]]:
+        """Each `name_tag` of a node or agent, with its series."""
+        return ((key[:_TAG_BYTES], key[_TAG_BYTES:]) for key in self._keys(b"M"))
+
+    def has_series(self, series: bytes) -> bool:
+        return next(self._keys(b"R" + series), None) is not None
 
     def series_held(self, holds: Callable[[Digest], bool]) -> Iterator[bytes]:
         """The series whose key passes a test. Reads one short entry per key, and no record."""

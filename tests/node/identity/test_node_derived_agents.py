@@ -16,8 +16,8 @@ from hive import (
     Unauthenticated,
 )
 from hive.api.admin import agents as admin
-from hive.api.calls.tokens import token_hash
 from hive.api.service import Api
+from hive.node.credentials.tokens import token_hash
 from hive.node.home import Home, initialise
 from hive.node.identity import agents
 from hive.trust.records import AgentRecord

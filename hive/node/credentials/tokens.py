@@ -2,20 +2,22 @@
 
 A token has 256 random bits, so a plain SHA-256 protects it at rest. The table is a file beside the
 store and is not backed up: restoring a backup must not revive a revoked token.
+
+A deleted token's hash stays in `revoked`, so that no standby can bring it back. A trigger puts it
+there, so this also holds for a revocation by an earlier release after a rollback.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
-from typing import Final, TypedDict, cast
+from typing import Final, TypedDict, cast, get_type_hints
 
 import trio
 
-from hive.api.calls.schema import ECHO_MAX, Invalid, compile_type
 from hive.custody.keyfile import remove_durably
 from hive.errors import NotFound, StateError, StoreError, Unauthenticated
 from hive.node import clocks
@@ -30,14 +32,20 @@ TOKEN_COUNT_MAX: Final = 1_048_576
 CACHED_COUNT_MAX: Final = 16_384
 """Enough for the connected agents, whose tokens are all checked after each revocation."""
 ID_DIGITS: Final = 12
+ECHO_MAX: Final = 64
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,
     label TEXT, created_at_ms INTEGER, expires_at_ms INTEGER);
 CREATE INDEX IF NOT EXISTS by_agent ON tokens (inception);
 CREATE INDEX IF NOT EXISTS by_expiry ON tokens (expires_at_ms) WHERE expires_at_ms > 0;
+CREATE TABLE IF NOT EXISTS revoked (sha256 TEXT PRIMARY KEY) WITHOUT ROWID;
+CREATE TRIGGER IF NOT EXISTS keep_revoked AFTER DELETE ON tokens
+    BEGIN INSERT OR IGNORE INTO revoked VALUES (old.sha256); END;
 """
 _COLUMNS: Final = ("sha256", "agent", "inception", "label", "created_at_ms", "expires_at_ms")
-_INSERT: Final = "INSERT OR IGNORE INTO tokens VALUES (?, ?, ?, ?, ?, ?)"
+_INSERT: Final = """INSERT OR IGNORE INTO tokens SELECT ?1, ?2, ?3, ?4, ?5, ?6
+WHERE NOT EXISTS (SELECT 1 FROM revoked WHERE sha256 = ?1)"""
+_NEXT_PAGE: Final = "WHERE sha256 > ? ORDER BY sha256 LIMIT 1000"
 
 
 class StoredToken(TypedDict):
@@ -83,13 +91,13 @@ class TokenTable:
         file = SqliteFile(self._released.with_name(TABLE_FILE), _SCHEMA, hint)
         try:
             rows = json.loads(self._released.read_bytes())
-            compile_type(list[StoredToken]).check(rows)
+            _require_tokens(rows)
             file.write_now((_INSERT, map(_values, rows)))
             if not file.is_read_only:
                 remove_durably(self._released)  # or a crash could revive a token revoked later
         except FileNotFoundError:
             pass
-        except (OSError, ValueError, OverflowError, RecursionError, Invalid):
+        except (OSError, ValueError, OverflowError, RecursionError):
             raise StoreError(
                 f"the node's {TOKENS_FILE} is damaged or unreadable",
                 hint="fix its permissions, or delete it and create the tokens again",
@@ -100,10 +108,36 @@ class TokenTable:
         rows = self._file.query(f"SELECT * FROM tokens {clause}", *parameters)
         return [cast("StoredToken", dict(zip(_COLUMNS, row, strict=True))) for row in rows]
 
-    def all(self, agent: str = "", offset: int = 0, count: int = -1) -> list[StoredToken]:
-        """Oldest first; with `agent`, only the tokens of the agent with that inception in hex."""
+    def all(
+        self, agent: str = "", offset: int = 0, count: int = -1, *, is_shared: bool = False
+    ) -> list[StoredToken]:
+        """Oldest first; with `agent`, only the tokens of the agent with that inception in hex.
+
+        Standbys receive tokens in different orders, so `is_shared` sorts by their content.
+        """
+        order = "created_at_ms, agent, sha256" if is_shared else "rowid"
         where, values = ("WHERE inception = ?", [agent]) if agent else ("", [])
-        return self._select(f"{where} ORDER BY rowid LIMIT ? OFFSET ?", *values, count, offset)
+        return self._select(f"{where} ORDER BY {order} LIMIT ? OFFSET ?", *values, count, offset)
+
+    def get(self, sha256: str) -> StoredToken | None:
+        return next(iter(self._select("WHERE sha256 = ?", sha256)), None)
+
+    def scan(self) -> Iterator[StoredToken]:
+        """All tokens, read a page at a time."""
+        after = ""
+        while tokens := self._select(_NEXT_PAGE, after):
+            yield from tokens
+            after = tokens[-1]["sha256"]
+
+    def revoked(self) -> Iterator[str]:
+        """The hashes of all revoked tokens, read a page at a time."""
+        after = ""
+        while rows := self._file.query(f"SELECT sha256 FROM revoked {_NEXT_PAGE}", after):
+            yield from (sha256 for (sha256,) in rows)
+            after = rows[-1][0]
+
+    def is_revoked(self, sha256: str) -> bool:
+        return bool(self._file.query("SELECT 1 FROM revoked WHERE sha256 = ?", sha256))
 
     def expiring(self, now_ms: int, count: int) -> list[StoredToken]:
         """The valid tokens that expire next, soonest first."""
@@ -128,7 +162,7 @@ class TokenTable:
         return sha256 in self._recent
 
     async def add(self, token: StoredToken, *more: StoredToken) -> None:
-        """Stores tokens durably. A full table first drops its expired tokens."""
+        """Stores tokens durably, except revoked ones. A full table first drops expired ones."""
         tokens = token, *more
         async with self._writing:
             if self._counted() + len(tokens) > TOKEN_COUNT_MAX:
@@ -157,12 +191,29 @@ class TokenTable:
             if not rows:
                 shown = start[: ID_DIGITS if is_valid else ECHO_MAX]
                 raise NotFound(f"no token with id {shown!r}", hint="see `hive token list`")
-            sha256 = rows[0]["sha256"]
-            await self._file.write(("DELETE FROM tokens WHERE sha256 = ?", [(sha256,)]))
-            self._recent.pop(sha256)
-            self.removed_count += 1
-            self._count = None
+            await self.revoke([rows[0]["sha256"]])
         return rows[0]
+
+    async def revoke(self, hashes: Sequence[str]) -> None:
+        """Revokes tokens durably, also those that this node has not received yet."""
+        rows = [(sha256,) for sha256 in hashes]
+        await self._file.write(
+            ("DELETE FROM tokens WHERE sha256 = ?", rows),
+            ("INSERT OR IGNORE INTO revoked VALUES (?)", rows),
+        )
+        for sha256 in hashes:
+            self._recent.pop(sha256)
+        self.removed_count += len(hashes)
+        self._count = None
+
+
+def _require_tokens(untrusted: object) -> None:
+    types = get_type_hints(StoredToken)
+    if not isinstance(untrusted, list) or not all(
+        isinstance(row, dict) and {name: type(value) for name, value in row.items()} == types
+        for row in untrusted
+    ):
+        raise ValueError("a list of tokens was expected")
 
 
 def _values(token: StoredToken) -> list[object]:

@@ -1,0 +1,30 @@
+"""Findings about the state that full standbys share."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hive.node.monitoring.findings import warning
+from hive.node.node import Node
+from hive.node.presentation.views import View
+from hive.wire.ids import peer_id
+
+
+def findings(node: Node) -> Iterator[View]:
+    for kind, error in list(node.standbys.errors.items()):
+        yield warning(
+            "standby_state_failed",
+            "This node cannot read or store some of the state that it shares with its standbys.",
+            "Remove the cause. The node tries again within a minute.",
+            f"{kind}: {error}",
+        )
+    for standby, reason in node.standbys.failures():
+        finding = warning(
+            "standby_unreached",
+            f"Tokens, agents and other shared state do not reach the standby {standby.name}.",
+            "It catches up when both nodes run. If it is running, see `hive doctor` there; it and "
+            "any relay between them need hive 0.9 or later. If it is gone for good, retire it.",
+            reason,
+        )
+        is_running = node.network.is_connected(peer_id(standby.identity, standby.org))
+        yield finding if is_running else {**finding, "severity": "info"}
