@@ -40,6 +40,11 @@ UNCONFIRMED = {
 @click.option("--if-version", type=DELTA_ID, help="Fail unless this is the key's current version.")
 @filter_options
 @click.option("--contains", help="Only memories with this in their text or title, in any case.")
+@click.option(
+    "--links",
+    is_flag=True,
+    help="Also forget the links and entities of this namespace, source, author or time.",
+)
 @click.option("-y", "--yes", is_flag=True, help="Forget by filter without asking.")
 @click.option("--status", is_flag=True, help="List which holders have erased one forgotten id.")
 @queue_option
@@ -57,7 +62,7 @@ def forget(
     """Permanently forget memories on every node.
 
     Give IDS, --key or filters. Every version of each memory is forgotten. --scope-id without
-    another filter also takes that scope's links and entities.
+    another filter also takes that scope's links and entities. Other filters take them with --links.
 
     This cannot be undone, even by importing an old copy. Nodes stop returning the text and keep
     only the proof that it was forgotten. Its bytes leave each node's files within
@@ -74,6 +79,8 @@ def forget(
         session.call, agent=agent, reason=label, **given({"queue": queue})
     )
     filters = given(filters)
+    if filters.keys() == {"links"}:
+        raise click.UsageError("--links needs a filter such as --source or --since, and no ids")
     if bool(ids) == bool(filters):
         raise click.UsageError("give either ids or filters such as --tag")
     key, version = filters.pop("key", None), filters.pop("if_version", None)
@@ -103,7 +110,7 @@ def forget(
     if done["dry_run"]:
         session.say("Nothing was changed.")
     if done.get("more"):
-        session.say("More memories match than one command forgets; repeat it for the rest.")
+        session.say("More entries match than one command forgets; repeat it for the rest.")
 
 
 def _described(plan: dict[str, Any]) -> str:

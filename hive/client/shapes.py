@@ -183,3 +183,4 @@ class ForgetMatchingOptions(ForgetOptions, Filters, total=False):
 
     prefix: str
     contains: str
+    links: bool

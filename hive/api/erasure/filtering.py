@@ -1,4 +1,4 @@
-"""Selects what a forget by filter takes: memories, a scope's other entries, and pending writes."""
+"""Selects what a forget by filter takes: memories, links, a scope's other entries, and pending writes."""
 
 from __future__ import annotations
 
@@ -6,7 +6,10 @@ from collections.abc import AsyncGenerator, Mapping, Sequence
 from contextlib import aclosing
 from dataclasses import replace
 from functools import partial
+from itertools import compress
 from typing import Any, Final
+
+import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import normalised
@@ -18,7 +21,7 @@ from hive.api.lookup import current_in, life_of
 from hive.api.memories.versions import version_ids
 from hive.errors import ConfigError
 from hive.memory.deltas.authoring import OnConflict
-from hive.memory.deltas.bodies import REMOVED, Content
+from hive.memory.deltas.bodies import REMOVED, Content, InvalidateBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
@@ -26,14 +29,17 @@ from hive.memory.parts import listed_parts
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.node.erasure.split_items import Item, is_part, item_of
 from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import covers_namespace
+from hive.wire.clock import hlc_wall_us
 from hive.wire.ids import DeltaId
 
 SCAN_COUNT: Final = 512
 MEMORY_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
+GRAPH_KINDS: Final = (Kind.LINK, Kind.ENTITY)
 
 
 def require_no_empty(filters: Mapping[str, Any]) -> None:
@@ -70,15 +76,28 @@ def queued_forget_of(call: Call, held: Held) -> Queued | None:
 class ForgetFilter:
     """The filter of one call."""
 
-    def __init__(self, call: Call, prefix: str, wanted: RecallFilter, contains: str) -> None:
-        self._call, self._prefix, self._wanted = call, prefix, wanted
+    def __init__(
+        self, call: Call, prefix: str, wanted: RecallFilter, contains: str, links: bool = False
+    ) -> None:
+        """With `links`, it also takes the matching links and entity statements."""
+        self._call = call
+        self._prefix = prefix
+        self._wanted = wanted
         self._needle = normalised(contains).casefold()
         self._decided: set[DeltaId] = set()
         self.ignores_content = not contains and replace(wanted, orgs=(), authors=()) == NO_FILTER
         self._takes_everything = self.ignores_content and call.scope.has_scope_id
+        self._takes_links = links
+        self._applies_to_links = not contains and _applies_to_links(wanted)
+        if links and not self._applies_to_links:
+            raise ConfigError(
+                "this filter cannot select links; nothing was erased",
+                hint="with `links`, filter only by namespace, source, organisation, author or time "
+                "of writing. `hive subject erase` finds links by their text",
+            )
 
     async def groups(self, reach: MemoryReader) -> AsyncGenerator[list[Held], None]:
-        """The versions of each matching memory; then each of a scope's other entries.
+        """The versions of each matching memory; then each of the other entries that it takes.
 
         `reach` has the queued writes that the caller may forget, also those that it cannot see.
         """
@@ -107,11 +126,56 @@ class ForgetFilter:
             for each in queued:
                 if each.id not in self._decided and self._is_by(own, each.write.author):
                     yield [each.held]
+        elif self._takes_links:
+            async with aclosing(self._links([write.held for write in queued])) as links:
+                async for held in links:
+                    self._decided.add(held.delta.id)
+                    if not queued_forget_of(call, held):
+                        yield [held]
+
+    async def _links(self, queued: Sequence[Held]) -> AsyncGenerator[Held, None]:
+        """The matching links and entity statements, then the invalidations of erased links.
+
+        Another invalidation stays, because forgetting it would make its target hold again.
+        """
+        endings: list[Held] = []
+        async with aclosing(self._others()) as others:
+            async for match in others:
+                kind = match.held.delta.header.kind
+                if kind in GRAPH_KINDS and not match.is_queued:
+                    yield match.held
+                elif kind == Kind.INVALIDATE and not match.is_queued:
+                    endings.append(match.held)
+        for held in queued:
+            is_by = self._is_by(self._call.node.own.org, held.delta.header.author)
+            if is_by and self._is_wanted_draft(held):
+                yield held
+        is_obsolete = await paced_map(self._ends_erased_link, endings)
+        for held in compress(endings, is_obsolete):
+            yield held
+
+    def _ends_erased_link(self, ending: Held) -> bool:
+        target = self._call.get(_subject_id(ending))
+        if target is None or target.delta.header.kind != Kind.LINK:
+            return False
+        return target.delta.id in self._decided or not target.delta.body
+
+    def _is_wanted_draft(self, held: Held) -> bool:
+        """A queued or pending link belongs to no source yet."""
+        is_link = self._takes_links and held.delta.header.kind in GRAPH_KINDS
+        return is_link and self._wanted.source is None and self._is_in_period(held)
+
+    def _is_in_period(self, held: Held) -> bool:
+        written_ms = hlc_wall_us(held.delta.header.stamp) // 1_000
+        since_ms = self._wanted.since_ms
+        until_ms = self._wanted.until_ms
+        is_early = since_ms is not None and written_ms < since_ms
+        return not is_early and (until_ms is None or written_ms <= until_ms)
 
     async def rest(self, count_max: int) -> list[Match]:
-        """What a filter by namespace or writer alone leaves: links, entities and invalidations."""
+        """The matching links, entity statements and invalidations that it does not take."""
         found: list[Match] = []
-        if self.ignores_content and not self._takes_everything:
+        if self._applies_to_links and not self._takes_everything:
             async with aclosing(self._others()) as others:
                 async for match in others:
                     found.append(match)
@@ -121,24 +185,50 @@ class ForgetFilter:
 
     async def _others(self) -> AsyncGenerator[Match, None]:
         call = self._call
-        async with aclosing(stored_in(call, self._prefix, call.namespaces(self._prefix))) as stored:
+        namespaces: Sequence[str] = call.namespaces(self._prefix)
+        if not self.ignores_content:
+            namespaces = await self._with_graph(namespaces)
+        imported = None
+        if (source := self._wanted.source) is not None:
+            imported = await trio.to_thread.run_sync(self._imported_links, namespaces, source)
+            namespaces = [name for name in namespaces if imported.get(name)]
+        async with aclosing(stored_in(call, self._prefix, namespaces)) as stored:
             async for match in stored:
                 header = match.held.delta.header
+                is_memory = header.kind in MEMORY_KINDS
+                if not self.ignores_content and (is_memory or not self._is_in_period(match.held)):
+                    continue
+                if imported is not None and _subject_id(match.held).hex() not in imported.get(
+                    match.namespace, ()
+                ):
+                    continue
                 # A memory's author is that of its current version, which the index has judged.
-                is_judged = header.kind in MEMORY_KINDS and self._wanted.authors
+                is_judged = is_memory and self._wanted.authors
                 is_hidden = match.is_cut_off and match.org != call.node.own.org
                 is_new = not (match.id in self._decided or is_judged or is_hidden)
                 if is_new and self._is_by(match.org, header.author):
                     yield match
 
+    async def _with_graph(self, namespaces: Sequence[str]) -> list[str]:
+        """Spares a forget from reading the logs of namespaces that have only memories."""
+        return await self._call.node.graph.read_always(
+            lambda index: [name for name in namespaces if name in index.lanes],
+            need=Need(namespaces),
+        )
+
+    def _imported_links(self, namespaces: Sequence[str], source: str) -> dict[str, set[str]]:
+        """A link has no source of its own, so the history of imports supplies it."""
+        return {name: link_ids_from(self._call.node.home, name, source) for name in namespaces}
+
     async def pending_writes(self) -> list[Action]:
         """This organisation's pending writes of which a draft matches."""
         call = self._call
+        kinds = (*MEMORY_KINDS, *GRAPH_KINDS) if self._takes_links else MEMORY_KINDS
         actions = [
             each
             for each in own_open_writes(call, self._prefix)
             if self._is_by(call.node.own.org, each.proposal.author)
-            if self._takes_everything or any(x.kind in MEMORY_KINDS for x in each.proposal.writes)
+            if self._takes_everything or any(x.kind in kinds for x in each.proposal.writes)
         ]
         if self.ignores_content:
             return actions
@@ -151,7 +241,9 @@ class ForgetFilter:
             ]
             if not write.drafts:
                 call.warnings.append(write.unsearched_warning)
-            elif drafts and await call.memories.passing(drafts, wanted):
+            elif any(map(self._is_wanted_draft, write.drafts)) or (
+                drafts and await call.memories.passing(drafts, wanted)
+            ):
                 found.append(write.action)
         return found
 
@@ -218,6 +310,18 @@ class ForgetFilter:
                 break
             texts.append(views.text_of(part.delta))
         return "".join(texts)
+
+
+def _applies_to_links(wanted: RecallFilter) -> bool:
+    """Whether it asks only who wrote an entry, when, and from which source."""
+    undated = replace(wanted, since_ms=None, until_ms=None)
+    return replace(undated, orgs=(), authors=(), source=None, without_kind="") == NO_FILTER
+
+
+def _subject_id(held: Held) -> bytes:
+    """The target of an invalidation, or the id of any other entry."""
+    body = views.body_of(held.delta) if held.delta.header.kind == Kind.INVALIDATE else None
+    return body.target if isinstance(body, InvalidateBody) else held.delta.id
 
 
 def _contains(needle: str, held: Held) -> bool:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from dataclasses import field, replace
-from typing import Annotated, Unpack, cast
+from typing import Annotated, Final, Unpack, cast
 
 import trio
 
@@ -43,6 +43,7 @@ from hive.api.cut_off.lookup import (
 from hive.api.erasure.backlog import index_backlog
 from hive.api.erasure.copies import left_behind, was_copied_without_link, with_copies, write_forget
 from hive.api.erasure.filtering import (
+    GRAPH_KINDS,
     MEMORY_KINDS,
     ForgetFilter,
     queued_forget_of,
@@ -79,6 +80,9 @@ from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId
 
 Reason = Annotated[str, "Why. It is kept permanently, so do not repeat the content."]
+LINKS_LEFT_WARNING: Final = (
+    "links or entities match this filter too, and stay. To erase them, repeat it with --links"
+)
 
 
 @dataclass(slots=True)
@@ -211,6 +215,7 @@ async def forget_matching(
     | None = None,
     reason: Reason = "",
     dry_run: DryRun = False,
+    links: Annotated[bool, "Also erase links of this namespace, source, author or time."] = False,
     **filters: Unpack[Filters],
 ) -> ForgottenMatches:
     """Erase the memories that match a filter, up to 4,096 a call. Try `dry_run` first."""
@@ -219,7 +224,7 @@ async def forget_matching(
     if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
     call.warnings += dict.fromkeys(null_warnings(filters.get("where")))
-    selector = ForgetFilter(call, prefix or "", wanted, contains or "")
+    selector = ForgetFilter(call, prefix or "", wanted, contains or "", links)
     plan, matches, skipped, more = _Plan(Leftovers(call)), list[list[Held]](), 0, False
 
     def is_allowed(group: list[Held]) -> bool:
@@ -251,7 +256,10 @@ async def forget_matching(
         if not more:
             room = len(plan.targets) + LEFT_COUNT_MAX + 1
             await plan.left.add_containing(contains or "", prefix or "", room)
-            plan.left.add(await selector.rest(room))
+            plan.left.add(rest := await selector.rest(room))
+            own = (match.held for match in rest if match.org == call.node.own.org)
+            if any(held.delta.header.kind in GRAPH_KINDS for held in own):
+                call.warnings.append(LINKS_LEFT_WARNING)
         done = await _erase(call, plan, reason, dry_run)
     return cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
 
