@@ -50,6 +50,8 @@ ORDER_COST: Final = 0.7
 BACKWARD_COST: Final = 0.05
 FAN_OUT_COST: Final = 0.1
 ENDED_COST: Final = 0.3
+SPELLING_COST: Final = 0.1
+"""Another spelling may be another entity, so the same spelling goes first."""
 REPEAT_COST: Final = 0.4
 BEST_REPEAT_COST: Final = 0.15
 """Instead of `REPEAT_COST` for the best reading, whose answers should be complete."""
@@ -267,7 +269,13 @@ class PathSearch:
                 self._lookups.groups(org, [*names, *variants.get(org, ())], self._question.stems)
                 for org in orgs
             )
-            steps = [self._step(path, group) for group in chain(*groups)]
+            crossing = path._replace(score=path.score - SPELLING_COST) if variants else path
+            steps = [
+                self._step(
+                    crossing if group.name in variants.get(group.lane.org, ()) else path, group
+                )
+                for group in chain(*groups)
+            ]
         else:
             steps = self._first_steps(path)
         for step in steps:
