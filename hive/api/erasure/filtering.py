@@ -33,6 +33,7 @@ from hive.node.runtime.followers.backlog import Need
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.protocol.policy.queued_writes import Queued
+from hive.store.import_log import link_ids_from
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import hlc_wall_us
 from hive.wire.ids import DeltaId
@@ -218,7 +219,7 @@ class ForgetFilter:
 
     def _imported_links(self, namespaces: Sequence[str], source: str) -> dict[str, set[str]]:
         """A link has no source of its own, so the history of imports supplies it."""
-        return {name: link_ids_from(self._call.node.home, name, source) for name in namespaces}
+        return {name: link_ids_from(self._call.node.home.path, name, source) for name in namespaces}
 
     async def pending_writes(self) -> list[Action]:
         """This organisation's pending writes of which a draft matches."""
