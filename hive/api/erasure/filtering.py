@@ -1,4 +1,4 @@
-"""Selects what a forget by filter takes: memories, links, a scope's other entries, and pending writes."""
+"""Selects what a forget by filter takes: memories, links, other entries and pending writes."""
 
 from __future__ import annotations
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from dataclasses import field, replace
-from typing import Annotated, Final, Unpack, cast
+from typing import Annotated, Unpack, cast
 
 import trio
 
@@ -80,9 +80,6 @@ from hive.trust.capability import FORGET_ANY, FORGET_OWN
 from hive.wire.ids import DeltaId
 
 Reason = Annotated[str, "Why. It is kept permanently, so do not repeat the content."]
-LINKS_LEFT_WARNING: Final = (
-    "links or entities match this filter too, and stay. To erase them, repeat it with --links"
-)
 
 
 @dataclass(slots=True)
@@ -258,8 +255,9 @@ async def forget_matching(
             await plan.left.add_containing(contains or "", prefix or "", room)
             plan.left.add(rest := await selector.rest(room))
             own = (match.held for match in rest if match.org == call.node.own.org)
-            if any(held.delta.header.kind in GRAPH_KINDS for held in own):
-                call.warnings.append(LINKS_LEFT_WARNING)
+            plan.left.has_matching_links = any(
+                held.delta.header.kind in GRAPH_KINDS for held in own
+            )
         done = await _erase(call, plan, reason, dry_run)
     return cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
 

@@ -30,6 +30,7 @@ from hive.wire.ids import DeltaId
 
 LEFT_COUNT_MAX: Final = 100
 _NAMED_COUNT: Final = 5
+_LINKS_ADVICE: Final = ". To erase all matching links and entities, repeat it with --links"
 
 _PLACE_OF_STATE: Final = {
     "superseded": "earlier versions",
@@ -52,6 +53,8 @@ class Leftovers:
     def __init__(self, call: Call) -> None:
         self._call = call
         self._found: dict[DeltaId, Match] = {}
+        self.has_matching_links = False
+        """Whether the argument `links` would take some of them."""
 
     def add(self, matches: Iterable[Match]) -> None:
         for each in matches:
@@ -94,9 +97,10 @@ class Leftovers:
             )
         if others := [each for each in left if not each["fields"]]:
             ids = ", ".join(each["id"][:12] for each in others[:_NAMED_COUNT])
+            advice = _LINKS_ADVICE if self.has_matching_links else ""
             call.warnings.append(
                 f"this forget leaves related entries: {_places(others)}{more}. An agent that may "
-                f"forget them can do so by id, starting with {ids}"
+                f"forget them can do so by id, starting with {ids}{advice}"
             )
         return left
 
