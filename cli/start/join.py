@@ -215,6 +215,10 @@ def join(
         made, passphrase, more = joined
         if name != made.name:
             warn_ignored(f"because the invite names the node {made.name}", "--name")
+        if read_token(text)[0] == STANDBY:
+            from .standby import fetch_state
+
+            fetch_state(session, text, passphrase)
         finish(session, made, passphrase, is_up=is_up, outbox=outbox, **more)
 
 

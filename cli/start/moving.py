@@ -70,7 +70,8 @@ def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions
         _finish_again(session, switch, options)
         return
     old, passphrase = switch.old.settings(), _passphrase(session, switch)
-    if (survey := _survey(session, passphrase))["is_personal"]:
+    survey = _survey(session, passphrase)
+    if survey["is_personal"] and not survey.get("has_standbys"):  # else it may need new keys
         _finish_again(session, switch, options, "a federation of its own")
         return
     kept = {"name": old.name, "org_name": survey["org"], "region": survey["region"]}
@@ -109,7 +110,7 @@ def _move(
     agent = switch.old.settings().agent or "me"
     network = first_settings("node", agent, options.listen, options.advertise, ())
     network = replace(network, proxy=options.proxy, outbox=options.outbox)
-    below = (offer.node_name or agent) if survey["is_personal"] else ""
+    below = (offer.node_name or agent) if survey["is_personal"] and not offer.merges(survey) else ""
     into = options.into or switch.destination or offer.default_prefix(below)
     switch.require_continuing(offer.federation, into)
     plan = Plan(offer, survey, into, agent)
@@ -157,9 +158,18 @@ def _move(
         session.say(f"Some writes were refused or still wait ({count:,}): see `hive outbox list`.")
     if "pid" not in report:
         session.say("Next: `hive up`, so that the organisation's nodes get every memory.")
-    if not (survey["is_personal"] or plan.is_following):
+    if taken := list(plan.offer.taken_names):
         session.say(
-            "For each other node, one at a time: `hive invite NAME --writer` here, then "
+            f"{offer.org} has different agents with these names: {_some(taken)}. Yours and their "
+            f"tokens end here, and {agent} takes over their memories."
+        )
+    has_standbys = survey.get("has_standbys") and offer.is_new_org
+    if has_standbys or not (survey["is_personal"] or plan.is_following):
+        invite = "`hive invite NAME --writer`"
+        if has_standbys:
+            invite = "`hive invite NAME --standby` (or --writer)"
+        session.say(
+            f"For each other node, one at a time: {invite} here, then "
             "`hive join INVITE --move` there."
         )
     session.say("Back up the new keys and data: earlier backups belong to the old federation.")
@@ -224,6 +234,11 @@ def _report(plan: Plan, switch: Switch) -> dict[str, Any]:
 
 def _destination(plan: Plan, aliases: dict[str, str], *, is_brief: bool) -> list[str]:
     org, survey = plan.offer.org, plan.survey
+    if plan.is_merging:
+        return [
+            f"This home's memories join those of your other machine, in {plan.offer.personal}. "
+            f"Entries: {sum(survey['namespaces'].values()):,}. The move cannot be undone."
+        ]
     if is_brief and plan.offer.is_new_org:
         return [
             f"Joining moves this home: your memories go below {plan.into}, which only your own "

@@ -2,10 +2,17 @@
 
 from __future__ import annotations
 
+import sys
+
+import trio
+
+from hive.custody.passphrase import Passphrase
+from hive.errors import HiveError
 from hive.federation.invites import parse_invite
-from hive.memory.projects import UNNAMED_ORG
+from hive.memory.projects import is_unnamed_org
 from hive.node.home import Home
 from hive.node.layout import MOVE_FOLDER
+from hive.node.relay.routes import invite_routes
 
 from ..common.flags import warn_ignored
 from ..common.new_node import start_node
@@ -46,6 +53,27 @@ def has_joined(session: Session, invite: str) -> bool:
     return home.settings().federation == parse_invite(invite).federation.hex()
 
 
+def fetch_state(session: Session, invite: str, passphrase: Passphrase | None) -> None:
+    """Fetches the agents and tokens into a new home, so that its first command finds them."""
+    from hive.node.node import running
+    from hive.node.reporting.logs import Log
+
+    home = Home(session.home)
+    parsed = parse_invite(invite)
+
+    async def pull() -> None:
+        log = Log(sys.stderr, "error")
+        async with running(home, home.settings(), passphrase, is_online=False, log=log) as node:
+            await node.standbys.pull_from(invite_routes(parsed.addresses, parsed.secret))
+
+    try:
+        with session.explained("Fetching the organisation's agents and tokens."):
+            trio.run(pull)
+    except* HiveError as errors:
+        reason = errors.exceptions[0]
+        session.say(f"Note: the agents and tokens will arrive once the node runs: {reason}")
+
+
 def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> None:
     """Makes the home's node a full standby, whether it runs or not."""
     warn_ignored("because this home has already joined", *_FOR_NEW_NODES)
@@ -75,5 +103,5 @@ def _is_laptop(session: Session) -> bool:
     if not home.exists:
         return False
     settings = home.settings()
-    is_unnamed = settings.namespace.split("/", 1)[-1] == UNNAMED_ORG
+    is_unnamed = is_unnamed_org(settings.namespace)
     return is_unnamed and (settings.outbox or (home.path / "mcp").exists())

@@ -25,6 +25,11 @@ def is_whole_org(personal: str) -> bool:
     return personal.partition("/")[2] in ("", UNNAMED_ORG)
 
 
+def is_unnamed_org(personal: str) -> bool:
+    """Whether a home began without an organisation's name, as one person's does."""
+    return personal.split("/", 1)[-1] == UNNAMED_ORG
+
+
 class Project(NamedTuple):
     """`name` is one segment, or empty for work outside any project."""
 

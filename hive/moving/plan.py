@@ -13,6 +13,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace, prefixes_of
 from hive.memory.scopes import segment_of
 from hive.node.identity.agent_table import CLIENT
+from hive.node.issuer.own_machines import personal_namespace
 from hive.node.presentation.views import View
 from hive.trust.capability import (
     ACTIONS,
@@ -25,6 +26,7 @@ from hive.trust.capability import (
 from hive.trust.crypto.armour import unarmour
 from hive.trust.identity.invite import INVITE, Invite, split_checkpoint
 from hive.trust.identity.issuing import names_of
+from hive.trust.identity.standbys import has_standby_mark
 
 _AGENT_ACTIONS: Final = ALL_ACTIONS & ~ISSUE_AGENT
 
@@ -42,6 +44,13 @@ class Offer:
     shared: tuple[str, ...]
     """Prefixes that other organisations are known to own too."""
     is_new_org: bool
+    is_standby: bool = False
+    personal: str = ""
+    """The inviter's personal namespace, if the invite is for their own machine."""
+    has_org_moved: bool = False
+    """Set after joining: another node of the old organisation has moved here first."""
+    taken_names: tuple[str, ...] = ()
+    """Set after joining: the moving agents whose names belong to different agents here."""
 
     @classmethod
     def of(cls, untrusted: str) -> Offer:
@@ -59,7 +68,25 @@ class Offer:
             hint = "ask for `hive invite NAME --writer` or `hive invite NAME --kind org`"
             raise ConfigError("this invite does not let a node issue agents", hint=hint)
         federation = node.federation.hex()
-        return cls(federation, node.org, node.name, node.addresses, rights, (COMMONS,), False)
+        return cls(
+            federation,
+            node.org,
+            node.name,
+            node.addresses,
+            rights,
+            (COMMONS,),
+            is_new_org=False,
+            is_standby=has_standby_mark(node.capabilities),
+            personal=personal_namespace(node.capabilities),
+        )
+
+    def involves_standby(self, survey: Survey) -> bool:
+        """Whether the home joins an existing organisation, and is or becomes a full standby."""
+        return not self.is_new_org and (self.is_standby or survey.get("has_standbys", False))
+
+    def merges(self, survey: Survey) -> bool:
+        """Whether the home's personal namespace becomes the inviter's."""
+        return bool(self.personal) and self.involves_standby(survey)
 
     def is_shared(self, name: str) -> bool:
         return any(covers_namespace(each, name) for each in self.shared)
@@ -109,6 +136,7 @@ class Plan:
             each["name"]: capabilities
             for each in survey["agents"]
             if not (each["revoked"] or each["origin"] or each["key"] == CLIENT)
+            if each["name"] == default_agent or each["name"] not in offer.taken_names
             if (capabilities := self._capabilities_of(each)) is not None
         }
         """The agents to issue again. No capabilities means all that the invite offers."""
@@ -131,6 +159,19 @@ class Plan:
             for each in self.survey["agents"]
             if each["name"] == self.default_agent and not self._is_unrestricted(each)
             if not all(self._had(each, *right) for right in self.offer.rights)
+        }
+
+    @property
+    def agents_without_tokens(self) -> set[str]:
+        """By inception. A following standby gets its tokens from the node that moved first, which
+        may have revoked some of them meanwhile."""
+        gets_shared = (
+            self.is_following and self.offer.is_standby and self.survey.get("has_standbys")
+        )
+        return self.widened_agents | {
+            agent["inception"]
+            for agent in self.survey["agents"]
+            if gets_shared or agent["name"] in self.offer.taken_names
         }
 
     def _had(self, agent: View, name: str, bits: int) -> bool:
@@ -159,10 +200,19 @@ class Plan:
     @property
     def is_following(self) -> bool:
         """Whether another node has moved the organisation, so that most re-issues exist."""
-        return not (self.survey["is_personal"] or self.offer.is_new_org)
+        return self.offer.has_org_moved or not (self.survey["is_personal"] or self.offer.is_new_org)
+
+    @property
+    def is_merging(self) -> bool:
+        """Whether the home's memories join those of the same person's other machine."""
+        is_default = self.offer.merges(self.survey) and self.into == self.offer.default_prefix("")
+        return is_default and self.survey["is_personal"]
 
     def namespace(self, old: str) -> str:
         """The new name. A tree that is already named like the destination keeps its names."""
+        personal = self.survey.get("namespace", "")
+        if self.is_merging and personal and covers_namespace(personal, old):
+            return self.offer.personal + old.removeprefix(personal)
         for prefix, parent in self._set_apart.items():
             if covers_namespace(prefix, old):
                 return f"{parent}/{old}"

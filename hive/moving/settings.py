@@ -86,7 +86,7 @@ def moved_settings(
     screened = (plan.namespace(each) for each in before.refuse_credentials if each != "*")
     is_default_window = before.offline_recall_days == RECALL_DAYS
     stated_days = plan.survey.get("recall_days", RECALL_DAYS)
-    return replace(
+    moved = replace(
         joined,
         namespace=plan.namespace(before.namespace) if before.namespace else plan.into,
         namespace_aliases=tuple(map("=".join, aliases.items())),
@@ -100,6 +100,25 @@ def moved_settings(
         **{name: getattr(network, name) for name in FROM_FLAGS},
         **{name: getattr(before, name) for name in KEPT},
     )
+    return _with_inviters_rules(moved, joined) if plan.offer.is_standby else moved
+
+
+def _with_inviters_rules(moved: NodeConfig, joined: NodeConfig) -> NodeConfig:
+    """A standby keeps the rules that it was handed. They win over its own for the same prefix."""
+    screened = dict.fromkeys((*moved.refuse_credentials, *joined.refuse_credentials))
+    return replace(
+        moved,
+        namespace_aliases=_last_by_prefix(*joined.namespace_aliases, *moved.namespace_aliases),
+        residency=_last_by_prefix(*moved.residency, *joined.residency),
+        retention=_last_by_prefix(*moved.retention, *joined.retention),
+        refuse_credentials=tuple(screened),
+        offline_recall_days=joined.offline_recall_days,
+        outbox=moved.outbox or joined.outbox,
+    )
+
+
+def _last_by_prefix(*rules: str) -> tuple[str, ...]:
+    return tuple({rule.partition("=")[0]: rule for rule in rules}.values())
 
 
 def dropped_settings(before: NodeConfig, network: NodeConfig, plan: Plan) -> list[str]:

@@ -27,6 +27,7 @@ from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_records, write_bundle
 from hive.moving.copying import Copier
+from hive.moving.merging import fit_to_organisation
 from hive.moving.plan import Plan, shared_error
 from hive.moving.revocations import CarriedRevocations, carry_revocations, wait_for_revocations
 from hive.moving.settings import moved_settings
@@ -73,6 +74,8 @@ async def transfer(
         settings = replace(settings, model_directory=str(_models(old)))
         async with running(switch.new, settings, passphrase, is_online=True, log=log) as new:
             await new.outbox.discard(list(new.outbox.entries))  # left by an interrupted run
+            if plan.offer.involves_standby(plan.survey):
+                plan = await fit_to_organisation(old, new, plan)
             copier = Copier(old, new, plan, entries)
             await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)
@@ -247,6 +250,8 @@ async def _issue_agents(new: Node, plan: Plan) -> None:
     for name, capabilities in plan.agents.items():
         if new.agents.signed(name) is None:
             await issue_agent(new, name, capabilities, AGENT_HOURS)
+    if plan.offer.is_standby:  # an agent with the name of a revoked one may be the organisation's
+        return
     for each in plan.survey["agents"]:  # an interrupted run may have issued it
         is_ended = each["revoked"] and each["name"] != plan.default_agent
         made = new.agents.signed(each["name"]) if is_ended else None
@@ -255,7 +260,7 @@ async def _issue_agents(new: Node, plan: Plan) -> None:
 
 
 async def _copy_tokens(old: Path, new: Path, agents: Mapping[str, str], plan: Plan) -> None:
-    kept = agents.keys() - plan.widened_agents
+    kept = agents.keys() - plan.agents_without_tokens
     tokens = [each for each in TokenTable(old).all() if each["inception"] in kept]
     for each in tokens:
         each["inception"] = agents[each["inception"]]

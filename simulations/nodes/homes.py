@@ -72,9 +72,9 @@ async def found_and_move(machine: Machine) -> None:
     await _move(machine, Offer("", org, "", (), rights, (COMMONS,), is_new_org=True), survey, found)
 
 
-async def follow(first: Machine, machine: Machine) -> None:
-    """`hive invite --writer` and `hive join --move --up`."""
-    text = (await first.call("invite", None, {"name": machine.name, "writer": True}))["invite"]
+async def follow(first: Machine, machine: Machine, role: str = "writer") -> None:
+    """`hive invite --writer` or `--standby`, and `hive join --move --up`."""
+    text = (await first.call("invite", None, {"name": machine.name, role: True}))["invite"]
 
     async def enrol(path: Path, agent: str) -> None:
         run = partial(

@@ -16,7 +16,7 @@ from hive.node.monitoring import (
 )
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.doctor import diagnose
-from hive.node.monitoring.federation import fleet, partners, renewals
+from hive.node.monitoring.federation import fleet, partners, renewals, standby_roles
 from hive.node.monitoring.resources import custody
 from hive.node.monitoring.resources.embedder import embedder_advice
 from hive.node.monitoring.writes import await_first_lease
@@ -95,7 +95,7 @@ async def doctor(call: Call) -> View:
     advice = [UPGRADE_ADVICE] if not is_new and call.node.governance.is_ready_to_upgrade() else []
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
-    advice += custody.advice(call.node)
+    advice += custody.advice(call.node) + standby_roles.advice(call.node)
     found = await diagnose(call.node)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 

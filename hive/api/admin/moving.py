@@ -58,6 +58,8 @@ class Survey(TypedDict):
     is_issuer: Annotated[NotRequired[bool], "The node holds the organisation's issuer key."]
     dropped: Annotated[NotRequired[list[str]], "What this home has that a move does not keep."]
     emptied: Annotated[NotRequired[list[str]], "Stored namespaces from which nothing moves."]
+    namespace: Annotated[NotRequired[str], "The home's default namespace."]
+    has_standbys: Annotated[NotRequired[bool], "The node is a full standby, or has invited one."]
 
 
 @operation(read_only=True)
@@ -92,6 +94,8 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
         recall_days=recall_days(own.record) if own else RECALL_DAYS,
         is_issuer=issuer.is_open or issuer.closed is not None,
         dropped=dropped,
+        namespace=node.settings.namespace,
+        has_standbys=node.standbys.is_member,
         pending_count=sum(
             bool(bodies) and id not in carried for id, _, bodies in node.approvals.held_writes()
         ),

@@ -18,12 +18,13 @@ from hive.node.issuer.messages import PROMOTION
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.node import Node
+from hive.node.relay.routes import invite_routes
 from hive.protocol.ports import PutMeta
 from hive.trust.identity.invite import Invite, invite_id
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby
 
 _CLOCK_TICK_S: Final = 0.002
-_PERSONAL_SETTINGS: Final = ("namespace", "outbox")
+_PERSONAL_SETTINGS: Final = ("namespace", "namespace_aliases")
 
 
 async def promote(node: Node, invite_text: str) -> list[str]:
@@ -56,6 +57,7 @@ async def promote(node: Node, invite_text: str) -> list[str]:
         config.amend(node.home.config_file, **changes)
     await mark_own_record(node)
     await node.identity.devices.resume()
+    await node.standbys.pull_from(invite_routes(invite.addresses, invite.secret))
     await commit_in_order(node.store, [role.set_redeemed(invite.id)])
     letter.unlink()
     if node.address:
@@ -105,5 +107,5 @@ def _changed_settings(
         for name, value in offered.by_name().items()
         if value != getattr(own, name)
         if getattr(own, name) == getattr(default, name)
-        or (is_personal and value and name in _PERSONAL_SETTINGS)
+        or (is_personal and name in _PERSONAL_SETTINGS)
     }

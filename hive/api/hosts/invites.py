@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hive.api.calls.call import Call
-from hive.memory.projects import CONVERSATIONS, UNNAMED_ORG
+from hive.memory.projects import CONVERSATIONS, UNNAMED_ORG, is_unnamed_org
 from hive.node.home import ORG
 from hive.trust.capability import covers_namespace
 
@@ -46,7 +46,7 @@ def warn_of_handover(call: Call, name: str, *, is_own_machine: bool) -> None:
 def is_one_persons_org(call: Call) -> bool:
     """Whether a standby is its owner's further machine: nobody has named the organisation."""
     node = call.node
-    is_unnamed = node.settings.namespace.split("/", 1)[-1] == UNNAMED_ORG
+    is_unnamed = is_unnamed_org(node.settings.namespace)
     was_personal = bool(node.identity.issuer_service.standby_role.stored.personal)
     return (is_unnamed or was_personal) and ORG in node.keyring.names()
 
@@ -54,7 +54,7 @@ def is_one_persons_org(call: Call) -> bool:
 def is_one_persons_laptop(call: Call) -> bool:
     """Whether the home is as `hive mcp install` made it, and is still a whole organisation."""
     node = call.node
-    is_whole_org = node.settings.namespace.split("/", 1)[-1] == UNNAMED_ORG
+    is_whole_org = is_unnamed_org(node.settings.namespace)
     has_served_hosts = bool(node.projects.entries) or (node.home.path / "mcp").exists()
     return is_whole_org and node.settings.outbox and has_served_hosts
 

@@ -28,6 +28,7 @@ from hive.federation.requests import RENEW, ROOT, Request, Tally, Vote
 from hive.federation.unattended import due_orgs, holders_of, is_root_due, root_quorum
 from hive.node import clocks
 from hive.node.facades.all import Facades
+from hive.node.issuer.own_machines import personal_namespace
 from hive.node.orgs.exchange import RequestExchange
 from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import RENEWAL_BATCH_MAX, RenewalAnswer, RenewalQuery
@@ -35,6 +36,7 @@ from hive.node.orgs.root_signer import RootSigner
 from hive.node.reporting.logs import Log
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap
+from hive.trust.identity.standbys import marked_nodes
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US
 
@@ -93,7 +95,7 @@ class MembershipRenewal:
         is_holder = own.org_name in holders_of(self._founded.root.record)
         has_partners = self._trust.org_count > 1 or not is_holder
         await addresses.save()
-        if is_holder and (self._is_root_due() or self._due()) and self.signer.holder():
+        if is_holder and (self._is_root_due() or self._due()) and self._signs_for_holder():
             await self._renew(own)
         elif has_partners and not (own.is_valid_at(now_ms()) and addresses.live()):
             await self._ask_all(addresses.next(ASKED_COUNT))
@@ -108,6 +110,19 @@ class MembershipRenewal:
 
     def _is_root_due(self) -> bool:
         return self._is_shared and is_root_due(self._founded.root.record, now_ms())
+
+    def _signs_for_holder(self) -> bool:
+        """A person's machines all have the root key, but do not know each other's promises.
+
+        While a shared root is due, only the first by identity with a valid record signs.
+        """
+        own = self._facades.own
+        machines = marked_nodes(self._trust, own.org) if self._is_root_due() else ()
+        return bool(self.signer.holder()) and not any(
+            chain.identity < own.inception and chain.is_valid_within_org_at(now_ms())
+            for chain in machines
+            if personal_namespace(chain.capabilities)
+        )
 
     def _due(self) -> dict[bytes, str]:
         """The names of the next organisations to renew, by identity."""
@@ -267,8 +282,12 @@ class MembershipRenewal:
         if query.request:
             try:
                 request = Request.from_body_untrusted(query.request)
+                if self.signer.holder() and not self._signs_for_holder():
+                    raise StateError("another machine signs for this root holder")
                 vote = (await self.signer.vote(request, sender)).to_body()
             except HiveError as error:
                 refusal = str(error)[:128]
         records, signer = self._records(sender.org, *query.orgs), self.signer
-        return RenewalAnswer(records, bool(signer.holder()), bool(signer.collector), vote, refusal)
+        return RenewalAnswer(
+            records, self._signs_for_holder(), bool(signer.collector), vote, refusal
+        )

@@ -14,6 +14,7 @@ from hive.errors import HiveError
 from hive.federation.file import current_issuers
 from hive.node.home import DATAGRAM, ISSUER, NODE, ORG, ROOT
 from hive.node.issuer.standby import STANDBY_META
+from hive.node.monitoring.federation.standby_roles import promotion_step
 from hive.node.monitoring.findings import sentence
 from hive.node.node import Node
 from hive.node.presentation.views import View
@@ -75,8 +76,24 @@ def findings(node: Node) -> list[View]:
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:
             cause = "The issuer key was rotated, but this node still signs with an older one."
-            found.append(_warning("issuer_rotated", cause, _STANDBY_REMEDY, ""))
+            found.append(_warning("issuer_rotated", cause, _key_remedy(node), ""))
+    is_damaged = any(finding["code"] == "key_file_unusable" for finding in found)
+    outdated = [] if is_damaged else node.identity.standby_keys.outdated()
+    is_reported = any(finding["remedy"] == _key_remedy(node) for finding in found)
+    if outdated and not is_reported:
+        cause = "Another of your machines has rotated a key, and this one lacks its successor."
+        found.append(_warning("standby_key_missing", cause, _key_remedy(node), ", ".join(outdated)))
     return found
+
+
+def _key_remedy(node: Node) -> str:
+    if not node.standbys.is_member:
+        return _STANDBY_REMEDY
+    return (
+        "This node fetches the key once it reaches its inviter, or a standby that it invited. "
+        f"If those are gone or were restored, {promotion_step(node)}. If no node has the key yet, "
+        "run `hive org standby --dir DIR` with the keyring that rotated it."
+    )
 
 
 def advice(node: Node) -> list[str]:
@@ -108,7 +125,7 @@ def _unusable_key_files(node: Node) -> Iterator[View]:
             yield _warning("key_file_unusable", cause, sentence(error.hint), str(error))
     if ISSUER not in names and node.store.meta(STANDBY_META):
         cause = "This node was made a standby, but no longer has the issuer key."
-        yield _warning("standby_key_missing", cause, _STANDBY_REMEDY, "")
+        yield _warning("standby_key_missing", cause, _key_remedy(node), "")
 
 
 def _expiring_tokens(node: Node) -> Iterator[View]:
