@@ -58,13 +58,16 @@ class Project(NamedTuple):
     """`paused` alone does not say so: it is also set while a stop copies the memories."""
     uncopied: tuple[str, ...] = ()
     """Those of `left` that it still reads, because some of the person's memories are only there."""
+    former_personal: tuple[str, ...] = ()
+    """The personal namespaces that the person's machines had before they became standbys. It reads
+    their personal memories, and its own below them."""
 
     @classmethod
     def from_result(cls, result: Mapping[str, Any]) -> Project:
         """From the result of the operation `project`."""
         given = {name: result[name] for name in cls._fields if name in result}
         given.setdefault("is_paused", bool(result.get("notice")))  # from a node of release 0.7
-        lists = ("other_names", "left", "read_names", "uncopied")
+        lists = ("other_names", "left", "read_names", "uncopied", "former_personal")
         return cls(**given | {name: tuple(given.get(name, ())) for name in lists})
 
     @property
@@ -83,7 +86,8 @@ class Project(NamedTuple):
     @property
     def read_namespaces(self) -> tuple[str, ...]:
         """`namespaces`, and then those that it only reads."""
-        return self._replace(other_names=(*self.other_names, *self.read_names)).namespaces
+        own = self._replace(other_names=(*self.other_names, *self.read_names)).namespaces
+        return *own, *(f"{tree}/{self.name}" for tree in self.former_personal if self.name)
 
     @property
     def conversations(self) -> str:
@@ -99,7 +103,14 @@ class Project(NamedTuple):
         """Whether a host in this project does not read the namespace."""
         names = (*self.other_names, *self.read_names)
         captured = (f"{self.personal}/{CONVERSATIONS}/{name}" for name in names)
-        if namespace in (self.personal, self.conversations, *captured):
+        former = (self._replace(personal=tree).conversations for tree in self.former_personal)
+        if namespace in (
+            self.personal,
+            self.conversations,
+            *captured,
+            *self.former_personal,
+            *former,
+        ):
             return False
         if any(covers_namespace(prefix, namespace) for prefix in self.read_namespaces):
             return False

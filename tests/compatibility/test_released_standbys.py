@@ -4,13 +4,15 @@
 """
 
 from contextlib import chdir
+from functools import partial
+from itertools import product
 
 import pytest
 
 from hive import HiveError, connect
 from hive.node.home import Home
 from tests.compatibility.project_states import running_homes, texts
-from tests.compatibility.release import PROTOCOL_12, recorded
+from tests.compatibility.release import PROTOCOL_12, eventually, recorded
 from tests.compatibility.standby_states import HOMES
 from tests.compatibility.walkthrough import hive
 
@@ -54,3 +56,22 @@ def test_a_token_still_works_only_where_it_was_made(folder, home):
     for other in set(HOMES) - {home}:
         with pytest.raises(HiveError, match="token"):
             call(folder / other, MADE[home]["token"], "list")
+
+
+@pytest.mark.release
+def test_the_step_that_doctor_offers_shares_the_tokens_and_revives_none(tmp_path):
+    with running_homes(PROTOCOL_12, "standbys", tmp_path, HOMES), chdir(tmp_path):
+        with connect("spare") as spare:
+            assert "`hive invite spare --standby`" in " ".join(spare.call("doctor")["advice"])
+        for promoted in HOMES[1:]:
+            with pytest.raises(HiveError, match="token"):
+                call(tmp_path / promoted, MADE["ann"]["token"], "list")
+            with connect("ann") as ann:
+                invite = ann.call("invite", name=promoted, standby=True)["invite"]
+            with connect(promoted) as node:
+                node.call("issuer_standby", invite=invite)
+                assert "--standby" not in " ".join(node.call("doctor")["advice"])
+        for home, maker in product(HOMES, HOMES):
+            eventually(partial(call, tmp_path / home, MADE[maker]["token"], "list"))
+            with pytest.raises(HiveError, match="token"):
+                call(tmp_path / home, MADE[maker]["revoked"], "list")

@@ -59,6 +59,7 @@ class ProjectView(TypedDict):
     bound: Annotated[str, "The namespace that `hive mcp share` chose, if any."]
     other_names: list[str]
     read_names: Annotated[list[str], "Names that it reads, and never shares."]
+    former_personal: Annotated[list[str], "Earlier personal namespaces of your other machines."]
     left: Annotated[list[str], "Namespaces in which it is no longer shared."]
     uncopied: Annotated[list[str], "Those of `left` that it reads until its memories are copied."]
     founder: Annotated[str, "The person whose organisation is called `home`."]
@@ -159,6 +160,7 @@ def project_view(call: Call, name: str) -> ProjectView:
         "bound": found.bound,
         "other_names": list(found.other_names),
         "read_names": list(found.read_names),
+        "former_personal": list(found.former_personal),
         "left": list(found.left),
         "uncopied": list(found.uncopied),
         "founder": found.founder,

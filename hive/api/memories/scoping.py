@@ -110,7 +110,8 @@ def _spans_two_trees(project: Project, arguments: Mapping[str, Any]) -> bool:
     """Whether a local read of the personal tree must also cover a project that is outside it."""
     is_plain = arguments.get("prefix") == project.personal
     is_local = arguments.get("reach", "local") == "local"
-    is_inside = all(covers_namespace(project.personal, name) for name in project.namespaces)
+    read = (*project.namespaces, *project.former_personal)
+    is_inside = all(covers_namespace(project.personal, name) for name in read)
     return is_plain and is_local and not is_inside
 
 

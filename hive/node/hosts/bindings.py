@@ -5,13 +5,16 @@ from __future__ import annotations
 from functools import partial
 from typing import Protocol
 
-from hive.memory.projects import Project
+from hive.memory.projects import UNNAMED_ORG, Project
 from hive.memory.sharing import PRIVATE_SUFFIX, Facts, Sharing, project_in
 from hive.node.facades.all import Facades
 from hive.node.hosts.project_table import Entry
 from hive.node.hosts.projects import Projects
+from hive.node.issuer.own_machines import personal_namespace
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
+from hive.trust.identity.standbys import has_standby_mark
+from hive.trust.records import NodeRecord
 
 
 class Binding(Protocol):
@@ -36,7 +39,33 @@ def facts_of(node: Binding, personal: str) -> Facts:
 
 
 def project_of(node: Binding, entry: Entry, personal: str) -> Project:
-    return project_in(entry.sharing, facts_of(node, personal))._replace(is_off=entry.switch.is_off)
+    project = project_in(entry.sharing, facts_of(node, personal))
+    former = former_personal(node, personal, entry.name)
+    return project._replace(is_off=entry.switch.is_off, former_personal=former)
+
+
+def former_personal(node: Binding, personal: str, project: str = "") -> tuple[str, ...]:
+    """Where `hive join --move` put the memories of the person's machines that joined as writers.
+
+    A retired machine counts too. A project that was shared there does not, because it may have
+    been stopped.
+    """
+    trust = node.facades.trust
+    own = trust.chain_of(node.facades.own.record)
+    if not (own and has_standby_mark(own.capabilities) and personal_namespace(own.capabilities)):
+        return ()
+    records = (signed.record for signed in trust.records_of(NodeRecord))
+    trees = {
+        f"{personal.partition('/')[0]}/{record.name}/{UNNAMED_ORG}"
+        for record in records
+        if isinstance(record, NodeRecord) and record.org == own.org
+        if has_standby_mark(record.capabilities)
+    }
+    return tuple(
+        tree
+        for tree in sorted(trees)
+        if _is_used(node, tree) and node.facades.access.is_private(f"{tree}/{project}".rstrip("/"))
+    )
 
 
 def has_paused(sharing: Sharing, facts: Facts) -> bool:

@@ -2,15 +2,18 @@
 
 from dataclasses import replace
 from functools import partial
+from unittest.mock import patch
 
 import pytest
 
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
 from hive.federation.invites import parse_invite
 from hive.node import config
+from hive.node.identity.records import FreshKeys, new_identity_request, node_renewal
 from hive.node.issuer.handover import seal_handover
 from hive.node.issuer.messages import EnrolmentReply
-from hive.trust.identity.standbys import is_full_standby
+from hive.trust.envelope import parse_untrusted
+from hive.trust.identity.standbys import has_standby_mark, is_full_standby
 from simulations.nodes import operators
 
 pytestmark = pytest.mark.integration
@@ -133,3 +136,49 @@ def test_a_standbys_invite_works_only_at_the_node_that_made_it(in_acme):
         role.stored = standby.identity.issuer_service.standby_role.stored
         with pytest.raises(NotPermitted, match="does not know the invite"):
             await operators.join_node(world.add("acme-4"), made["invite"])
+
+
+def test_a_rotated_key_reaches_the_standbys_but_not_those_that_a_stolen_one_invited(in_acme):
+    @in_acme
+    async def scenario(world):
+        await operators.promote(world.machines[FIRST], world.machines[WRITER])
+        await add_standby(world)
+        planted = await add_standby(world, "acme-4", inviter=STANDBY)
+        first = world.node(FIRST)
+        await world.revoke_node(STANDBY)
+        await world.call(FIRST, "org_rotate", key="issuer")
+        await world.advance(10)
+        key = first.keyring.signer("issuer").public
+        holders = [name for name in world.names if world.node(name).signers.holds(key.digest)]
+        assert holders == standbys_seen_by(world, FIRST) == [FIRST, WRITER]
+        findings = (await world.call("acme-4", "doctor"))["findings"]
+        (remedy,) = (found["remedy"] for found in findings if found["code"] == "issuer_rotated")
+        assert "hive invite acme-4 --standby" in remedy
+
+        service = first.identity.issuer_service
+        for letter in (
+            node_renewal(planted.keyring, planted.own.record),
+            new_identity_request(planted.keyring, planted.own.record, FreshKeys.draw()),
+        ):
+            _, made = service.renew(letter, is_remote=True)
+            assert not has_standby_mark(parse_untrusted(made).record.capabilities)
+        with (
+            patch.object(planted.identity.issuer_service, "signer_for", return_value=None),
+            pytest.raises(NotPermitted, match="lacks the current issuer key"),
+        ):
+            await world.call("acme-4", "rotate", name="node")
+
+        await operators.promote(world.machines[FIRST], world.machines["acme-4"])
+        assert standbys_seen_by(world, FIRST) == [FIRST, WRITER, "acme-4"]
+
+
+def test_a_first_node_that_was_reverted_to_before_its_invite_rejoins_its_standby(in_acme):
+    @in_acme
+    async def scenario(world):
+        await add_standby(world)
+        await world.revert(FIRST)
+        await world.settle()
+        await world.advance(5)
+        assert (
+            standbys_seen_by(world, FIRST) == standbys_seen_by(world, STANDBY) == [FIRST, STANDBY]
+        )

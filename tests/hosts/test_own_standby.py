@@ -1,0 +1,169 @@
+"""A person's second machine, after `hive invite NAME --standby`, in virtual time."""
+
+from functools import partial
+
+import pytest
+
+from hive.errors import HiveError
+from hive.node import config
+from simulations.nodes import homes, operators
+from tests.hosts.team import Clone
+
+pytestmark = pytest.mark.integration
+
+LAPTOP, DESK = "home-1", "home-2"
+KEYS = ("root", "org", "issuer")
+
+
+async def upgrade(world):
+    await world.call(LAPTOP, "upgrade")
+
+
+@pytest.fixture
+def at_home(in_world):
+    return partial(in_world, names=(LAPTOP,), is_upgraded=False, setup=upgrade)
+
+
+async def add_desk(world):
+    await operators.enrol_standby(world.machines[LAPTOP], world.add(DESK))
+    await world.settle()
+    await world.advance(3)
+    return Clone(world, DESK)
+
+
+def keys_of(world, node):
+    return [world.node(node).keyring.material(name) for name in KEYS]
+
+
+async def token_for(world, node, agent, prefix):
+    rights = [{"prefix": prefix, "actions": ["recall"]}]
+    await world.call(node, "agent_issue", name=agent, capabilities=rights)
+    return (await world.call(node, "token_create", agent_name=agent))["token"]
+
+
+def test_both_machines_work_apart_for_over_a_year_and_then_agree(at_home):
+    @at_home
+    async def scenario(world):
+        machines = Clone(world, LAPTOP), await add_desk(world)
+        world.partition(DESK)
+        for days in (14, 100, 100, 220):
+            await world.jump(days)
+            await world.advance(12)
+            for machine in machines:
+                await machine.store(f"{machine.node} at {world.now_ms}", queue=False)
+        await world.settle()
+        assert [len(await machine.seen()) for machine in machines] == [8, 8]
+        assert world.node(LAPTOP).trust.root.id == world.node(DESK).trust.root.id
+        assert (await world.call(DESK, "doctor"))["findings"] == []
+
+
+def test_rotated_keys_reach_the_other_machine_in_both_directions(at_home):
+    @at_home
+    async def scenario(world):
+        desk = await add_desk(world)
+        for rotating, other in ((LAPTOP, DESK), (DESK, LAPTOP)):
+            before = keys_of(world, other)
+            await world.stop(other)
+            for key in (*KEYS, "issuer"):
+                await world.call(rotating, "org_rotate", key=key)
+                await world.advance(1)
+            await world.settle()
+            await world.advance(10)
+            assert keys_of(world, other) == keys_of(world, rotating) != before
+        await world.remove(LAPTOP)
+        await world.jump(250)
+        await world.advance(12)
+        await desk.store("Eight months later", queue=False)
+
+
+def test_the_founders_second_machine_admits_and_renews_colleagues_alone(at_home):
+    @at_home
+    async def scenario(world):
+        desk = await add_desk(world)
+        await world.remove(LAPTOP)
+        await operators.enrol_org(world.machines[DESK], world.add("bob-1"), "bob")
+        await world.settle()
+        await world.jump(100)
+        await world.settle()
+        await world.call("bob-1", "remember", text="Still a member", namespace="commons")
+        await desk.gets("Still a member")
+
+
+def test_only_one_machine_signs_for_its_owner_while_a_shared_root_is_due(at_home):
+    @at_home
+    async def scenario(world):
+        await add_desk(world)
+        renewals = [world.node(name).identity.org_renewal for name in (LAPTOP, DESK)]
+        for renewal in renewals:
+            renewal._is_root_due = lambda: True
+        assert sorted(renewal._signs_for_holder() for renewal in renewals) == [False, True]
+
+
+def test_a_used_machine_merges_its_memories_and_widens_no_token(at_home):
+    @at_home
+    async def scenario(world):
+        await operators.found(world.add(DESK), "home")
+        machines = Clone(world, LAPTOP), Clone(world, DESK)
+        for machine in machines:
+            await machine.call("agent_issue", name="codex")
+            await machine.store(f"Stored on {machine.node}", agent="codex")
+        wide = await token_for(world, LAPTOP, "bot", "home")
+        narrow = await token_for(world, DESK, "bot", "home/public")
+        own = await token_for(world, DESK, "reader", "home")
+        await homes.follow(world.machines[LAPTOP], world.machines[DESK], "standby")
+        await world.settle()
+        await world.advance(3)
+        for machine in machines:
+            assert await machine.seen() == [f"Stored on {LAPTOP}", f"Stored on {DESK}"]
+            for token in (wide, own):
+                memories = (await machine.call("list", bearer=token))["memories"]
+                assert len({memory["author"] for memory in memories}) == 1
+            with pytest.raises(HiveError, match="token"):
+                await machine.call("list", bearer=narrow)
+
+
+def test_it_follows_a_move_to_new_keys_and_brings_nothing_back(at_home):
+    @at_home
+    async def scenario(world):
+        laptop = Clone(world, LAPTOP)
+        erased = await laptop.store("Erased while the desk was away")
+        await laptop.store("On both")
+        token = await token_for(world, LAPTOP, "bot", "home")
+        desk = await add_desk(world)
+        world.partition(DESK)
+        await desk.store("Only on the desk")
+        await world.stop(DESK)
+        await laptop.call("forget", ids=[erased])
+        await laptop.call("token_revoke", id=token)
+        await homes.found_and_move(world.machines[LAPTOP])
+        world.heal()
+        await homes.follow(world.machines[LAPTOP], world.machines[DESK], "standby")
+        await world.settle()
+        await world.advance(3)
+        for machine in (laptop, desk):
+            assert await machine.seen() == ["On both", "Only on the desk"]
+            with pytest.raises(HiveError, match="token"):
+                await machine.call("list", bearer=token)
+
+
+def test_hosts_read_what_a_promoted_writer_had_in_its_own_tree(at_home):
+    @at_home
+    async def scenario(world):
+        laptop = Clone(world, LAPTOP)
+        desk = Clone(world, DESK)
+        await operators.enrol_node(world.machines[LAPTOP], world.add(DESK))
+        await world.stop(DESK)
+        config.amend(world.machines[DESK].home.config_file, namespace=f"home/{DESK}/home")
+        await world.settle()
+        await laptop.store("On the laptop")
+        await desk.store("On the desk")
+        await desk.call("remember", text="A habit")
+        await Clone(world, DESK, "diary").store("Another project")
+        await world.settle()
+        assert await laptop.seen() == ["On the laptop"]
+        await operators.promote(world.machines[LAPTOP], world.machines[DESK])
+        await world.settle()
+        assert await desk.namespace() == await laptop.namespace()
+        assert (
+            await desk.seen() == await laptop.seen() == ["A habit", "On the desk", "On the laptop"]
+        )
