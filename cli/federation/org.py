@@ -188,7 +188,10 @@ def standby(session: Session, directory: Path, founder_passphrase_fd: int | None
 
     The node receives the issuer key. It can then renew, invite and revoke for the whole
     organisation, so protect it like the first node. After `hive org rotate issuer`, run this on
-    every issuer node.
+    every issuer node that does not fetch the key itself.
+
+    While an issuer's node runs, prefer `hive invite NAME --standby`: it needs no key file, and
+    also shares agents and tokens.
     """
     from .renewals import make_standby
 

@@ -310,3 +310,21 @@ def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
         typed("down")
     assert hive("remember heron", PIN).returncode == 0
     assert PIN not in Path("home/node.log").read_text()
+
+
+def test_a_standby_gets_only_the_location_of_a_key_in_a_device(softhsm):
+    done(f"init --org acme --upgraded --custody {softhsm} --listen {address()}")
+
+    async def run():
+        async with living(Home(Path("home"))) as first:
+            made = await first.call("invite", name="acme-2", standby=True)
+            assert "stay in their devices: agent-me, issuer" in made["warnings"][1]
+            await trio.to_thread.run_sync(join, Path("acme-2"), made["invite"])
+            return first.node.keyring.material("issuer")
+
+    current, successor = trio.run(run)
+    held = Home(Path("acme-2")).open_keyring(None).material("issuer")
+    assert (held[0], held[0].uri) == (current, softhsm)
+    assert successor not in held
+    done("agent issue clerk --home acme-2")
+    done("remember signed-in-the-device --home acme-2")

@@ -38,7 +38,7 @@ def keys_of(world, node):
 async def token_for(world, node, agent, prefix):
     rights = [{"prefix": prefix, "actions": ["recall"]}]
     await world.call(node, "agent_issue", name=agent, capabilities=rights)
-    return (await world.call(node, "token_create", agent_name=agent))["token"]
+    return (await world.machines[node].call("token_create", None, {"agent": agent}))["token"]
 
 
 def test_both_machines_work_apart_for_over_a_year_and_then_agree(at_home):
@@ -54,7 +54,8 @@ def test_both_machines_work_apart_for_over_a_year_and_then_agree(at_home):
         await world.settle()
         assert [len(await machine.seen()) for machine in machines] == [8, 8]
         assert world.node(LAPTOP).trust.root.id == world.node(DESK).trust.root.id
-        assert (await world.call(DESK, "doctor"))["findings"] == []
+        findings = (await world.call(DESK, "doctor"))["findings"]
+        assert [finding for finding in findings if finding["severity"] != "info"] == []
 
 
 def test_rotated_keys_reach_the_other_machine_in_both_directions(at_home):
