@@ -47,6 +47,7 @@ from hive.trust.capability import (
     REMEMBER,
     covers_namespace,
 )
+from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.roles import FRESHNESS_SIGNER
 from hive.wire.ids import Inception
 
@@ -446,5 +447,6 @@ def _has_node_with_fixed_rights(node: Node) -> bool:
         for member in others
         if member.node != own.inception
     )
-    is_fixed = (not (chain and personal_namespace(chain.capabilities)) for chain in chains)
+    rights = (chain.capabilities if chain else () for chain in chains)
+    is_fixed = (not (personal_namespace(held) or has_standby_mark(held)) for held in rights)
     return node.identity.issuer_service.is_open and any(is_fixed)
