@@ -95,7 +95,7 @@ def free_port(host: str) -> int:
     for port in PORTS:
         if not bind_failure((host, port)):
             return port
-    raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="pass --listen")
+    raise ConfigError(f"ports {PORTS[0]} to {PORTS[-1]} are in use", hint="free one of them")
 
 
 def check_listen(

@@ -13,11 +13,12 @@ from hive.memory.projects import is_unnamed_org
 from hive.node.home import Home
 from hive.node.layout import MOVE_FOLDER
 from hive.node.relay.routes import invite_routes
+from hive.transport.addresses import format_address
 
 from ..common.flags import warn_ignored
-from ..common.new_node import start_node
+from ..common.new_node import free_port, is_loopback, start_node
 from ..common.session import Session
-from .sharing.reachability import ensure_running, listen_address, network_changes, restart_with
+from .sharing.reachability import ensure_running, network_changes, restart_with
 
 _FOR_NEW_NODES = (
     "--name",
@@ -39,7 +40,9 @@ def make_laptop_reachable(session: Session) -> None:
     if not _is_laptop(session):
         return
     ensure_running(session)
-    listen = listen_address(session, None)
+    settings = Home(session.home).settings()
+    host = "0.0.0.0" if is_loopback(settings.listen) else settings.listen
+    listen = format_address((host, settings.tls_port or free_port(host)))
     if changes := network_changes(session, listen, ""):
         session.say(f"Restarting your node, so that it listens on {listen}.")
         restart_with(session, changes)
