@@ -112,6 +112,7 @@ nav:
           - reference/durability.md
           - reference/postgres.md
           - reference/custody.md
+          - reference/standbys.md
           - reference/recovery.md
           - reference/revocation.md
           - reference/compatibility.md

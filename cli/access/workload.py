@@ -119,6 +119,7 @@ def remove(session: Session, name: str) -> None:
     Its agents and their memories stay. Adding the rule again gives each subject its old agent.
     """
     done = session.call("workload_remove", name=name)
+    session.warn(done)
     session.emit(done, f"Removed rule {done['name']}.")
 
 

@@ -142,6 +142,7 @@ def invite(
     if cancel:
         refuse_flags("with --cancel", *_FOR_NEW_INVITES)
         done = session.call("invite_cancel", name=name, kind=only_kind)
+        session.warn(done)
         session.emit(done, f"Cancelled the invite for {name}. Members that joined with it stay.")
         return
     refuse_flags(f"with --kind {kind}", *_WITHOUT_EFFECT[kind])

@@ -101,7 +101,7 @@ def share(
 @command("off", example="hive mcp off")
 @click.option("--undo", is_flag=True, help="Turn it on again.")
 def off(session: Session, undo: bool) -> None:
-    """Turn hive off for this git repository and its clones on this machine.
+    """Turn hive off for this git repository and its clones, here and on your standbys.
 
     Installed hosts then get, store and capture nothing there. The project's memories stay.
     """
@@ -115,4 +115,5 @@ def off(session: Session, undo: bool) -> None:
     found = switch_project(session, repository, is_off=not undo)
     if undo:  # a message that is dated only to this second would count as said while off
         time.sleep(1 - clocks.read().wall_us / 1e6 % 1)
+    session.warn(found)
     session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

@@ -39,6 +39,7 @@ from hive.node.relay.polling import Poller
 from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.standbys import channel
 from hive.node.standbys.agents.reports import AgentReports
+from hive.node.standbys.kinds.all import SharedKinds
 from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.workloads.messages import WorkloadRequest
@@ -97,6 +98,7 @@ class Listening(Renewing, Copy, Protocol):
     records: Records
     renewer: Renewer
     workloads: Workloads
+    kinds: SharedKinds
     standbys: Standbys
     agent_reports: AgentReports
 
@@ -291,6 +293,7 @@ class Listener:
             node.identity.head_collector,
             node.facades,
             node.identity.standby_keys,
+            node.kinds.invites,
         )
 
     async def _serve(self, stream: FrameStream, untrusted: bytes) -> bool:

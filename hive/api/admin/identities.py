@@ -93,6 +93,8 @@ async def invite(
             wanted = tuple(replace(each, actions=each.actions | ISSUE_AGENT) for each in wanted)
             wanted = marked(wanted, personal) if personal else wanted
     reachable = node.identity.relays.for_invite()
+    if not standby:
+        reachable = node.kinds.invites.with_standbys(reachable)
     secret = reachable.secret(clocks.entropy(SECRET_BYTES))
     if standby and issuer:
         role = node.identity.issuer_service.standby_role
@@ -111,6 +113,7 @@ async def invite(
         uses=uses,
     )
     await commit_in_order(node.store, [ledger])
+    await node.kinds.invites.deliver()
     if kind == "node":
         body = with_checkpoint(unarmour(INVITE, text.encode()), node.governance.checkpoint())
         form = STANDBY if standby else WRITER

@@ -1,14 +1,20 @@
-"""Lists and cancels the open invites of this node."""
+"""Lists and cancels the open invites of this node and its standbys."""
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Annotated, Literal, TypedDict
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.calls.results import Warned
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import NotFound
 from hive.federation.invites import ORG
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.presentation.labels import listed_names
+from hive.node.standbys.kinds.invites import Invites
+from hive.node.standbys.kinds.org_requests import OrgRequests
 
 
 class OpenInvite(TypedDict):
@@ -27,7 +33,7 @@ class OpenInvites(TypedDict):
     invites: list[OpenInvite]
 
 
-class CancelledInvites(TypedDict):
+class CancelledInvites(Warned):
     """As they were before the call."""
 
     cancelled: list[OpenInvite]
@@ -35,7 +41,8 @@ class CancelledInvites(TypedDict):
 
 @operation(read_only=True)
 async def invite_list(call: Call) -> OpenInvites:
-    """List the invites that this node made and that can still be used."""
+    """List the invites of this node and its standbys that can still be used."""
+    await call.node.standbys.settled()
     ledger = call.node.identity.issuer_service.invites
     found = [
         OpenInvite(
@@ -52,7 +59,7 @@ async def invite_list(call: Call) -> OpenInvites:
         for entry in await call.node.identity.org_requests.ledger.entries()
         if (invite := entry.unused_invite) and entry.is_open
     ]
-    return {"invites": sorted(found, key=lambda each: each["expires_ms"])}
+    return {"invites": sorted(found, key=lambda invite: (invite["expires_ms"], invite["name"]))}
 
 
 @operation(destructive=True)
@@ -62,15 +69,33 @@ async def invite_cancel(
     kind: Annotated[Literal["node", "agent", "org"] | None, "Default: every kind."] = None,
 ) -> CancelledInvites:
     """Cancel the open invites for a name. Members that have joined with them stay."""
-    identity, listed = call.node.identity, (await invite_list(call))["invites"]
+    listed = (await invite_list(call))["invites"]
     found = [each for each in listed if each["name"] == name and kind in (None, each["kind"])]
     if not found:
         hint = "run `hive invite --list` on the node that made the invite"
         raise NotFound(f"this node has no open invite for {name[:80]!r}", hint=hint)
-    for each in found:
-        if each["kind"] == ORG:
-            await identity.org_requests.ledger.withdraw(name)
-        else:
-            write = identity.issuer_service.cancel_invite(name, each["kind"])
-            await commit_in_order(call.node.store, [write])
+    await _cancel(call, found)
     return {"cancelled": found}
+
+
+async def cancel_exposed_invites(call: Call, standby: str, *, is_dry_run: bool) -> None:
+    """Cancels every open invite, because the thief of a standby has their secrets."""
+    if found := (await invite_list(call))["invites"]:
+        names = listed_names(invite["name"] for invite in found)
+        call.warnings.append(f"this cancels the open invites, which {standby} has: {names}")
+        if not is_dry_run:
+            await _cancel(call, found)
+
+
+async def _cancel(call: Call, invites: Sequence[OpenInvite]) -> None:
+    node = call.node
+    for invite in invites:
+        if invite["kind"] == ORG:
+            await node.identity.org_requests.ledger.withdraw(invite["name"])
+        else:
+            write = node.identity.issuer_service.cancel_invite(invite["name"], invite["kind"])
+            await commit_in_order(node.store, [write])
+    node.kinds.invites.publish()
+    kinds = (OrgRequests.name if invite["kind"] == ORG else Invites.name for invite in invites)
+    for kind in dict.fromkeys(kinds):
+        await deliver_to_standbys(call, kind, "the invite may still work there")

@@ -15,6 +15,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
 from hive.api.hosts.invites import warn_of_personal_memories
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
 from hive.federation.file import lineage, newest
 from hive.federation.invites import ORG, OrgInvite, write_token
@@ -53,6 +54,7 @@ from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.survey import Located
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.presentation.views import View
+from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.trust import signing
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.departures import departures
@@ -98,7 +100,7 @@ async def org_invite(
     require_org(name, owned, assertions)
     require_available(ledger.founded, name, namespaces or [name], (), ledger.org_name)
     require_available(ledger.founded, name, shared, shared, ledger.org_name)
-    reachable = node.identity.relays.for_invite()
+    reachable = node.kinds.invites.with_standbys(node.identity.relays.for_invite())
     invite = OrgInvite(
         federation=call.node.federation,
         addresses=reachable.addresses,
@@ -112,6 +114,7 @@ async def org_invite(
         not_after_ms=now_ms() + hours * HOUR_MS,
     )
     await ledger.invite(invite)
+    await node.standbys.flush()
     node.networking.server_dialler.invited()
     warn_of_personal_memories(call, name, shared)
     call.warnings += exposure_warnings(node, shared, name)
@@ -227,10 +230,13 @@ async def org_reject(
     if not reason.isprintable() or len(reason.encode()) > REASON_BYTES_MAX:
         raise ConfigError("invalid reason", hint=f"use one line of up to {REASON_BYTES_MAX} bytes")
     if not at and not fingerprint and await node.identity.org_requests.ledger.withdraw(name):
+        await deliver_to_standbys(call, OrgRequests.name, "the invite may still work there")
         return {"name": name, "kind": JOIN, "state": "withdrawn", "reason": reason}
     located = await _find(node, name, fingerprint, at)
     vote = Vote(request=located.request.id, reason=reason)
-    return _view(node, await _send(node, located, vote, REJECTED))
+    located = await _send(node, located, vote, REJECTED)
+    await deliver_to_standbys(call, OrgRequests.name)
+    return _view(node, located)
 
 
 @operation()
@@ -354,18 +360,24 @@ def _tally(node: Node, located: Located) -> Tally:
 
 
 async def _pending(node: Node, at: str) -> tuple[list[Located], list[str]]:
+    await node.standbys.settled()
     found, silent = (
         (await node.identity.org_requests.ask(at), [])
         if at
         else await node.identity.org_requests.survey()
     )
-    entries = () if at else await node.identity.org_requests.ledger.entries()
-    own = [
-        Located(each.request, node.identity.org_requests.ledger.org_name)
-        for each in entries
-        if each.request
-    ]
-    return [each for each in own + found if each.request.state == PENDING], silent
+    ledger = node.identity.org_requests.ledger
+    own: list[Located] = []
+    copies: list[Located] = []
+    for entry in () if at else await ledger.entries():
+        if entry.request:
+            is_current = ledger.is_responsible(entry) or not entry.is_open
+            (own if is_current else copies).append(Located(entry.request, ledger.org_name))
+    # Several of the sponsor's standbys can have a request. Votes go to the responsible one.
+    distinct: dict[tuple[str, bytes], Located] = {}
+    for located in (*own, *found, *copies):
+        distinct.setdefault((located.sponsor, located.request.id), located)
+    return [located for located in distinct.values() if located.request.state == PENDING], silent
 
 
 async def _find(node: Node, name: str, fingerprint: str, at: str) -> Located:

@@ -23,6 +23,7 @@ from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, ope
 from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
 from hive.federation.requests import GRANT, PENDING, member, require_available
@@ -41,6 +42,8 @@ from hive.node.hosts.project_table import Entry
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.standbys.kinds.org_requests import OrgRequests
+from hive.node.standbys.kinds.projects import ProjectChoices
 from hive.policy.table import overlaps
 from hive.trust.capability import (
     RECALL,
@@ -285,6 +288,8 @@ async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus
     sharing = entry.sharing
     for namespace in dict.fromkeys((sharing.chosen(personal), *sharing.own_namespaces(personal))):
         await cancel_offers(node, namespace)
+    if await deliver_to_standbys(call, OrgRequests.name):  # they could still accept an invitee
+        sharing = sharing._replace(is_decided_here=False)
     unused = node.projects.unused_namespace(personal, entry.name)
     stopped = stop(sharing, _facts(call), unused, call.now_ms)
     return await _relocate(call, entry._replace(sharing=stopped), is_stop=True)
@@ -317,8 +322,10 @@ def _bound(call: Call, entry: Entry, namespace: str, *, is_offered: bool) -> Ent
 
 
 async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> ProjectStatus:
-    plan = await call.node.relocator.relocate(entry, is_stop=is_stop)
-    await _finish(call, entry)  # first, or the other machines would make the same copies
+    with call.node.kinds.projects.held_back():
+        plan = await call.node.relocator.relocate(entry, is_stop=is_stop)
+        await _finish(call, entry)  # first, or the other machines would make the same copies
+    await deliver_to_standbys(call, ProjectChoices.name)
     if failure := await announce(call):
         call.warnings.append(f"Your other machines were not told of this change: {failure}")
     if is_stop:

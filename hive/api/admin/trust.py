@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 import trio
 
 from hive.api.admin import agents, clones, identities, revocations
+from hive.api.admin.invites import cancel_exposed_invites
 from hive.api.admin.keys import Custody, changing_keys
 from hive.api.admin.revocation_warnings import remaining_access, require_current_name
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
@@ -43,6 +44,7 @@ from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.invite_ledger import USES_MAX
+from hive.trust.revocation import COMPROMISED
 from hive.wire.ids import Inception
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
@@ -250,7 +252,7 @@ async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
     write = call.node.identity.renewal.check_issuer_schedule(
         [_decoded(record, "a record") for record in records]
     )
-    await trio.to_thread.run_sync(call.node.store.apply, [write])
+    await call.node.kinds.schedule.replace(write.value, call.now_ms)
     return {"scheduled": len(records)}
 
 
@@ -317,7 +319,11 @@ async def revoke(
 
     Identities that enrolled from a copy of a node's disk are revoked with it.
     """
-    return await clones.revoke(call.node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s)
+    standbys = {member.identity.hex(): member.name for member in call.node.standbys.members()}
+    done = await clones.revoke(call.node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s)
+    if reason == COMPROMISED and (stolen := standbys.get(done["subject"])):
+        await cancel_exposed_invites(call, stolen, is_dry_run=dry_run)
+    return done
 
 
 @operation(read_only=True)

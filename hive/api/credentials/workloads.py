@@ -11,7 +11,9 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import ECHO_MAX, Range
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, NotFound
+from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.workloads.rules import (
     AGENT_COUNT_MAX,
     AGENT_PLACEHOLDER,
@@ -19,6 +21,7 @@ from hive.node.workloads.rules import (
     AUDIENCE_COUNT_MAX,
     Rule,
     require_valid,
+    succeeding,
     with_options,
     with_rule,
 )
@@ -100,6 +103,7 @@ async def workload_add(
     narrowed(issuable_of(parent.record), rule.capabilities_of(AGENT_PLACEHOLDER))
     await workloads.sync()  # another node with the issuer's key may have newer rules
     with_rule(workloads.rules.all, rule)
+    rule = succeeding(workloads.rules.all, rule, is_shared=call.node.standbys.is_member)
     key_set = workloads.key_set(rule)
     await key_set.refresh()
     if not key_set.keys:
@@ -110,6 +114,7 @@ async def workload_add(
         )
     earlier = [each for each in workloads.rules.all if each.agent == rule.agent]
     await workloads.rules.change(lambda rules: with_rule(rules, rule))
+    await deliver_to_standbys(call, WorkloadRules.name)
     if count := sum(map(workloads.enrolment.count, earlier)):
         call.warnings.append(
             f"{count} agents named {rule.agent} exist and keep their earlier rights; to apply "
@@ -144,9 +149,15 @@ async def workload_remove(call: Call, name: str) -> RuleInfo:
     found = next((x for x in workloads.rules.all if x.name == name and not x.is_removed), None)
     if found is None:
         raise NotFound(f"no workload rule {name[:ECHO_MAX]!r}", hint="see `hive workload list`")
-    info, removed = _info(call, found), replace(found, is_removed=True)
-    await workloads.rules.change(lambda rules: tuple(removed if x == found else x for x in rules))
+    info = _info(call, found)
+    # Two standbys can have added rules of one name during a partition.
+    await workloads.rules.change(
+        lambda rules: tuple(
+            replace(rule, is_removed=True) if rule.name == name else rule for rule in rules
+        )
+    )
     workloads.forget_keys(found)
+    await deliver_to_standbys(call, WorkloadRules.name, "the rule may still apply there")
     return info
 
 

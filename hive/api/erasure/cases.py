@@ -1,4 +1,4 @@
-"""The cases of this node: the ids that each `subject_erase` selected, kept for its certificate.
+"""Subject cases: the ids that each `subject_erase` selected, kept for its certificate.
 
 A case does not store its term, only a hash of the term with each matching salted body. These hashes
 match a repeated request to its case, and reveal nothing once the bodies are erased.
@@ -27,6 +27,7 @@ from hive.api.erasure.scope_gaps import Gap, ancestor_without, gap_with_id
 from hive.api.erasure.selection import Match, Selection
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
+from hive.node.erasure.case_notes import GAP, CaseNotes, case_key, searched_logs
 from hive.policy.actions import Party, Proposal, WriteRef
 from hive.protocol.erasure.receipts import erasable
 from hive.protocol.ports import PutMeta, StoreReader, noted
@@ -68,16 +69,12 @@ class Case:
         }
 
 
-def _key(number: int) -> str:
-    return f"subject-case/{number}"
-
-
 def stored_cases(store: StoreReader) -> list[Case]:
     """Oldest first. Call it in a worker thread."""
     found: list[Case] = []
-    while fields := noted(store, _key(len(found)), json.loads):
+    while fields := noted(store, case_key(len(found)), json.loads):
         found.append(Case(**fields))
-    return found
+    return sorted(found, key=lambda case: (case.opened_at_ms, case.id))
 
 
 def cases_under(store: StoreReader, prefix: str) -> list[str]:
@@ -127,6 +124,7 @@ async def record_case(
         case.tags = sorted({*case.tags, *tags})
         case.pending |= _matching_proposals(matches)
         case.pending |= {x.id.hex(): _as_proposal(call, x) for x in matches if x.is_queued}
+        earlier_gaps = case.unsearched
         case.unsearched = {
             id: kept
             for id, kept in case.unsearched.items()
@@ -141,18 +139,22 @@ async def record_case(
             case.unsearched[gap.id] = [gap.prefix, kept_tag]
         # Earlier releases refuse a field that they do not know, so empty ones are left out.
         fields = {name: value for name, value in asdict(case).items() if value != {}}
-        marks = _mark_writes(call, case, selection, prefix, unsearched_tag(case.id))
-        store.apply([PutMeta(_key(case.number), json.dumps(fields).encode()), *marks])
+        notes = CaseNotes.load(store, case.number)
+        notes.note_changes(GAP, earlier_gaps, case.unsearched, now_ms)
+        marks = _mark_writes(call, case, notes, selection, prefix, unsearched_tag(case.id))
+        store.apply([PutMeta(case_key(case.number), json.dumps(fields).encode()), *marks])
         return case
 
     recorded = await trio.to_thread.run_sync(record)
+    if recorded:
+        call.node.kinds.cases.publish(recorded.number)
     if recorded and call.node.network.connected_count:
         call.node.nursery.start_soon(unstore_marks, call, recorded.number)
     return recorded
 
 
 def _mark_writes(
-    call: Call, case: Case, selection: Selection, prefix: str, tag: str
+    call: Call, case: Case, notes: CaseNotes, selection: Selection, prefix: str, tag: str
 ) -> list[PutMeta]:
     """Replaces the marks that this search covers with its own.
 
@@ -163,8 +165,10 @@ def _mark_writes(
     if selection.mark:
         mark = selection.mark._replace(tag=tag)
         mark = mark.repeating(earlier[prefix]) if prefix in earlier else mark
-        marks.setdefault(ancestor_without(selection.term, prefix), mark)
-    return replace_marks(call, case.number, marks)
+        if (name := ancestor_without(selection.term, prefix)) not in marks:
+            marks[name] = mark
+            notes.searched[name] = searched_logs(call.node.store, name, mark.row)
+    return replace_marks(call, case.number, marks, notes)
 
 
 def _matching_proposals(matches: Sequence[Match]) -> dict[str, str]:

@@ -16,7 +16,7 @@ other marks are then kept in memory.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from typing import Final, NamedTuple
 
 import trio
@@ -28,6 +28,7 @@ from hive.errors import HiveError
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
 from hive.memory.reissue import first_signed_ms
 from hive.node.concurrency.waiting import until
+from hive.node.erasure.case_notes import MARK, CaseNotes, log_name, marks_key
 from hive.node.monitoring.federation import fleet
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
@@ -47,7 +48,7 @@ class SearchMark(NamedTuple):
     row: int
     """The store's last row before the latest search."""
     node: str
-    """This node's inception. A restore changes it, and the numbering of the rows."""
+    """The inception of the node that searched. Only there does `row` have a meaning."""
     absent: dict[str, str]
     """By inception, the names of the holders that were away during every search."""
     is_doubted: bool
@@ -104,32 +105,47 @@ def _is_fetching(node: Node) -> bool:
     return network.is_comparing or bool(network.catch_up()[1] or network.held_push_count())
 
 
-def _key(case_number: int) -> str:
-    return f"subject-case/marks/{case_number}"
-
-
 def marks_of(call: Call, case_number: int) -> dict[str, SearchMark]:
     """By the prefix that was searched."""
-    unstored = call.shared.search_marks.get(case_number)
-    kept = (
-        json.loads(unstored) if unstored else noted(call.node.store, _key(case_number), json.loads)
-    )
-    return {prefix: SearchMark(*fields) for prefix, fields in (kept or {}).items()}
+    unstored = call.shared.search_marks.get(case_number, b"{}")
+    return _parsed(unstored) | _stored_marks(call, case_number)
 
 
-def replace_marks(call: Call, case_number: int, marks: Mapping[str, SearchMark]) -> list[PutMeta]:
+def _stored_marks(call: Call, case_number: int) -> dict[str, SearchMark]:
+    return noted(call.node.store, marks_key(case_number), _parsed) or {}
+
+
+def _parsed(encoded: bytes) -> dict[str, SearchMark]:
+    return {prefix: SearchMark(*fields) for prefix, fields in json.loads(encoded).items()}
+
+
+def replace_marks(
+    call: Call, case_number: int, marks: Mapping[str, SearchMark], notes: CaseNotes | None = None
+) -> list[PutMeta]:
     """Returns the writes for the store. Hold the editing lock until they are applied.
 
     Marks are stored beside their case, in which earlier releases would refuse a new field.
     """
-    key = _key(case_number)
-    encoded = json.dumps(marks).encode()
+    store = call.node.store
     call.shared.search_marks.pop(case_number, None)
-    if any(mark.is_doubted or call.node.network.connected_count for mark in marks.values()):
-        return [PutMeta(key, encoded)]
-    if marks:
-        call.shared.search_marks[case_number] = encoded
-    return [PutMeta(key, b"{}")] if call.node.store.meta(key) else []
+    is_stored = any(mark.is_doubted or call.node.network.connected_count for mark in marks.values())
+    if marks and not is_stored:
+        call.shared.search_marks[case_number] = json.dumps(marks).encode()
+        marks = {}
+    notes = notes or CaseNotes.load(store, case_number)
+    earlier = _stored_marks(call, case_number)
+    notes.note_changes(MARK, earlier, marks, call.now_ms)
+    notes.searched = {prefix: logs for prefix, logs in notes.searched.items() if prefix in marks}
+    writes = [notes.to_write(case_number)] if notes != CaseNotes.load(store, case_number) else []
+    if marks != earlier:
+        writes.append(PutMeta(marks_key(case_number), json.dumps(marks).encode()))
+    return writes
+
+
+async def _save_marks(call: Call, case_number: int, marks: Mapping[str, SearchMark]) -> None:
+    if writes := replace_marks(call, case_number, marks):
+        await trio.to_thread.run_sync(call.node.store.apply, writes)
+        call.node.kinds.cases.publish(case_number)
 
 
 async def unstore_marks(call: Call, case_number: int) -> None:
@@ -139,14 +155,16 @@ async def unstore_marks(call: Call, case_number: int) -> None:
         marks = marks_of(call, case_number)
         await trio.sleep(DOUBT_S)
         for prefix, mark in marks.items():
+            if mark.node != node.own.inception.hex():
+                return
             if mark.is_doubted or _unlinked_holders(call, prefix) or _is_fetching(node):
                 return
-            if await trio.to_thread.run_sync(_has_late_entry, node.store, prefix, mark):
+            if await trio.to_thread.run_sync(_has_late_entry, node, case_number, prefix, mark):
                 return
         async with call.shared.editing:
             if marks and marks_of(call, case_number) == marks:
+                await _save_marks(call, case_number, {})
                 call.shared.search_marks[case_number] = json.dumps(marks).encode()
-                await trio.to_thread.run_sync(node.store.apply, [PutMeta(_key(case_number), b"{}")])
     except HiveError as error:
         node.log.write("warning", "search_marks_kept", reason=str(error))
 
@@ -170,12 +188,15 @@ async def update_marks(
     async with call.shared.editing:
         if marks_of(call, case_number) != checked:  # a request has continued the case meanwhile
             return
-        if writes := replace_marks(call, case_number, doubted):
-            await trio.to_thread.run_sync(call.node.store.apply, writes)
+        await _save_marks(call, case_number, doubted)
 
 
 async def late_gaps(
-    call: Call, marks: Mapping[str, SearchMark], listed: Collection[str], wait_s: int
+    call: Call,
+    case_number: int,
+    marks: Mapping[str, SearchMark],
+    listed: Collection[str],
+    wait_s: int,
 ) -> list[Gap]:
     """`listed` are the holders whose receipts the certificate has or waits for."""
     node = call.node
@@ -183,10 +204,9 @@ async def late_gaps(
         return [Gap(prefix, Cause.CATCHING_UP) for prefix in marks]
     gaps = []
     for prefix, mark in marks.items():
-        is_restored = mark.node != node.own.inception.hex()
         away = _still_absent(call, prefix, mark)
         absent = [entry for entry in away if entry.member.node.hex() not in listed]
-        if is_restored or await trio.to_thread.run_sync(_has_late_entry, node.store, prefix, mark):
+        if await trio.to_thread.run_sync(_has_late_entry, node, case_number, prefix, mark):
             gaps.append(Gap(prefix, Cause.ARRIVED_LATER))
         elif any(_is_awaited(call, entry) for entry in absent):
             gaps.append(Gap(prefix, Cause.HOLDER_ABSENT))
@@ -203,7 +223,7 @@ def _is_awaited(call: Call, absent: RosterEntry) -> bool:
     return absent.member.org == call.node.own.org or absent.state(call.now_ms) == "active"
 
 
-def _has_late_entry(store: StoreReader, prefix: str, mark: SearchMark) -> bool:
+def _has_late_entry(node: Node, case_number: int, prefix: str, mark: SearchMark) -> bool:
     def is_late(delta: Delta) -> bool:
         header = delta.header
         if not delta.body or header.kind in (*PERMANENT_KINDS, Kind.READS):
@@ -211,9 +231,23 @@ def _has_late_entry(store: StoreReader, prefix: str, mark: SearchMark) -> bool:
         is_earlier = first_signed_ms(header) <= mark.at_ms
         return is_earlier and covers_namespace(prefix, header.namespace) and not is_message(delta)
 
-    row = Row(mark.row)
+    if mark.node == node.own.inception.hex():
+        return any(map(is_late, _after_row(node.store, Row(mark.row))))
+    if not node.standbys.is_member:  # it was restored
+        return True
+    searched = CaseNotes.load(node.store, case_number).searched.get(prefix)
+    return not searched or any(map(is_late, _after_logs(node.store, prefix, searched)))
+
+
+def _after_row(store: StoreReader, row: Row) -> Iterator[Delta]:
     while page := store.rows_after(row, PAGE_COUNT):
-        if any(is_late(held.delta) for held in page):
-            return True
+        yield from (held.delta for held in page)
         row = Row(page[-1].row)
-    return False
+
+
+def _after_logs(store: StoreReader, prefix: str, lengths: Mapping[str, int]) -> Iterator[Delta]:
+    """For the search of another standby, whose rows have other numbers."""
+    for head in (head for name in store.namespaces(prefix) for head in store.heads(name)):
+        start = lengths.get(log_name(head.chain), 0) + 1
+        for first in range(start, head.sequence + 1, PAGE_COUNT):
+            yield from (held.delta for held in store.chain_slice(head.chain, first, PAGE_COUNT))

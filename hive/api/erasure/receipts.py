@@ -45,6 +45,7 @@ from hive.node.erasure.former_holders import former_holder_labels, former_holder
 from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
+from hive.node.standbys.kinds.receipts import UNANSWERED, ErasureReceipts
 from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.erasure.receipts import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable
@@ -58,7 +59,6 @@ from hive.wire.version import EXTENSIONS
 ASKED_AT_ONCE: Final = 32
 ASKED_OF_ONE_AT_ONCE: Final = 4
 RETIRED: Final = "retired"
-_UNANSWERED: Final = ("no_answer", "not_asked", "revoked")
 
 Wait = Annotated[int, Range(1, 60), "How long to wait for each holder."]
 Rows = dict[str, View]
@@ -76,7 +76,7 @@ def org_names(call: Call) -> dict[bytes, str]:
 
 
 def _key(id: DeltaId) -> str:
-    return f"erasure-receipts/{id.hex()}"
+    return ErasureReceipts.prefix + id.hex()
 
 
 def _saved(call: Call, id: DeltaId, *, without_own: bool = False) -> Rows:
@@ -182,7 +182,7 @@ async def collect_receipts(
         for node, row in earlier.items():
             rows[node] = _merged(call, row, rows.get(node))
         for node, row in list(rows.items()):
-            is_silent = row["state"] in _UNANSWERED and "receipt" not in row
+            is_silent = row["state"] in UNANSWERED and "receipt" not in row
             if is_silent and holders.left_before(bytes.fromhex(node), held.delta.header):
                 del rows[node]
         if rows != earlier:
@@ -200,6 +200,7 @@ async def collect_receipts(
         await paced_map(merge, erased)
         if writes:
             await trio.to_thread.run_sync(call.node.store.apply, writes)
+            call.node.kinds.receipts.publish(writes)
     return found
 
 
@@ -210,7 +211,7 @@ def _merged(call: Call, earlier: View, new: View | None) -> View:
     """
     if new and "receipt" in new:
         return new
-    is_silent = new is None or new["state"] in _UNANSWERED
+    is_silent = new is None or new["state"] in UNANSWERED
     if _is_confirmed(call, earlier) or (is_silent and earlier["state"] == NOT_A_HOLDER):
         return earlier
     return earlier | (new or {"state": "not_asked"})

@@ -37,7 +37,7 @@ from hive.api.erasure.requests import (
     stored_requests,
     term_of,
 )
-from hive.api.erasure.scope_gaps import Cause
+from hive.api.erasure.scope_gaps import Cause, Gap
 from hive.api.erasure.selection import (
     DAMAGE_WARNING,
     MATCH_COUNT_MAX,
@@ -54,6 +54,7 @@ from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.erasure.terms import Term
 from hive.node.approvals.pending_writes import written_by
+from hive.node.erasure.case_notes import CaseNotes
 from hive.node.erasure.former_holders import former_holder_warnings
 from hive.node.presentation import views
 from hive.node.presentation.labels import listed_names
@@ -224,6 +225,7 @@ async def subject_erase(
         erasure.predict_approvals()
     else:
         await erasure.remove_bytes(is_due=names.needs_pass)
+        await call.node.standbys.flush()
 
     def erased(match: Match, entry: SubjectEntry) -> ErasedEntry:
         return {**entry, "outcome": erasure.outcomes[match.id]}
@@ -283,7 +285,7 @@ async def subject_decline(
 
 @operation(read_only=True)
 async def subject_cases(call: Call) -> Cases:
-    """List the cases that `subject_erase` opened on this node, oldest first."""
+    """List the cases that `subject_erase` opened on this node or its standbys, oldest first."""
     store = call.node.store
 
     def listed() -> list[CaseView]:
@@ -310,11 +312,15 @@ async def subject_cases(call: Call) -> Cases:
 async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certified:
     """Collect every holder's erasure receipts for a case, in one signed certificate."""
     store, eraser = call.node.store, call.node.storage.eraser
-    cases = await trio.to_thread.run_sync(stored_cases, store)
-    found = _find("case", case, cases, lambda each: each.id)
-    marks = marks_of(call, found.number)
-    ids, drafts = _ids(found.ids), []
-    for action, proposal in found.proposals.items():
+    await call.node.standbys.settled()
+    async with call.shared.editing:  # a standby's pages must not arrive between these reads
+        cases = await trio.to_thread.run_sync(stored_cases, store)
+        found = _find("case", case, cases, lambda each: each.id)
+        marks = marks_of(call, found.number)
+        is_partial = CaseNotes.load(store, found.number).is_partial
+    ids = _ids(sorted(found.ids))
+    drafts = []
+    for action, proposal in sorted(found.proposals.items()):
         if written := await written_by(store, proposal):  # it was approved before the forget came
             ids += written
         else:
@@ -330,7 +336,8 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     sent = [await request_view(call, x) for x in await sent_requests(call, bytes.fromhex(found.id))]
     requests = [CertifiedRequest(id=x["id"], to_org=x["to_org"], state=x["state"]) for x in sent]
     listed = {holder for rows in receipts.values() for holder in rows}
-    late = await late_gaps(call, marks, listed, wait_s)
+    late = await late_gaps(call, found.number, marks, listed, wait_s)
+    late += [Gap("", Cause.CATCHING_UP)] if is_partial else []
     gaps = found.gaps | {gap.id: gap for gap in late}
     call.warnings += [gap.warning for gap in gaps.values()]
     unsearched = [id for id in found.unsearched if id not in gaps]
@@ -345,6 +352,7 @@ async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certifi
     )
     if late or certificate["is_complete"]:
         await update_marks(call, found.number, marks, is_complete=certificate["is_complete"])
+    await call.node.standbys.flush()
     return {"certificate": certificate, "outstanding": outstanding(certificate)}
 
 

@@ -30,6 +30,7 @@ from hive.node.hosts.masking import masked, masked_words, without_credentials
 from hive.node.hosts.off_periods import said_while_off
 from hive.node.hosts.privacy import require_private
 from hive.node.node import Node
+from hive.protocol.ports import PutMeta
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 _LOCK: Final = Digest(b"capture")
@@ -69,6 +70,7 @@ async def capture(
     """
     node, api, host = call.node, Api(call.node), Caller(find_agent(call.node, author))
     await api.prepare(host)
+    await node.standbys.settled()
     as_host = Call(node, call.shared, host, None, read_only=True)
     found = project_named(as_host, project)
     namespace = call.namespace(found.conversations)
@@ -91,7 +93,7 @@ async def capture(
         with trio.CancelScope(shield=True):
             done = await api.call("remember_many", request, host)
             ids = map(bytes.fromhex, done["ids"])
-            await commit_in_order(node.store, list(map(history.entry, new, ids)))
+            await _save(node, list(map(history.entry, new, ids)))
         await _update_history(node, prefix, namespace)
     call.warnings += done.get("warnings", ())
     return {**result, "ids": done["ids"], "queued": bool(done.get("queued"))}
@@ -114,10 +116,15 @@ async def _without_off_periods(call: Call, project: str, items: Sequence[Item]) 
             digest = history.digest_of(_stored_text(content.text), content.tags)
             exclusions.append(history.exclusion(digest))
     if exclusions:
-        await commit_in_order(call.node.store, exclusions)
+        await _save(call.node, exclusions)
     if undated := len(items) - len(kept) - len(exclusions):
         call.warnings.append(f"undated messages left out, as hive may have been off: {undated}")
     return kept
+
+
+async def _save(node: Node, entries: Sequence[PutMeta]) -> None:
+    await commit_in_order(node.store, entries)
+    node.kinds.captures.publish(entries)
 
 
 def _stored_text(text: str) -> str:
@@ -129,14 +136,19 @@ async def _update_history(node: Node, prefix: str, namespace: str) -> None:
     store, writes = node.store, node.outbox.entries.values()
     queued = [(each.id, each.content) for each in writes if each.write.namespace == namespace]
 
+    saved: list[PutMeta] = []
+
     def update() -> None:
         first = capture_marks.migration(store, node.home.path)
         if first := [*first, *history.missing_entries(store, queued)]:
             store.apply(first)
+            saved.extend(first)
         for page in history.catch_up(store, prefix):
             store.apply(page)
+            saved.extend(page)
 
     await trio.to_thread.run_sync(update)
+    node.kinds.captures.publish(saved)
 
 
 async def _new_messages(node: Node, own: _OwnCaptures, items: Sequence[Item]) -> dict[str, Item]:

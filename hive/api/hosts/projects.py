@@ -11,10 +11,12 @@ from hive.api.calls.call import OPERATOR, Call
 from hive.api.calls.later_rights import follow_first_machine
 from hive.api.calls.operation import operation
 from hive.api.calls.queueing import OutboxUse
+from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.hosts.stalls import org_names, stall_notice
 from hive.api.memories.scoping import project_named
 from hive.api.memories.writing import remember_many
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
 from hive.node.concurrency import turns
@@ -27,6 +29,7 @@ from hive.node.hosts.repositories import (
     Repository,
 )
 from hive.node.network.start_up import POLL_S, START_UP_S, await_catch_up
+from hive.node.standbys.kinds.projects import ProjectChoices
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 
 RECONNECT_S: Final = 15
@@ -50,7 +53,7 @@ class RepositoryId(TypedDict, total=False):
     written_origin: _Digest
 
 
-class ProjectView(TypedDict):
+class ProjectView(Warned):
     """Where an installed host reads and writes."""
 
     name: Annotated[str, "The argument `project` of reads."]
@@ -91,7 +94,10 @@ async def project(
 ) -> ProjectView:
     """Find the project of a git repository."""
     if wait_s:
+        deadline = trio.current_time() + wait_s
         await await_catch_up(call.node.facades, call.node.networking.listener.greeted_at_s, wait_s)
+        with trio.move_on_at(deadline):
+            await call.node.standbys.settled()
     if repository is None:
         return project_view(call, "")
     entry = await open_entry(call, repository)
@@ -101,12 +107,13 @@ async def project(
 
 @operation()
 async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> ProjectView:
-    """Turn installed hosts' tools, hooks and capture off or on for a repository, on this node."""
+    """Turn hosts' tools, hooks and capture off or on for a repository, here and on standbys."""
     entry = await open_entry(call, repository)
     clone = Repository(**repository).clone
     switch = entry.switch
     switch = switch.turned_off(clone, call.now_ms) if is_off else switch.turned_on(call.now_ms)
     await call.node.projects.put(entry._replace(switch=switch))
+    await deliver_to_standbys(call, ProjectChoices.name, "hive stays on there" if is_off else "")
     return project_view(call, entry.name)
 
 

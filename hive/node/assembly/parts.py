@@ -47,6 +47,7 @@ from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
 from hive.node.standbys.agents.reports import AgentReports
+from hive.node.standbys.kinds.all import SharedKinds
 from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.trust.signers import Signers
@@ -98,6 +99,7 @@ class NodeParts:
     tokens: TokenTable
     workloads: Workloads
     standbys: Standbys
+    kinds: SharedKinds
 
     # Storage.
     indexer: Indexer

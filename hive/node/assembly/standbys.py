@@ -11,6 +11,7 @@ from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.agents.revocations import SharedRevocations
 from hive.node.standbys.agents.tokens import SharedTokens
 from hive.node.standbys.channel import Channel
+from hive.node.standbys.kinds.all import SharedKinds
 from hive.node.standbys.members import SharedMembers
 from hive.node.standbys.service import Standbys
 
@@ -55,3 +56,13 @@ def _share_agents(node: NodeParts) -> None:
 
     agents.table.on_change = table_changed
     agents.on_new_seed = lambda seed: standbys.changed(SharedSeeds.name, [seed])
+
+
+def build_kinds(node: NodeParts) -> None:
+    """Needs the exchange, the membership and the workloads."""
+    node.kinds = SharedKinds(
+        node,
+        node.identity.issuer_service.invites,
+        node.identity.org_requests.ledger,
+        node.workloads.rules,
+    )

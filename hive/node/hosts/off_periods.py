@@ -15,7 +15,7 @@ _OFF_PERIOD_COUNT_MAX: Final = 256
 
 
 class OffSwitch(NamedTuple):
-    """The effect of `hive mcp off` on one project, on this machine."""
+    """The effect of `hive mcp off` on one project. Full standbys share its times."""
 
     is_off: bool = False
     off_clones: tuple[str, ...] = ()
@@ -28,21 +28,29 @@ class OffSwitch(NamedTuple):
     """The start and end of each earlier period in which it was off, in ms and in order."""
 
     def turned_off(self, clone: str, now_ms: int = 0) -> OffSwitch:
+        # A standby's clock may be ahead, and a start inside a past period would not count.
+        since_ms = max([now_ms, *(end_ms for _, end_ms in self.off_periods)])
         return self._replace(
             is_off=True,
             off_clones=newest_clones(self.off_clones, [clone]),
-            off_since_ms=self.off_since_ms if self.is_off else now_ms,
+            off_since_ms=self.off_since_ms if self.is_off else since_ms,
         )
 
     def turned_on(self, now_ms: int) -> OffSwitch:
         if not self.is_off:
             return self
-        return self.with_off_periods([(self.off_since_ms, now_ms)])._replace(
+        period = self.off_since_ms, max(now_ms, self.off_since_ms + 1)
+        return self.with_off_periods([period])._replace(
             is_off=False,
             off_clones=(),
             former_off_clones=newest_clones(self.former_off_clones, self.off_clones),
             off_since_ms=0,
         )
+
+    def at_times(self, times: OffSwitch) -> OffSwitch:
+        """This machine's clones with the result of `shared_times`."""
+        own = self if times.is_off else self.turned_on(0)
+        return times._replace(off_clones=own.off_clones, former_off_clones=own.former_off_clones)
 
     def following(self, successor: OffSwitch, now_ms: int) -> OffSwitch:
         """On, if a project that inherited the present period has been turned on since."""
@@ -72,6 +80,24 @@ class OffSwitch(NamedTuple):
             off_clones=newest_clones(self.off_clones, other.off_clones),
             former_off_clones=newest_clones(self.former_off_clones, other.former_off_clones),
         )
+
+
+def shared_times(switches: Sequence[OffSwitch]) -> OffSwitch:
+    """The times of several machines. It is off if one turned it off after any last turned it on."""
+    periods = [period for switch in switches for period in switch.off_periods]
+    last_on_ms = max((end_ms for _, end_ms in periods), default=0)
+    starts_ms = []
+    for switch in (switch for switch in switches if switch.is_off):
+        # A switch can inherit periods that ended while it was off. They do not turn it on.
+        known_ms = max([switch.off_since_ms, *(end_ms for _, end_ms in switch.off_periods)])
+        if known_ms >= last_on_ms:
+            starts_ms.append(switch.off_since_ms)
+        elif not any(start <= switch.off_since_ms < end for start, end in periods):
+            next_on_ms = min(end_ms for _, end_ms in periods if end_ms > known_ms)
+            periods.append((switch.off_since_ms, next_on_ms))
+    since_ms = max(starts_ms, default=0)
+    periods += [(start_ms, since_ms) for start_ms in starts_ms if start_ms < since_ms]
+    return OffSwitch(is_off=bool(starts_ms), off_since_ms=since_ms).with_off_periods(periods)
 
 
 def said_while_off(switch: OffSwitch, times_ms: Sequence[int], now_ms: int) -> list[bool]:

@@ -76,6 +76,7 @@ class Projects:
         self._node = node
         self.is_catching_up = is_catching_up
         """Whether the node is new, and may still lack announcements."""
+        self.on_change: Callable[[], None] = lambda: None
         self._entries: list[Entry] | None = None
         self._lock = trio.Lock()
         self._announced: list[Entry] = []
@@ -154,6 +155,14 @@ class Projects:
         others = [old for old in self.entries if not entry.sharing.includes(old.name)]
         await self._save([*others, entry])
 
+    async def update(self, edit: Callable[[Sequence[Entry]], list[Entry]]) -> bool:
+        """Changes the whole table. Returns whether the result differs."""
+        async with self._lock:
+            entries = edit(self.entries)
+            if has_changed := entries != self.entries:
+                await self._save(entries)
+            return has_changed
+
     async def _repair_doubles(self) -> None:
         for _ in range(sum(bool(entry.identity.previous_origin) for entry in self.entries)):
             if (repaired := next_repair(self.current, self._node.settings.namespace)) is None:
@@ -162,11 +171,7 @@ class Projects:
 
     async def remove(self, is_unwanted: Callable[[Entry], bool]) -> bool:
         """Returns whether any entry was removed."""
-        async with self._lock:
-            kept = [each for each in self.entries if not is_unwanted(each)]
-            if has_changed := kept != self.entries:
-                await self._save(kept)
-            return has_changed
+        return await self.update(lambda entries: [old for old in entries if not is_unwanted(old)])
 
     async def carry_from(self, old: Projects, renamed: Callable[[str], str]) -> None:
         """Takes the table of a home that moves. What it had shared is private after the move."""
@@ -296,3 +301,4 @@ class Projects:
                 await commit_in_order(self._node.store, [PutMeta(META, encode_entries(entries))])
             self._entries = list(entries)
             self._current = None
+        self.on_change()

@@ -32,13 +32,14 @@ from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.service import NO_INVITES
-from hive.node.orgs.ledger import NO_REQUESTS
+from hive.node.orgs.ledger import NO_REQUESTS, NOTES_META
 from hive.node.presentation.labels import full_label
 from hive.node.trust import signing
-from hive.protocol.ports import PutMeta
+from hive.protocol.ports import DropMeta, PutMeta, Write
 from hive.protocol.state.confirmation import unconfirmed_mark
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.rotation import next_generation
+from hive.trust.identity.standbys import has_standby_mark
 
 RETRY_S: Final = 5
 DEADLINE_S: Final = 5
@@ -74,7 +75,7 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     fresh.replace_those_of(node.keyring)
     if reply.leaf:
         write_private(node.home.leaf, reply.leaf)
-    node.store.apply([*clear_copy_mark(node.home), NO_INVITES, NO_REQUESTS, NOTHING_BEGUN, *marks])
+    node.store.apply([*clear_copy_mark(node.home), *_dropped_invites(node), NOTHING_BEGUN, *marks])
     own = node.own
     node.log.write(
         "warning",
@@ -84,6 +85,17 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
         source=full_label(own.name, own.inception),
     )
     return True
+
+
+def _dropped_invites(node: Copy) -> list[Write]:
+    """A backup lacks the later uses and cancellations.
+
+    A standby that was restored in place has them, and keeps them: another could send an open copy.
+    """
+    own = node.trust.chain_of(node.own.record)
+    if own and has_standby_mark(own.capabilities) and node.store.meta(REVOCATIONS_KEPT):
+        return []
+    return [NO_INVITES, NO_REQUESTS, DropMeta(NOTES_META)]
 
 
 def _doubt_marks(node: Copy) -> list[PutMeta]:

@@ -11,6 +11,16 @@ from typing import Final
 from hive.node.inventory.items import Backup, Erasure, Item, Move, Restore, Scope
 
 GOVERNANCE_LOG: Final = "The governance log, with its policies and approvals"
+INVITES: Final = Item(
+    "Invites, and requests to join",
+    Scope.SHARED,
+    Backup.COPIED,
+    Restore.REVERTED,
+    Move.DROPPED,
+    Erasure.NO_TEXT,
+    meta=("invites", "invite-makers", "org-requests", "org-request-notes"),
+    kinds=("invites", "org-requests"),
+)
 
 INVENTORY: Final = (
     # The store.
@@ -96,6 +106,7 @@ INVENTORY: Final = (
         Move.DROPPED,
         Erasure.NO_TEXT,
         meta=("subject-case/*",),
+        kinds=("subject-cases",),
     ),
     Item(
         "Erasure receipts",
@@ -105,6 +116,7 @@ INVENTORY: Final = (
         Move.DROPPED,
         Erasure.NO_TEXT,
         meta=("erasure-receipts/*",),
+        kinds=("erasure-receipts",),
     ),
     Item(
         "The list of revoked and retired nodes",
@@ -114,6 +126,7 @@ INVENTORY: Final = (
         Move.REBUILT,
         Erasure.NO_TEXT,
         meta=("former-node/*",),
+        kinds=("former-nodes",),
     ),
     Item(
         "Subject requests between organisations, and their replies",
@@ -150,24 +163,27 @@ INVENTORY: Final = (
         Move.DROPPED,
         Erasure.NO_TEXT,
         meta=("workload-rules",),
+        kinds=("workload-rules",),
     ),
+    INVITES,
     Item(
-        "Invites, and requests to join",
+        "Issuer records that were signed in advance",
         Scope.SHARED,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
         Erasure.NO_TEXT,
-        meta=("invites", "org-requests"),
+        meta=("issuer-schedule", "issuer-schedule-changed"),
+        kinds=("issuer-schedule",),
     ),
     Item(
-        "Issuer records that were signed in advance, and the role of standby issuer",
+        "The role of standby issuer",
         Scope.OWN,
         Backup.COPIED,
         Restore.REVERTED,
         Move.DROPPED,
         Erasure.NO_TEXT,
-        meta=("issuer-schedule", "standby-issuer", "standby-role"),
+        meta=("standby-issuer", "standby-role"),
     ),
     Item(
         "Unfinished key rotations",
@@ -281,6 +297,7 @@ INVENTORY: Final = (
         Move.CONVERTED,
         Erasure.NO_TEXT,
         meta=("former-holders",),
+        kinds=("former-holders",),
     ),
     # Files.
     Item(
@@ -387,6 +404,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.ERASED,
         files=("imports/taken.marks", "imports/history.log"),
+        kinds=("imports",),
         place="ImportHistory",
     ),
     Item(
@@ -397,6 +415,7 @@ INVENTORY: Final = (
         Move.CONVERTED,
         Erasure.NAMES,
         meta=("projects",),
+        kinds=("projects",),
         name_eraser="projects",
     ),
     Item(
@@ -462,6 +481,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.NO_TEXT,
         meta=("captured/*",),
+        kinds=("captures",),
     ),
     Item(
         "How far those digests cover each log",
@@ -480,6 +500,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.NO_TEXT,
         meta=("captured-marks", "captured-marks/*"),
+        kinds=("legacy-captures",),
     ),
     Item(
         "The probe vectors of your own embedding model",

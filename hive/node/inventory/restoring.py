@@ -13,6 +13,7 @@ from hive.node.home import Home
 from hive.node.identity.provisioning import complete_template, names_federation
 from hive.node.identity.records import REVOCATIONS_KEPT, is_copied
 from hive.node.index_files import remove_index
+from hive.node.inventory.declarations import INVITES
 from hive.node.inventory.files import files_that_are, restore_missing_files
 from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import lost_in_restore
@@ -111,11 +112,11 @@ def _announce_losses(newer: LmdbStore | None, backup: Path, say: Callable[[str],
 def _keep_restrictions(
     home: Home, newer: LmdbStore | None, staged: Path, say: Callable[[str], None]
 ) -> None:
-    """Carries over who may sign in, and whether the revocations can be relied on."""
+    """Carries over who may sign in or join, and whether the revocations can be relied on."""
     is_current = newer and newer.directory == home.store and not is_copied(home, newer)
     writes = [PutMeta(REVOCATIONS_KEPT, b"1" if is_current else b"")]
     if newer and is_current:
-        names = CONFIRMATION_META, RULES_META, CONTACT_META
+        names = CONFIRMATION_META, RULES_META, CONTACT_META, *INVITES.meta
         writes += [PutMeta(name, value) for name in names if (value := newer.meta(name))]
     else:
         say(

@@ -26,6 +26,7 @@ from hive.node.issuer.messages import (
 from hive.node.issuer.service import IssuerService
 from hive.node.issuer.standby_keys import StandbyKeys
 from hive.node.reporting.logs import Log
+from hive.node.standbys.kinds.invites import Invites
 from hive.node.trust import signing
 from hive.node.trust.seals import sized
 from hive.protocol.limits.bounded import BoundedMap
@@ -61,7 +62,9 @@ class IssuerServer:
         heads: HeadCollector | None = None,
         facades: Facades | None = None,
         standby_keys: StandbyKeys | None = None,
+        shared_invites: Invites | None = None,
     ) -> None:
+        self._shared_invites = shared_invites
         self._standby_keys = standby_keys
         self._facades = facades
         self._uploads: BoundedMap[bytes, PagedHeads] = BoundedMap(UPLOAD_COUNT_MAX)
@@ -189,6 +192,9 @@ class IssuerServer:
 
     async def _enrol(self, letter: EnrolmentLetter) -> bytes:
         service = self._issuer_service
+        shared = self._shared_invites
+        if shared and (refusal := await shared.refusal_for(letter.sealed)):
+            return refusal.to_body()
         if self._heads and service.invites.is_reusable(named_invite(letter.sealed)):
             # After a snapshot revert, only the peers' records show the later uses.
             await self._heads.await_peers(PEER_WAIT_S)
@@ -201,6 +207,8 @@ class IssuerServer:
                 await commit_in_order(self._store, writes)
             if record:
                 await self._admit([record])
+        if shared and ledger is not None:
+            await shared.deliver()
         return reply.to_body()
 
     def _log_refusals(self, event: str) -> None:

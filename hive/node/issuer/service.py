@@ -368,14 +368,14 @@ class IssuerService:
             return EnrolmentReply(b"", b""), None, b""
         if not isinstance(judged, Honoured):
             self.refusals.append(f"invite {judged.reason.value}: {judged.detail}")
-            return _refused(judged.invite, judged.detail), None, b""
+            return refusal_reply(judged.invite, judged.detail), None, b""
         try:
             return self._enrol(judged)
         except HiveError as error:
             self.refusals.append(f"enrolment: {error}")
             if not judged.is_repeat:
                 self.invites.refund(letter.sealed)
-            return _refused(judged.invite, _for_requester(error)), None, b""
+            return refusal_reply(judged.invite, _for_requester(error)), None, b""
 
     def _is_foreign_standby_invite(self, id: Digest) -> bool:
         """Only the node that made a standby's invite redeems it. A thief of another standby could
@@ -762,7 +762,7 @@ def require_own_signature(letter: RenewalLetter) -> None:
         raise NotPermitted("the request is not signed by the key")
 
 
-def _refused(invite: Invite | None, why: str) -> EnrolmentReply:
+def refusal_reply(invite: Invite | None, why: str) -> EnrolmentReply:
     """A refusal that only the invite's holders can read; empty for an unknown invite."""
     if invite is None:
         return EnrolmentReply(b"", b"")

@@ -120,7 +120,8 @@ class RequestExchange:
 
     async def _listing(self, vote: bytes, sender: str) -> Listing:
         if not vote:
-            pending = [e.request for e in await self.ledger.entries() if e.request and e.is_open]
+            entries = filter(self.ledger.is_responsible, await self.ledger.entries())
+            pending = [entry.request for entry in entries if entry.request and entry.is_open]
             return Listing(tuple(each.to_body() for each in pending[:OPEN_COUNT_MAX]))
         try:
             request = await self.ledger.vote(Vote.from_body_untrusted(vote), sender)

@@ -6,10 +6,11 @@ the trust state, so a crash between storing the record and updating this ledger 
 
 from __future__ import annotations
 
+import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import replace
-from typing import Final
+from typing import Final, Protocol
 
 import trio
 
@@ -51,6 +52,8 @@ from hive.trust.identity.invite import invite_id, named_invite, open_message, se
 from hive.wire.codec import Array, Fields, Octets, decode_untrusted, encode
 
 META: Final = "org-requests"
+NOTES_META: Final = "org-request-notes"
+"""The fields of the entries that earlier releases would refuse."""
 NO_REQUESTS: Final = PutMeta(META, encode(()))
 """Clears the ledger of a restored store, which cannot know what was decided after the backup."""
 ENTRY_COUNT_MAX: Final = 128
@@ -70,6 +73,36 @@ class Entry:
 
     invite: OrgInvite | None
     request: Request | None
+    maker: str = ""
+    """The name of the node that made it. It can be empty for this node."""
+    changed_ms: int = 0
+
+    @classmethod
+    def parse(cls, invite: bytes, request: bytes, maker: str = "", changed_ms: int = 0) -> Entry:
+        return cls(
+            OrgInvite.from_body_untrusted(invite) if invite else None,
+            Request.from_body_untrusted(request) if request else None,
+            maker,
+            changed_ms,
+        )
+
+    @property
+    def bodies(self) -> tuple[bytes, bytes]:
+        invite = self.invite.to_body() if self.invite else b""
+        return invite, self.request.to_body() if self.request else b""
+
+    @property
+    def id(self) -> bytes:
+        if self.invite:
+            return invite_id(self.invite.secret)
+        request = self.request
+        if request and request.kind == EXPEL:  # its terms are dropped once it is decided
+            request = replace(request, card=b"")
+        return request.id if request else b""
+
+    def cancel(self) -> None:
+        if invite := self.unused_invite:
+            self.invite = replace(invite, not_after_ms=_CANCELLED_MS)
 
     @property
     def unused_invite(self) -> OrgInvite | None:
@@ -85,19 +118,17 @@ class Entry:
         return self.invite is not None and now_ms() <= self.invite.not_after_ms
 
 
+class Makers(Protocol):
+    """Decides which of an organisation's standbys answers for an entry."""
+
+    async def should_answer(self, maker: str) -> bool: ...
+
+    def is_responsible(self, maker: str) -> bool: ...
+
+
 def _decoded(stored: bytes) -> list[Entry]:
-    return [
-        Entry(
-            OrgInvite.from_body_untrusted(invite) if invite else None,
-            Request.from_body_untrusted(request) if request else None,
-        )
-        for invite, request in decode_untrusted(stored, _STORED, bytes_max=len(stored))
-    ]
-
-
-def _encoded(entries: Sequence[Entry]) -> bytes:
-    pairs = ((entry.invite, entry.request) for entry in entries)
-    return encode(tuple(tuple(each.to_body() if each else b"" for each in pair) for pair in pairs))
+    pairs = decode_untrusted(stored, _STORED, bytes_max=len(stored))
+    return [Entry.parse(*bodies) for bodies in pairs]
 
 
 class RequestLedger:
@@ -112,6 +143,8 @@ class RequestLedger:
         self._core, self._store, self.admit = core, store, admit
         self.founded = Founded(core.trust, ())
         self._lock = trio.Lock()
+        self.on_change: Callable[[], None] = lambda: None
+        self.makers: Makers | None = None
 
     @property
     def org_name(self) -> str:
@@ -122,17 +155,45 @@ class RequestLedger:
     @asynccontextmanager
     async def _transaction(self) -> AsyncIterator[list[Entry]]:
         async with self._lock:
-            entries = noted(self._store, META, _decoded) or []
-            before = _encoded(entries)
+            entries = self.stored()
+            before = {entry.id: replace(entry) for entry in entries}
             for entry in entries:
                 if entry.request and entry.is_open:
                     entry.request = self._updated(entry.request)
             yield entries
-            if (after := _encoded(entries)) != before:
+            changed = [entry for entry in entries if entry != before.get(entry.id)]
+            for entry in changed:
+                entry.changed_ms = max(now_ms(), entry.changed_ms + 1)
+            if changed:
+                await self._save(entries)
+
+    def stored(self) -> list[Entry]:
+        """Unlike `entries`, it does not notice that a request has expired or taken effect."""
+        entries = noted(self._store, META, _decoded) or []
+        notes = noted(self._store, NOTES_META, json.loads) or {}
+        for entry in entries:
+            entry.maker, entry.changed_ms = notes.get(entry.id.hex(), ("", 0))
+        return entries
+
+    async def update(self, edit: Callable[[list[Entry]], list[Entry]]) -> None:
+        """Stores the changes that a standby has made."""
+        async with self._lock:
+            before = self.stored()
+            if (after := edit(before)) != before:
                 await self._save(after)
 
-    async def _save(self, encoded: bytes) -> None:
-        await trio.to_thread.run_sync(self._store.apply, [PutMeta(META, encoded)])
+    async def _save(self, entries: Sequence[Entry]) -> None:
+        notes = {entry.id.hex(): (entry.maker, entry.changed_ms) for entry in entries}
+        writes = [
+            PutMeta(META, encode(tuple(entry.bodies for entry in entries))),
+            PutMeta(NOTES_META, json.dumps(notes).encode()),
+        ]
+        await trio.to_thread.run_sync(self._store.apply, writes)
+        self.on_change()
+
+    def is_responsible(self, entry: Entry) -> bool:
+        """Whether this node, and not one of its standbys, collects the entry's votes."""
+        return self.makers is None or self.makers.is_responsible(entry.maker)
 
     def _updated(self, request: Request) -> Request:
         """Re-evaluates a pending request against the current time and trust records."""
@@ -236,7 +297,7 @@ class RequestLedger:
             return tally.request
         # An admitted record stays in force here even if its commit fails, and is then not gossiped.
         # So a full disk must fail the vote before that.
-        await self._save(_encoded(entries))
+        await self._save(entries)
         await self.enact(tally)
         return replace(tally.request, state=APPROVED)
 
@@ -269,21 +330,31 @@ class RequestLedger:
     async def answer_joiner(self, untrusted: bytes) -> bytes:
         """The encrypted `JoinAnswer` to an encrypted `JoinRequest`; empty for an unknown invite."""
         named = named_invite(untrusted)
-        invites = (entry.invite for entry in noted(self._store, META, _decoded) or ())
-        invite = next((each for each in invites if each and invite_id(each.secret) == named), None)
-        if invite is None:
+        known = next((entry for entry in self.stored() if entry.id == named), None)
+        if known is None or known.invite is None:
             return b""
-        opened = open_message(invite.secret, TO_INVITER, untrusted, len(untrusted))
-        async with self._transaction() as entries:
-            entry = next((each for each in entries if each.invite == invite), None)
-            if entry is None:
-                return b""
-            try:
-                answer = self._join(entry, invite, JoinRequest.from_body_untrusted(opened))
-            except (ConfigError, NotPermitted, StateError) as error:
-                answer = JoinAnswer(REJECTED, str(error))
+        secret = known.invite.secret
+        opened = open_message(secret, TO_INVITER, untrusted, len(untrusted))
+        if (answer := await self._answer(known, opened)) is None:
+            return b""
         body = replace(answer, at_ms=now_ms()).to_body()
-        return seal_message(invite.secret, TO_JOINER, body, clocks.entropy(NONCE_BYTES))
+        return seal_message(secret, TO_JOINER, body, clocks.entropy(NONCE_BYTES))
+
+    async def _answer(self, known: Entry, untrusted: bytes) -> JoinAnswer | None:
+        makers = self.makers if known.unused_invite else None  # any standby may repeat an answer
+        try:
+            if makers and not await makers.should_answer(known.maker):
+                return None
+        except StateError as error:
+            return JoinAnswer(PENDING, f"{error}; {error.hint}")
+        async with self._transaction() as entries:
+            entry = next((entry for entry in entries if entry.id == known.id), None)
+            if entry is None or entry.invite is None:
+                return None
+            try:
+                return self._join(entry, entry.invite, JoinRequest.from_body_untrusted(untrusted))
+            except (ConfigError, NotPermitted, StateError) as error:
+                return JoinAnswer(REJECTED, str(error))
 
     def _join(self, entry: Entry, invite: OrgInvite, asked: JoinRequest) -> JoinAnswer:
         card = Card.from_body_untrusted(asked.card)
@@ -317,11 +388,10 @@ class RequestLedger:
 
 
 def _withdraw(entries: list[Entry], name: str) -> bool:
-    for entry in entries:
-        if (invite := entry.unused_invite) and invite.name == name:
-            entry.invite = replace(invite, not_after_ms=_CANCELLED_MS)
-            return True
-    return False
+    unused = [entry for entry in entries if (invite := entry.unused_invite) and invite.name == name]
+    for entry in unused:
+        entry.cancel()
+    return bool(unused)
 
 
 def _append(entries: list[Entry], entry: Entry) -> None:

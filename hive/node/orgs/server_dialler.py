@@ -92,9 +92,9 @@ class ServerDialler:
         poll = seal_message(invite.secret, POLL, b"", clocks.entropy(NONCE_BYTES))
         try:
             if request := await self._send(address, JoinMessage(poll)):
-                answer = await self._ledger.answer_joiner(request)
-                await self._send(address, EnrolmentReply(answer, b""))
-                self._failures.reset()
+                if answer := await self._ledger.answer_joiner(request):  # or a standby answers
+                    await self._send(address, EnrolmentReply(answer, b""))
+                    self._failures.reset()
             elif invite.name in self._servers.by_name():  # an empty reply is from a running node
                 await self._greet()
                 self._started.add(invite.secret)

@@ -18,10 +18,11 @@ from hive.custody.file import FileKeyring, StoredKey
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.service import IssuerService
+from hive.node.standbys.service import Standbys
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
-from hive.node.workloads.rules import Rule
+from hive.node.workloads.rules import Rule, merged_rules
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
@@ -44,6 +45,16 @@ class RuleStore:
     ) -> None:
         self._store, self._keyring, self._signers, self._issuer = store, keyring, signers, issuer
         self._changing = trio.Lock()
+        self.on_change: Callable[[], None] = lambda: None
+        self.standbys: Standbys | None = None
+
+    def has_standbys(self) -> bool:
+        return self.standbys is not None and self.standbys.is_member
+
+    async def await_standbys(self) -> None:
+        """Lets a node that has just returned learn of the rules that were removed meanwhile."""
+        if self.standbys:
+            await self.standbys.settled()
 
     @cached_property
     def signed(self) -> RuleSet | None:
@@ -94,21 +105,34 @@ class RuleStore:
     async def change(self, edit: Callable[[Rules], Rules]) -> None:
         """Signs and stores the edited rules; raises `NotPermitted` without the issuer's key."""
         async with self._changing:
-            (issuer, key), rules, before = self.require_issuer(), edit(self.all), self.signed
-            seed = self.seed or clocks.entropy(SEED_BYTES)
-            if before and before.seed_digest != _digest_of(seed):
+            _, key = self.require_issuer()
+            rules = edit(self.all)
+            seed = self.seed or await self._new_seed(key)
+            if self.signed and self.signed.seed_digest != _digest_of(seed):
                 hint = "recover it from a key backup, or start another node that has it"
                 raise StateError(f"the key {SHARED_SEED} is missing on this node", hint=hint)
-            version = max(signing.now_ms(), before.version + 1 if before else 0)
-            made = RuleSet(version, _digest_of(seed), rules, issuer.id, bytes(SIGNATURE_BYTES))
-            try:
-                made.to_body()
-            except MalformedFrame as error:
-                raise ConfigError(
-                    f"the rules are too large: {error}", hint="shorten them"
-                ) from None
-            signature = await signing.run(key.sign, RuleSet.LABEL, made.subject())
-            await self._save(replace(made, signature=signature), seed)
+            await self._sign(rules, seed, self.signed.version if self.signed else 0)
+
+    async def _new_seed(self, key: StoredKey) -> bytes:
+        """Standbys that each add a first rule during a partition must choose the same seed.
+
+        An Ed25519 signature is deterministic, and this one is never published.
+        """
+        if not self.has_standbys():
+            return clocks.entropy(SEED_BYTES)
+        subject = digest("hive/workload-seed-input", self._issuer.org)
+        return digest("hive/workload-seed-key", await signing.run(key.sign, RuleSet.LABEL, subject))
+
+    async def _sign(self, rules: Rules, seed: bytes, after_version: int) -> None:
+        issuer, key = self.require_issuer()
+        version = max(signing.now_ms(), after_version + 1)
+        made = RuleSet(version, _digest_of(seed), rules, issuer.id, bytes(SIGNATURE_BYTES))
+        try:
+            made.to_body()
+        except MalformedFrame as error:
+            raise ConfigError(f"the rules are too large: {error}", hint="shorten them") from None
+        signature = await signing.run(key.sign, RuleSet.LABEL, made.subject())
+        await self._save(replace(made, signature=signature), seed)
 
     async def sign_again_after_rotation(self) -> None:
         """Re-signs the rules after the issuer key rotates, because nodes refuse the old key."""
@@ -132,8 +156,20 @@ class RuleStore:
                     f"the issuer has another {SHARED_SEED} than this node",
                     hint="recover the issuer's keys from a backup made after its first rule",
                 )
-            if untrusted.version > self.version:
+            own = self.signed
+            if own and self.has_standbys() and self._ended(own) in (None, ROTATED):
+                await self._merge(own, untrusted, seed)
+            elif untrusted.version > self.version:
                 await self._save(untrusted, seed)
+
+    async def _merge(self, own: RuleSet, other: RuleSet, seed: bytes) -> None:
+        """Ordinary nodes take the highest version, so that one must have every issuer's changes."""
+        rules = merged_rules(own.rules, other.rules)
+        newest = max(other, own, key=lambda signed: (signed.version, signed.signature))
+        if newest.rules != rules or self._ended(newest):
+            await self._sign(rules, seed, newest.version)
+        elif newest != own or not self.seed:
+            await self._save(newest, seed)
 
     def _ended(self, rules: RuleSet) -> str | None:
         """Why the issuer key that signed the rules was revoked, if it was."""
@@ -150,6 +186,7 @@ class RuleStore:
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(RULES_META, rules.to_body())])
         self.signed = rules
         vars(self).pop("_by_id", None)
+        self.on_change()
 
 
 def _digest_of(seed: bytes) -> bytes:

@@ -108,6 +108,11 @@ class Rule(Part):
         """What an OAuth client asks for. A rule with scopes is meant for interactive sign-in."""
         return self._option("scope")
 
+    @property
+    def generation(self) -> int:
+        """How often a rule with this mapping was removed and added again."""
+        return int(next(filter(str.isdecimal, self._option("generation")), 0))
+
     def _option(self, name: str) -> list[str]:
         start = f"{_OPTION}{name} "
         return [each.removeprefix(start) for each in self.audiences if each.startswith(start)]
@@ -254,7 +259,7 @@ def with_rule(rules: tuple[Rule, ...], new: Rule) -> tuple[Rule, ...]:
         if each.name == new.name and not each.is_removed:
             hint = f"choose another name, or run `hive workload remove {new.name}` first"
             raise StateError(f"rule {new.name} already exists", hint=hint)
-        if _covers(each.agent, new.agent) or _covers(new.agent, each.agent):
+        if _overlap(each, new):
             raise ConfigError(
                 f"the agent names {new.agent} overlap with {each.agent} of the "
                 f"{'removed ' * each.is_removed}rule {each.name}",
@@ -264,6 +269,53 @@ def with_rule(rules: tuple[Rule, ...], new: Rule) -> tuple[Rule, ...]:
         hint = "remove a rule, and add it again with the same issuer, subject and agent names"
         raise StateError(f"the limit is {RULE_COUNT_MAX} rules, including removed ones", hint=hint)
     return *kept, new
+
+
+def succeeding(rules: Sequence[Rule], new: Rule, *, is_shared: bool) -> Rule:
+    """Numbers a rule that is added again, so that a standby's copy of its removal does not win."""
+    earlier = [rule.generation for rule in rules if _mapping(rule) == _mapping(new)]
+    if earlier and len(new.audiences) < AUDIENCE_COUNT_MAX:
+        return replace(new, audiences=(*new.audiences, f"{_OPTION}generation {max(earlier) + 1}"))
+    if earlier and is_shared:
+        raise ConfigError(
+            f"a rule that is added again has at most {AUDIENCE_COUNT_MAX - 1} audiences, claims "
+            "and scopes together",
+            hint="leave one out, or choose other agent names",
+        )
+    return new
+
+
+def merged_rules(*lists: Sequence[Rule]) -> tuple[Rule, ...]:
+    """Combines the rules of issuers that changed them without hearing from each other.
+
+    A removal wins over the generation that it removed. Rules whose agent names overlap are all
+    removed, because a subject of one could take over an agent of another.
+    """
+
+    def rank(rule: Rule) -> tuple[int, str]:
+        return _change_count(rule), rule.id
+
+    def progress(rules: Sequence[Rule]) -> tuple[int, list[str]]:
+        return sum(map(_change_count, rules)), [rule.id for rule in rules]
+
+    latest: dict[tuple[str, ...], Rule] = {}
+    for rules in sorted(lists, key=progress, reverse=True):
+        for rule in rules:
+            latest[_mapping(rule)] = max(rule, latest.get(_mapping(rule), rule), key=rank)
+    return tuple(
+        replace(rule, is_removed=True)
+        if any(other is not rule and _overlap(rule, other) for other in latest.values())
+        else rule
+        for rule in latest.values()
+    )
+
+
+def _change_count(rule: Rule) -> int:
+    return 1 + 2 * rule.generation + rule.is_removed
+
+
+def _overlap(one: Rule, other: Rule) -> bool:
+    return _covers(one.agent, other.agent) or _covers(other.agent, one.agent)
 
 
 def _covers(pattern: str, other: str) -> bool:

@@ -94,6 +94,7 @@ class Workloads:
 
     async def authenticate(self, untrusted: str) -> Workload:
         """The workload of a JWT. Raises `Unauthenticated`, `NotPermitted` or `ResourceError`."""
+        await self.rules.await_standbys()
         key, now_ms = hashlib.sha256(untrusted.encode(errors="replace")).digest(), signing.now_ms()
         at_ms, found = self._verified.get(key) or (0, None)
         is_recent = 0 <= now_ms - at_ms < CACHED_MS_MAX

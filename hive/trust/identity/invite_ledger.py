@@ -123,6 +123,18 @@ class IssuedInvite:
         uses = (self._entry(use.to_body(), request) for request, use in self.uses.items())
         return [self._entry(terms.to_body(), None), *uses]
 
+    def merged(self, other: IssuedInvite) -> IssuedInvite:
+        """With the uses and the cancellation from a standby's copy."""
+        uses: dict[bytes, InviteUse] = {}
+        for request, use in sorted([*self.uses.items(), *other.uses.items()], key=_use_order):
+            if len(uses) < self.uses_max:
+                uses.setdefault(request, use)
+        invite = self.invite if self.invite.capabilities else other.invite
+        result = replace(self, invite=invite, uses=uses)
+        if self.is_cancelled or other.is_cancelled:
+            _cancel(result)
+        return result
+
     def _entry(self, body: bytes, request: bytes | None) -> LedgerEntry:
         return LedgerEntry(
             invite=body,
@@ -134,7 +146,7 @@ class IssuedInvite:
 
 
 class InviteLedger:
-    """The invites that this node issued. Bounded; the caller persists `export()`.
+    """The invites of this node and its standbys. Bounded; the caller persists `export()`.
 
     `last_use_seen` gives the highest use of an invite that the caller knows from node records. It
     is ahead of a ledger whose disk was reverted. `is_name_taken` says whether a member has a name.
@@ -174,6 +186,20 @@ class InviteLedger:
             _cancel(each)
         self._issued[invite.id] = IssuedInvite(invite, uses)
 
+    def merge(self, received: IssuedInvite, now_ms: int) -> None:
+        """Takes a standby's copy of an invite, unless it has expired or the ledger is full."""
+        id = received.invite.id
+        if id in self._issued:
+            self._issued[id] = self._issued[id].merged(received)
+        elif now_ms <= received.invite.not_after_ms:
+            self._drop(lambda issued: now_ms > issued.invite.not_after_ms)
+            if self._has_room(received.uses_max, self._issued.values()):
+                self._issued[id] = received.merged(received)
+
+    def unexpired(self, now_ms: int) -> list[IssuedInvite]:
+        """Including the used and the cancelled ones."""
+        return [issued for issued in self._issued.values() if now_ms <= issued.invite.not_after_ms]
+
     def _has_room(self, uses: int, issued: Iterable[IssuedInvite]) -> bool:
         rows = [1 + each.uses_max for each in issued]
         return len(rows) < self._invite_count_max and sum(rows) + 1 + uses <= ENTRY_COUNT_MAX
@@ -205,7 +231,7 @@ class InviteLedger:
 
     def used_count(self, issued: IssuedInvite) -> int:
         seen = self._last_use_seen(issued.invite.id) if issued.uses_max > 1 else 0
-        return max([seen, *(each.number for each in issued.uses.values())])
+        return max([seen, len(issued.uses), *(each.number for each in issued.uses.values())])
 
     def spend(self, untrusted_request: bytes, now_ms: int) -> Judged:
         """Decrypts a request and spends one use of its invite.
@@ -290,6 +316,11 @@ def _issued_in(entry: LedgerEntry) -> IssuedInvite:
     invite = Invite.from_body_untrusted(entry.invite)
     uses = {entry.used_by: InviteUse(invite.id, 1, "", entry.used_at_ms)} if entry.is_used else {}
     return IssuedInvite(invite, refused_count=entry.refused_count, uses=uses)
+
+
+def _use_order(pair: tuple[bytes, InviteUse]) -> tuple[int, bytes, int, str]:
+    request, use = pair
+    return use.at_ms, request, use.number, use.name
 
 
 def _cancel(issued: IssuedInvite) -> None:

@@ -1,0 +1,1 @@
+"""The kinds of shared state other than agents and tokens, each with its merge rule."""

@@ -1,0 +1,47 @@
+"""Builds the kinds of this package, which are then available as `node.kinds`."""
+
+from __future__ import annotations
+
+from hive.node.orgs.ledger import RequestLedger
+from hive.node.standbys.kinds.base import SharingNode
+from hive.node.standbys.kinds.captures import Captures, LegacyCaptures
+from hive.node.standbys.kinds.cases import SubjectCases
+from hive.node.standbys.kinds.imports import ImportHistory
+from hive.node.standbys.kinds.invites import Invites
+from hive.node.standbys.kinds.org_requests import OrgRequests
+from hive.node.standbys.kinds.projects import ProjectChoices
+from hive.node.standbys.kinds.receipts import ErasureReceipts, FormerHolders, FormerNodes
+from hive.node.standbys.kinds.schedule import IssuerSchedule
+from hive.node.standbys.kinds.workloads import WorkloadRules
+from hive.node.workloads.rule_store import RuleStore
+from hive.trust.identity.invite_ledger import InviteLedger
+
+
+class SharedKinds:
+    """Its attributes are the kinds whose writers must report their changes."""
+
+    def __init__(
+        self, node: SharingNode, invites: InviteLedger, requests: RequestLedger, rules: RuleStore
+    ) -> None:
+        self.projects = ProjectChoices(node)
+        self.invites = Invites(node, invites)
+        self.schedule = IssuerSchedule(node)
+        self.cases = SubjectCases(node)
+        self.receipts = ErasureReceipts(node)
+        self.captures = Captures(node)
+        self.imports = ImportHistory(node)
+        for kind in (
+            self.projects,
+            WorkloadRules(node, rules),
+            self.invites,
+            OrgRequests(node, requests),
+            self.schedule,
+            self.cases,
+            self.receipts,
+            FormerNodes(node),
+            FormerHolders(node),
+            self.captures,
+            LegacyCaptures(node),
+            self.imports,
+        ):
+            node.standbys.add(kind)

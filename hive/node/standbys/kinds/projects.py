@@ -1,0 +1,113 @@
+"""Shares where each project writes, and when hive was off for it.
+
+A row is about one origin, because only that identifies a repository on another machine. The latest
+decision wins, and the periods in which hive was off add up. A project whose name is derived and
+that was never shared or turned off has no row.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import contextmanager
+
+from hive.memory.sharing import Decision, reconcile
+from hive.node.hosts.off_periods import shared_times
+from hive.node.hosts.project_table import Entry, merged
+from hive.node.standbys.kind import Row
+from hive.node.standbys.kinds.base import SharingNode, SnapshotKind, canonical_json, parsing
+
+
+class ProjectChoices(SnapshotKind):
+    name = "projects"
+
+    def __init__(self, node: SharingNode) -> None:
+        super().__init__(node)
+        node.projects.on_change = self.publish
+        self._holder_count = 0
+
+    @contextmanager
+    def held_back(self) -> Iterator[None]:
+        """Sends the changes that the block makes only when it ends."""
+        self._holder_count += 1
+        try:
+            yield
+        finally:
+            self._holder_count -= 1
+            self.publish()
+
+    def _refresh(self) -> None:
+        if not self._holder_count:
+            super()._refresh()
+
+    def _compute_rows(self) -> Iterable[Row]:
+        personal = self._node.settings.namespace
+        by_origin: dict[str, list[Entry]] = defaultdict(list)
+        for entry in filter(_is_shared, self._node.projects.entries):
+            by_origin[entry.identity.key].append(entry)
+        for entry in map(_combined, by_origin.values()):
+            shared = entry.announced._replace(switch=shared_times([entry.switch]))
+            namespace = f"{personal}/{entry.name}".rstrip("/")
+            yield Row(self._key_of(entry), canonical_json(shared.to_row()), (namespace,))
+
+    def _key_of(self, entry: Entry) -> bytes:
+        """Names are relative to the personal namespace, so a node with another ignores them."""
+        return f"{entry.identity.key} {self._node.settings.namespace}".encode()
+
+    async def _merge(self, rows: Sequence[Row]) -> None:
+        with parsing(self):
+            parsed = {row.key: Entry.from_untrusted(json.loads(row.value)) for row in rows}
+        received = [entry for key, entry in parsed.items() if key == self._key_of(entry)]
+        await self._node.projects.update(lambda entries: with_received(entries, received))
+
+
+def _is_shared(entry: Entry) -> bool:
+    was_off = entry.switch.is_off or entry.switch.off_periods
+    return bool(entry.identity.origin and (entry.needs_announcing or was_off))
+
+
+def with_received(own: Sequence[Entry], received: Iterable[Entry]) -> list[Entry]:
+    """A node's table with the entries of another."""
+    entries = list(own)
+    for new in received:
+        same = [old for old in entries if _is_same_project(old, new)]
+        if same != [entry := _combined([*same, new])]:
+            entries = [*(old for old in entries if old not in same), entry]
+    return entries
+
+
+def _is_same_project(old: Entry, new: Entry) -> bool:
+    keys = {new.identity.key, *new.identity.aliases}
+    return bool(old.identity.origin) and not keys.isdisjoint(
+        (old.identity.key, *old.identity.aliases)
+    )
+
+
+def _combined(entries: Sequence[Entry]) -> Entry:
+    """`merged`, with its ties broken in the same way on every node."""
+    entry = merged(sorted(entries, key=_precedence))
+    rivals = [other for other in entries if _decided(other) == _decided(entry)]
+    best = min(rivals, key=_precedence).sharing
+    if (best.bound, best.left) != (entry.sharing.bound, entry.sharing.left):
+        for other in entries:
+            best = reconcile(best, other.sharing)
+        entry = entry._replace(sharing=best)
+    times = shared_times([other.switch for other in entries])
+    return entry._replace(switch=entry.switch.at_times(times))
+
+
+def _decided(entry: Entry) -> tuple[int, str]:
+    return entry.sharing.changed_ms, entry.name
+
+
+def _precedence(entry: Entry) -> tuple[bool | int | str, ...]:
+    """Of two decisions in the same millisecond, a stop comes first."""
+    sharing = entry.sharing
+    return (
+        sharing.decision != Decision.PRIVATE,
+        -len(sharing.left),
+        sharing.bound,
+        not entry.identity.current_origin,
+        entry.identity.origin,
+    )

@@ -1,0 +1,34 @@
+"""Shares the signed workload rules and their seed. `merged_rules` has the merge rule."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from hive.node.standbys.kind import Row
+from hive.node.standbys.kinds.base import SharingNode, SnapshotKind
+from hive.node.workloads.messages import RuleSet
+from hive.node.workloads.rule_store import RuleStore
+from hive.trust.crypto.keys import SEED_BYTES
+from hive.wire.ids import RecordId
+
+
+class WorkloadRules(SnapshotKind):
+    name = "workload-rules"
+
+    def __init__(self, node: SharingNode, rules: RuleStore) -> None:
+        super().__init__(node)
+        self._rules = rules
+        rules.on_change = self.publish
+        rules.standbys = node.standbys
+
+    def _compute_rows(self) -> Iterable[Row]:
+        if self._rules.signed and self._rules.version:
+            yield Row(b"rules", self._rules.seed + self._rules.signed.to_body())
+
+    def records(self, key: bytes) -> Iterable[RecordId]:
+        return [RecordId(self._rules.signed.issuer_record)] if self._rules.signed else []
+
+    async def _merge(self, rows: Sequence[Row]) -> None:
+        for row in rows:
+            untrusted = RuleSet.from_body_untrusted(row.value[SEED_BYTES:])
+            await self._rules.adopt(untrusted, row.value[:SEED_BYTES])
