@@ -53,6 +53,8 @@ class ClientSettings:
     """The script has partners flood a node that has little disk and index memory."""
     relays: bool = False
     """The script has requests between nodes that only dial out."""
+    standbys: bool = False
+    """The script changes shared state at two issuer nodes, and then destroys one."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -91,6 +93,9 @@ class ClientSettings:
             raise ConfigError("floods can be combined only with length")
         if self.relays and (any(others) or self.without or self.captures or self.floods):
             raise ConfigError("relays can be combined only with length")
+        is_other = self.captures or self.floods or self.relays
+        if self.standbys and (any(others) or self.without or is_other):
+            raise ConfigError("standbys can be combined only with length")
         if unknown := [name for name in self.without if name not in OPTIONAL_FEATURES]:
             hint = f"one of: {', '.join(OPTIONAL_FEATURES)}"
             raise ConfigError(f"without: cannot leave out {unknown[0]}", hint=hint)
@@ -98,7 +103,7 @@ class ClientSettings:
     @property
     def has_every_feature(self) -> bool:
         is_other = self.coordinated or self.unattended_days or self.revocations or self.slow_links
-        is_other = is_other or self.captures or self.floods or self.relays
+        is_other = is_other or self.captures or self.floods or self.relays or self.standbys
         return self.length > 0 and not (self.without or is_other)
 
 

@@ -17,7 +17,7 @@ from hive.moving.plan import Offer, Plan
 from hive.moving.switch import Switch
 from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
-from hive.node.home import PLACE_META, first_settings, initialise
+from hive.node.home import PLACE_META, Home, first_settings, initialise
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.issuer.enrolment import join
 from hive.protocol.ports import PutMeta
@@ -47,6 +47,14 @@ async def restore_in_place(machine: Machine) -> None:
     stage_backup(machine.home.path, backup_folder(machine) / "data", lambda message: None)
     if previous := swap_in_staged(machine.home.path):
         shutil.rmtree(previous)
+
+
+async def restore_original(machine: Machine) -> None:
+    """`restore_in_place`, but the restore knows that the replaced store was not itself a copy."""
+    await machine.stop()
+    with machine.home.open_store(NodeConfig()) as store:
+        store.apply(Home(machine.home.path).marks())
+    await restore_in_place(machine)
 
 
 async def lose_disk(machine: Machine) -> None:

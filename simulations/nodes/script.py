@@ -62,6 +62,11 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "id": ("first", "middle", "last"),
     "proof": ("yes",),
     "flow": ("join", "enrol", "grant", "holders", "renew"),
+    "topic": (
+        *("agent", "token", "rule", "invite", "request"),
+        *("subject", "capture", "import", "project"),
+    ),
+    "how": ("crash", "partition", "heal", "backup", "restore", "new-disk"),
     "fault": ("crash", "partition"),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
@@ -129,6 +134,10 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "settle": ("", ""),
     "line": ("kbit ms", ""),
     "relayed": ("flow", "fault count ms"),
+    "state-add": ("topic", ""),
+    "state-end": ("topic", ""),
+    "disturb": ("how", ""),
+    "destroy": ("", ""),
     "limit-volume": ("mib", ""),
     "limit-index": ("mib", ""),
     "flood": ("load kib", ""),

@@ -173,6 +173,7 @@ COMMENTS: Final[dict[str, str]] = {
     "clients.floods": "If true, partners flood a node that has little disk and index memory.",
     "clients.captures": "If true, the script captures conversations and shares namespaces.",
     "clients.relays": "If true, the script has requests between nodes that only dial out.",
+    "clients.standbys": "If true, two issuer nodes change shared state, and one is destroyed.",
     "clients.slow_links": "If true, the script has only slow lines, crashes and bulk writes.",
     "clients.coordinated": "If true, the script has only faults, while concurrent workers use a "
     "coordinated namespace.",

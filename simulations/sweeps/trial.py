@@ -45,6 +45,7 @@ from ..nodes.link_faults import draw_link_script
 from ..nodes.relays.generator import draw_relay_script
 from ..nodes.revocations.script import draw_revocation_script
 from ..nodes.script import Step, is_sharing, parse_script
+from ..nodes.standbys.generator import draw_standby_script
 from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
@@ -260,6 +261,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_capture_script if scenario.clients.captures else draw
         draw = draw_flood_script if scenario.clients.floods else draw
         draw = draw_relay_script if scenario.clients.relays else draw
+        draw = draw_standby_script if scenario.clients.standbys else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     scope = fault_scope(scenario, seed)
@@ -718,6 +720,7 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
     from ..nodes.sharing.runner import run_sharing
     from ..nodes.slow_links import run_links
+    from ..nodes.standbys.runner import run_standbys
 
     began = time.process_time()
     script = _reporting(case.script, on_progress)
@@ -732,6 +735,8 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
         report = run_floods(case.seed, script)
     elif case.scenario.clients.relays:
         report = run_relays(case.seed, script)
+    elif case.scenario.clients.standbys:
+        report = run_standbys(case.seed, script)
     elif case.scenario.clients.slow_links:
         report = run_links(case.seed, script)
     elif is_sharing(case.script):

@@ -1,0 +1,1 @@
+"""The `standbys` scenario: any issuer node can be destroyed without losing shared state."""
