@@ -301,6 +301,7 @@ def contradictions(session: Session, **arguments: Any) -> None:
 def export(session: Session, output: Path, format: str | None, **arguments: Any) -> None:
     """Export the whole graph, or the part around ENTITY, as GraphML or JSONL."""
     from hive.graph.graphml import graphml_lines
+    from hive.importers.exporting import Placements
 
     if not format and output.suffix.lower() in (".csv", ".tsv", ".json", ".dot", ".gexf"):
         raise click.UsageError(f"cannot write {output.suffix}: name a .graphml or .jsonl file")
@@ -319,7 +320,11 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
             yield from page["links"]
 
     is_jsonl = format == "jsonl" if format else output.suffix.lower() in _JSONL
-    lines = map(json.dumps, links()) if is_jsonl else graphml_lines(links())
+    found = list(links())
+    with session.client() as client:
+        placements = Placements(client)
+        placed = [{**link, **placements.of(link)} for link in found]
+    lines = map(json.dumps, placed) if is_jsonl else graphml_lines(placed)
     write_once(output, b"".join(f"{line}\n".encode() for line in lines))
     session.emit(summary, f"Links exported: {summary['count']:,}")
 

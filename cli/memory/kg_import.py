@@ -13,19 +13,22 @@ from hive.errors import NotPermitted
 from ..common.command import command
 from ..common.flags import typed_flags
 from ..common.inputs import NAMESPACE, read_file_bounded
-from ..common.partial_writes import reporting_progress
 from ..common.session import Session
+from .import_job import Job, Outcome, shared_options
 
 if TYPE_CHECKING:
     from hive.graph.model import Fact
     from hive.importers.edges.exports import Call, ExportedState
     from hive.importers.links import LinkFile
+    from hive.importers.model import Document
+
+_JSON = (".json", ".jsonl", ".ndjson")
+_SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
 
 
 @command("import", example="hive kg import links.csv")
-@click.argument("file", type=click.Path(path_type=Path, dir_okay=False, allow_dash=True))
+@click.argument("file", type=click.Path(path_type=Path, allow_dash=True))
 @click.option("--encoding", help="The file's encoding, if it is not UTF-8 or UTF-16.")
-@click.option("--dry-run", is_flag=True, help="Check the file and write nothing.")
 @click.option("--all-or-nothing", is_flag=True, help="Write nothing if any link is invalid.")
 @click.option(
     "--inclusive-end",
@@ -34,6 +37,7 @@ if TYPE_CHECKING:
 )
 @click.option("-n", "--namespace", type=NAMESPACE, help="Write here instead of the default.")
 @click.option("-a", "--agent", help="Act as this agent instead of the default one.")
+@shared_options
 def import_(
     session: Session,
     file: Path,
@@ -41,7 +45,7 @@ def import_(
     dry_run: bool,
     all_or_nothing: bool = False,
     inclusive_end: bool = False,
-    **where: Any,
+    **flags: Any,
 ) -> None:
     """Import links from an edge table (CSV or TSV), JSON, JSONL or GraphML.
 
@@ -49,68 +53,76 @@ def import_(
     observed_by. The files of Neo4j, Gephi and networkx work too, as do triples without a header.
     The whole file is checked first; invalid links are reported and the rest are imported. Links
     that the agent already wrote in the namespace are skipped, so an import can be repeated.
-    FILE `-` reads stdin.
+    Erased links stay out. With `--sync`, links that the file no longer has end.
+    FILE can be a folder, and `-` reads stdin.
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
+    from hive.importers.files import files_of
     from hive.importers.links import FILE_BYTES_MAX, LinkFile, MemoryExport
 
-    if dry_run and typed_flags("--namespace", "--agent", "--home"):
-        session.call("destination", **where)
-    source = LinkFile(
-        str(file),
-        read_file_bounded(file, FILE_BYTES_MAX),
-        encoding,
-        counts_faults=not all_or_nothing,
-        inclusive_end=inclusive_end,
-    )
-    try:
-        count = source.check()
-    except MemoryExport:
-        if file.suffix.lower() not in (".json", ".jsonl", ".ndjson"):
-            raise
-        _import_export(session, file, encoding, dry_run, where)
-        return
-    ignored = sorted(source.ignored_fields)
-    if ignored:
+    job = Job(session, file, dry_run=dry_run, **flags)
+    present = sorted(path for paths in files_of(file) for path in paths)
+    readers = []
+    documents = []
+    for path in present:
+        if path != file and path.suffix.lower() not in _SUFFIXES:
+            session.say(f"Skipped {path}: in a folder, only {', '.join(_SUFFIXES)} are read")
+            continue
+        content = read_file_bounded(path, FILE_BYTES_MAX)
+        reader = LinkFile(
+            str(path),
+            content,
+            encoding,
+            counts_faults=not all_or_nothing,
+            inclusive_end=inclusive_end,
+        )
+        try:
+            documents.append(reader.document(path, job.name_of(path)))
+        except MemoryExport:
+            if path != file or file.suffix.lower() not in _JSON:
+                raise
+            _import_export(session, job, encoding)
+            return
+        readers.append(reader)
+        _say_findings(session, reader)
+    outcome = _run(job, documents, present, readers)
+    ignored = sorted({field for reader in readers for field in reader.ignored_fields})
+    count = sum(len(document.links) for document in documents)
+    _report(session, outcome, count, ignored, sum(reader.fault_count for reader in readers))
+
+
+def _say_findings(session: Session, reader: LinkFile) -> None:
+    if ignored := sorted(reader.ignored_fields):
         session.say(f"Ignoring these fields: {', '.join(map(repr, ignored))}")
-    for note in sorted(source.notes):
+    for note in sorted(reader.notes):
         session.say(note)
-    for fault in source.faults:
+    for fault in reader.faults:
         session.say(f"Left out: {fault}")
-    for hint in dict.fromkeys(fault.hint for fault in source.faults):
+    for hint in dict.fromkeys(fault.hint for fault in reader.faults):
         session.say(f"Hint: {hint}")
-    written = 0 if dry_run else _write_links(session, source, count, where)
-    _report_import(session, count, written, dry_run, ignored, source.fault_count)
 
 
-def _write_links(session: Session, source: LinkFile, count: int, where: Mapping[str, Any]) -> int:
-    from hive.importers.links import BATCH_COUNT, link_argument
+def _run(
+    job: Job,
+    documents: Sequence[Document],
+    present: Sequence[Path],
+    readers: Sequence[LinkFile] | None,
+) -> Outcome:
+    """`readers` is None for an export that also has memories."""
+    from hive.importers.model import Report
     from hive.importers.patience import with_patience
-    from hive.importers.writing import require_admissible, screen
 
-    from ..common.progress import bar
-
-    written = 0
-    invalidated_ids = {}
-    with (
-        session.client() as client,
-        bar("Importing links", count) as advance,
-        reporting_progress(lambda: f"{written:,} links were imported" if written else ""),
-    ):
-        caller = with_patience(client, session.say)
-        placed = ((f"link {number}", fact) for number, fact in enumerate(source, 1))
-        session.warn({"warnings": screen(client.call("destination", **where), placed)})
-        if count > BATCH_COUNT:
-            require_admissible(caller, where, source)
-        for facts in source.fact_batches():
-            done = caller.call("link_many", links=list(map(link_argument, facts)), **where)
-            written += done["written"]
-            for fact, id in zip(facts, done["ids"], strict=True):
-                if fact in source.exported.invalidated:
-                    invalidated_ids[fact] = id
-            advance(len(facts))
-        _restore(session, caller.call, where, source.exported, invalidated_ids)
-    return written
+    if job.dry_run and not (job.has_node or typed_flags("--namespace", "--agent", "--home")):
+        return Outcome(Report(links=sum(len(document.links) for document in documents)), {}, {})
+    with job.connected() as (client, marks):
+        outcome = job.run(client, marks, documents, present, has_only_links=readers is not None)
+        call = with_patience(client, job.session.say).call
+        for namespace, importer in outcome.importers.items():
+            for reader, document in zip(readers or (), documents, strict=False):
+                ids = {fact: id for fact in document.links if (id := importer.id_of(fact))}
+                where = {"namespace": namespace, "agent": job.agent}
+                _restore(job.session, call, where, reader.exported, ids)
+    return outcome
 
 
 def _restore(
@@ -127,7 +139,7 @@ def _restore(
     except NotPermitted as error:
         session.warn({"warnings": [f"invalidated links only keep their end: {error}"]})
     try:
-        count, warnings = exported.restore_aliases(call, where)
+        count, warnings = exported.restore_aliases(call, where, ids)
         if count:
             session.say(f"Aliases restored: {count:,}")
     except NotPermitted as error:
@@ -135,50 +147,40 @@ def _restore(
     session.warn({"warnings": warnings})
 
 
-def _import_export(
-    session: Session, file: Path, encoding: str | None, dry_run: bool, where: Mapping[str, Any]
-) -> None:
+def _import_export(session: Session, job: Job, encoding: str | None) -> None:
     from hive.importers.files import read
-    from hive.importers.marks import Marks, marks_file
-    from hive.importers.patience import with_patience
-    from hive.importers.writing import Importer
 
-    document = read(file, file.name, encoding)
-    count = len(document.links) + len(document.memory_links)
-    if dry_run:
-        _report_import(session, count, 0, dry_run)
-        return
-    with session.client() as client, Marks(marks_file(session.home)) as marks:
-        importer = Importer(with_patience(client, session.say), marks, [document], **where)
-        with reporting_progress(importer.progress):
-            report = importer.run()
-    session.warn({"warnings": report.warnings})
+    document = read(job.path, job.name_of(job.path), encoding)
+    outcome = _run(job, [document], [job.path], None)
+    report = outcome.report
     session.say(
-        f"Memories: {report.imported:,} imported, {report.known:,} already known, "
-        f"{report.updated + report.removed:,} superseded"
+        f"Memories: {report.imported:,} {'to import' if job.dry_run else 'imported'}, "
+        f"{report.known:,} already known, {report.updated + report.removed:,} superseded"
     )
+    _report(session, outcome, len(document.links) + len(document.memory_links))
+
+
+def _report(
+    session: Session, outcome: Outcome, count: int, ignored: Sequence[str] = (), invalid: int = 0
+) -> None:
+    report = outcome.report
+    is_dry_run = outcome.examples is not None
+    data = {
+        "count": count,
+        "written": 0 if is_dry_run else report.links,
+        "skipped": 0 if is_dry_run else count - report.links,
+        "invalid": invalid,
+        "ignored_fields": ignored,
+        "added": max(0, report.links - report.links_updated),
+        "updated": report.links_updated,
+        "ended": report.links_ended,
+        "forgotten": report.links_forgotten,
+        "outdated": report.outdated,
+    }
+    parts = [f"Links: {count:,} read, {report.links:,} written, {count - report.links:,} skipped"]
+    parts += [f"{data[key]:,} {key}" for key in ("updated", "ended") if data[key]]
+    parts += [f"{invalid:,} more are invalid"] if invalid else []
+    session.warn({"warnings": report.warnings})
     for reason, times in report.left_out.items():
         session.say(f"Left out: {reason} ({times:,})")
-    _report_import(session, count, report.links, dry_run)
-
-
-def _report_import(
-    session: Session,
-    count: int,
-    written: int,
-    dry_run: bool,
-    ignored: Sequence[str] = (),
-    invalid: int = 0,
-) -> None:
-    skipped = 0 if dry_run else count - written
-    session.emit(
-        {
-            "count": count,
-            "written": written,
-            "skipped": skipped,
-            "invalid": invalid,
-            "ignored_fields": ignored,
-        },
-        f"Links: {count:,} read, {written:,} written, {skipped:,} skipped"
-        + (f"; {invalid:,} more are invalid" if invalid else ""),
-    )
+    outcome.emit(session, data, "; ".join(parts))

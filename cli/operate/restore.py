@@ -10,7 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from hive.errors import StateError
+from hive.importers.local_history import request_recheck
 from hive.importers.marks import Marks, marks_file
+from hive.store.import_log import ImportLog
 
 from ..common.backups import BACKUP_FD, plain_backup
 from ..common.command import command
@@ -51,26 +53,30 @@ def restore(
         with rolled_back(home):
             home.mkdir(mode=0o700, parents=True, exist_ok=True)
             plain = stack.enter_context(plain_backup(session, directory, backup_passphrase_fd))
-            compare = partial(_allow_reimport, marks_file(home), plain)
+            compare = partial(_allow_reimport, home, plain)
             contents = stage_backup(
                 home, plain, session.say, allow_damage=allow_damage, compare=compare
             )
         old = swap_in_staged(home)
+        has_history = ImportLog(home).path.exists()
         restore_files(plain, home)
+        if not has_history:
+            request_recheck(home)
     if old:
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}
     session.emit(data, outline(data))
 
 
-def _allow_reimport(marks_file: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:
+def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
     from hive.importers.restoring import allow_reimport
     from hive.store.lmdb.store import LmdbStore
 
-    if not marks_file.exists():
+    log = ImportLog(home)
+    if not (marks_file(home).exists() or log.path.exists()):
         return
-    copy = backup / marks_file.name
-    with Marks(marks_file) as marks, LmdbStore(fresh) as restored:
-        allow_reimport(marks, newer, restored, copy.read_bytes() if copy.exists() else b"")
+    copy = backup / marks_file(home).name
+    with Marks(marks_file(home)) as marks, LmdbStore(fresh) as restored:
+        allow_reimport(marks, newer, restored, copy.read_bytes() if copy.exists() else b"", log)

@@ -15,6 +15,7 @@ TOPICS: Final = (
     "memories.versions",
     "erasure.forgetting",
     "memories.log",
+    "memories.import_history",
     "durability",
     "capabilities",
     "memories.context",

@@ -1,5 +1,6 @@
 """Imports files as memories, entities and links.
 
-`files` picks a reader from `formats` or `products`, which fills a `model.Document`. `planning`
-compares documents with the store and with earlier imports, and `writing` carries out the plan.
+`files` picks a reader from `formats` or `products`, which fills a `model.Document`. `writing` has
+the importer. It follows table rows and links by their identity (`rows`), and paragraphs by their
+content (`planning`). Both use the node's `history`.
 """

@@ -33,6 +33,8 @@ class PathFinder:
 
     def may_exist(self, hashed: str) -> bool:
         """True in doubt, because no import supersedes the memories of another existing file."""
+        if not hashed.startswith("/"):  # a named source
+            return True
         try:
             return os.path.exists(self.find(hashed) or "")
         except OSError:

@@ -11,6 +11,7 @@ import codecs
 import re
 from collections.abc import Iterator
 from itertools import islice
+from pathlib import Path
 from typing import Final
 
 from hive.errors import ConfigError, LocalError
@@ -21,6 +22,8 @@ from hive.importers.edges.columns import REQUIRED, Findings, Pairs, Row, fields_
 from hive.importers.edges.exports import ExportedState
 from hive.importers.edges.json_graphs import MemoryExport as MemoryExport
 from hive.importers.edges.tables import HEADER_LINE_MAX as HEADER_LINE_MAX
+from hive.importers.model import Document, Item, Origin
+from hive.importers.passages import canonical
 from hive.importers.text import unfenced
 
 FILE_BYTES_MAX: Final = 512 * 1_024 * 1_024
@@ -30,6 +33,7 @@ FAULT_RUN_MAX: Final = 100_000
 """After this many invalid links in a row, the file is taken for something else."""
 
 _OPEN: Final = {"valid_from": ("-infinity",), "valid_until": ("infinity", "present", "ongoing")}
+_EXPORTED: Final = {"namespace", "known_at"}
 _LINK_ID: Final = re.compile("[0-9a-f]{64}")
 _FIRST_CHARACTER: Final = re.compile(r"\S")
 _XML_ENCODING: Final = re.compile(rb"""<\?xml[^>]*encoding=["']([\w-]+)""")
@@ -59,6 +63,8 @@ class LinkFile:
         self._inclusive_end = inclusive_end
         self._findings = Findings()
         self.exported = ExportedState()
+        self._origins: dict[Origin, list[Item | Fact]] = {}
+        self._invalid_triples: set[tuple[str, ...]] = set()
         self.notes = self._findings.notes
         """What the reader has assumed so far, as sentences."""
         self.ignored_fields = self._findings.ignored_fields
@@ -69,6 +75,7 @@ class LinkFile:
 
     def __iter__(self) -> Iterator[Fact]:
         self.faults = []
+        self._origins = {}
         self.fault_count = 0
         count = 0
         run = 0
@@ -88,6 +95,13 @@ class LinkFile:
                 yield fact
         if self.faults and not count:
             raise self.faults[0]
+
+    def document(self, path: Path, name: str) -> Document:
+        """Reads the whole file. `name` is what sources call it."""
+        links = list(self)
+        return Document(
+            path, name, links=links, origins=self._origins, invalid_triples=self._invalid_triples
+        )
 
     def check(self) -> int:
         """Validates the whole file and returns its number of links."""
@@ -119,6 +133,17 @@ class LinkFile:
         if isinstance(pairs, ConfigError):
             raise pairs
         fields = fields_of(pairs, self._findings)
+        try:
+            fact = self._checked(fields)
+        except LocalError:
+            self._invalid_triples.add(tuple(canonical(fields[field]) for field in REQUIRED))
+            raise
+        if "known_at" in self.ignored_fields and (record := dict(pairs)).keys() >= _EXPORTED:
+            self._origins.setdefault(Origin.of(record), []).append(fact)
+            self.ignored_fields.difference_update(Origin._fields)
+        return fact
+
+    def _checked(self, fields: dict[str, str]) -> Fact:
         start, end = (self._period(field, fields.get(field, "")) for field in _OPEN)
         start_ms = start.start_ms if start else None
         end_ms = None if end is None else end.end_ms if self._inclusive_end else end.start_ms

@@ -26,6 +26,8 @@ TEMPORARY_REASONS: Final = (
     "wrong_epoch",
 )
 """Refusals that end when the node reaches its peers again."""
+OUTAGE_REASONS: Final = ("clock_ahead", "log_ahead", *TEMPORARY_REASONS)
+"""Refusals that stop the import, so that the next run repeats the edit."""
 
 
 def with_patience(client: Client, say: Callable[[str], object]) -> Caller:
@@ -50,12 +52,17 @@ class PatientCaller:
         stored: list[str] = []
         while True:
             try:
-                return _with_earlier(stored, self._client.call(verb, **arguments))
+                result = self._client.call(verb, **arguments)
+                if arguments.get("once") is False:
+                    result["ids"] = stored + result["ids"]
+                return _with_earlier(stored, result)
             except Refused as error:
                 self._pause(error)
                 stored += error.ids
                 if verb == "remember_many":  # the node itself skips stored links and entities
                     arguments["items"] = arguments["items"][len(error.ids) :]
+                elif verb == "link_many" and arguments.get("once") is False:
+                    arguments["links"] = arguments["links"][len(error.ids) :]
             except NotYetDurable as error:
                 stored += error.ids
                 self._wait_until_durable(error, arguments.get("agent"))

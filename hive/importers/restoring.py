@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import partial
 
+from hive.importers.local_history import local_histories
 from hive.importers.marks import Marks, taken_in
 from hive.importers.model import Item, destination, parse_destination
 from hive.importers.planning import undated_key_of
@@ -14,21 +16,38 @@ from hive.memory.deltas.delta import Delta
 from hive.memory.reissue import origins_of
 from hive.node.presentation.views import body_of, log_of
 from hive.protocol.ports import StoreReader
+from hive.store.import_log import MARKS, ImportLog
 
 
 def allow_reimport(
-    marks: Marks, replaced: StoreReader | None, restored: StoreReader, backed_up: bytes
+    marks: Marks,
+    replaced: StoreReader | None,
+    restored: StoreReader,
+    backed_up: bytes,
+    log: ImportLog,
 ) -> None:
     """Lets what the backup lacks be imported again, unless it is known to be erased.
 
     `backed_up` is the backup's own history. What it lists and the backup lacks was erased earlier.
     """
+    histories = local_histories(log)
+    for history in histories:
+        marks.absorb(history.marks)
     if replaced is None:
         unerased = marks.taken - taken_in(backed_up)
     else:
         unerased = marks.taken.intersection(_marks_in(replaced, marks))
-    marks.doubt(unerased.difference(_marks_in(restored, marks)))
+    lost = unerased.difference(_marks_in(restored, marks))
+    marks.doubt(lost)
     marks.note_restore(backed_up)
+    for history in histories:
+        shared = Marks(None)
+        shared.absorb(history.marks)
+        shared.doubt(lost)
+        shared.note_restore(backed_up)
+        shared.share(partial(history.add, MARKS))
+        if replaced:
+            history.keep_erasures(replaced)
 
 
 def _marks_in(reader: StoreReader, marks: Marks) -> Iterator[str]:

@@ -28,7 +28,7 @@ from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError, StoreDamaged
 from hive.importers.legacy import released_items
 from hive.importers.marks import Marks
-from hive.importers.model import Caller, Document, Item, real_path
+from hive.importers.model import Caller, Document, Item
 from hive.importers.passages import passage_mark, possible_passages
 from hive.importers.planning import Stored
 from hive.importers.target import Target
@@ -80,7 +80,8 @@ class StoredVersions:
 
     def related_to(self, documents: Sequence[Document]) -> list[Stored] | None:
         """Those that the plans of these files can depend on; None if only `all` can tell."""
-        if len(documents) > SUBSTRING_COUNT_MAX or self._target.other_records:
+        is_named = any(document.named_location for document in documents)
+        if len(documents) > SUBSTRING_COUNT_MAX or self._target.other_records or is_named:
             return None
         found: dict[int, Stored] = {}
         asked_substrings: list[str] = []
@@ -104,7 +105,7 @@ class StoredVersions:
         return None
 
     def _is_new(self, document: Document) -> bool:
-        return self._marks.manifest_of(self._where, real_path(document.path)) is None
+        return self._marks.manifest_for(self._where, document) is None
 
     def _first_substrings(self, document: Document) -> Iterator[str]:
         yield document.name.rpartition("/")[2]

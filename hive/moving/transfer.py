@@ -21,6 +21,7 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError
 from hive.federation.file import orgs_of
+from hive.importers.local_history import local_histories
 from hive.importers.marks import Marks, marks_file
 from hive.importers.model import destination, parse_destination
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
@@ -42,6 +43,7 @@ from hive.node.inventory.stored import meta_that_is
 from hive.node.node import Node, running
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
+from hive.store.import_log import ImportLog
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import COMPROMISED, RETIRED
 
@@ -294,16 +296,23 @@ def _parts(old: Node, entries: OwnEntries) -> Iterator[list[Delta]]:
 
 def _keep_import_marks(old: Node, plan: Plan, agents: Mapping[str, str]) -> None:
     """Moves the import history, so that importing again neither duplicates nor revives memories."""
-    if not (file := marks_file(old.home.path)).exists():
+    histories = local_histories(ImportLog(old.home.path))
+    if not ((file := marks_file(old.home.path)).exists() or histories):
         return
     heads = (head for name in old.store.namespaces() for head in old.store.heads(name))
     with Marks(file) as marks:
+        for history in histories:
+            marks.absorb(history.marks)
         places = [(head.namespace, head.author.hex()) for head in heads]
         places += map(
             parse_destination, marks.destinations()
         )  # an earlier move may have left no log
-        marks.rename(
+        renamed = [
             (destination(name, author), destination(plan.namespace(name), agents[author]))
             for name, author in places
             if author in agents
-        )
+        ]
+        marks.rename(renamed)
+    for history in histories:
+        history.keep_erasures(old.store)
+        history.copy_to(plan.namespace(history.namespace), renamed)

@@ -33,6 +33,17 @@ class Space:
             write(path, content)
         return run(self.home, "import", path, "-n", self.name, *options)
 
+    def load_links(self, path, rows=None, *options):
+        if rows is not None:
+            write(path, "\n".join(["subject,relation,object,valid_from,valid_until", *rows]))
+        return run(self.home, "kg", "import", path, "-n", self.name, *options)
+
+    def fail(self, *words):
+        """The message of a command that must fail."""
+        done = CliRunner().invoke(main, [*words, "-n", self.name, "--home", str(self.home)])
+        assert isinstance(done.exception, SystemExit), (done.output, done.exception)
+        return done.stderr
+
     def memories(self):
         return list(self.client.memories(prefix=self.name))[::-1]
 
@@ -45,5 +56,8 @@ class Space:
     def recall(self, query):
         return self.client.recall(query, prefix=self.name, count=100)["hits"]
 
-    def links(self):
-        return self.client.call("kg_links", prefix=self.name)["links"]
+    def links(self, **filters):
+        return self.client.call("kg_links", prefix=self.name, **filters)["links"]
+
+    def objects(self, **filters):
+        return sorted(link["object"] for link in self.links(**filters))

@@ -92,7 +92,8 @@ def test_updates_and_forgets_made_in_hive_survive(space):
     ("name", "first", "second", "options", "expected"),
     [
         ("a.json", ["a", "b"], ["c", "d"], [], "a b c d"),
-        ("a.json", ["a", "b"], ["a", "c"], [], "a c"),
+        ("a.json", ["a", "b"], ["a", "c"], [], "a b c"),
+        ("a.json", ["a", "b"], ["a", "c"], ["--sync"], "a c"),
         ("a.log", "a", "b", [], "a b"),
         ("a.log", "a", "a\nb", [], "a\nb"),
         ("a.txt", "a", "b", ["--keep-old"], "a b"),

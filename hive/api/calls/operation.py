@@ -40,6 +40,8 @@ class Operation:
     """Whether it sees queued writes and, if it writes, can be queued."""
     stores_deltas: bool = True
     """False if it `needs` a right to write, but changes something else."""
+    is_tool: bool = True
+    """False if MCP does not offer it, because only hive's own commands have a use for it."""
 
     @property
     def description(self) -> str:
@@ -158,6 +160,7 @@ def operation(
     needs: int = 0,
     outbox: bool = False,
     stores_deltas: bool = True,
+    is_tool: bool = True,
 ) -> Callable[[H], H]:
     """Registers `async def handler(call: Call, ...)`. See `Operation` for the options."""
 
@@ -165,7 +168,16 @@ def operation(
         key = name or handler.__name__
         assert key not in DECLARED, f"operation {key} is declared twice"
         DECLARED[key] = Operation(
-            key, handler, agents, read_only, destructive, tool, needs, outbox, stores_deltas
+            key,
+            handler,
+            agents,
+            read_only,
+            destructive,
+            tool,
+            needs,
+            outbox,
+            stores_deltas,
+            is_tool,
         )
         return handler
 

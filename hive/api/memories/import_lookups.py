@@ -51,7 +51,7 @@ class Gone(TypedDict):
 @operation(read_only=True)
 async def versions_gone(call: Call, namespace: str, versions: VersionIds) -> Gone:
     """Report which versions of a namespace are erased, absent or past its retention period."""
-    node, ids = call.node, _parsed(versions)
+    node, ids = call.node, parse_ids(versions)
     gone = await trio.to_thread.run_sync(without_body, node.store, ids)
     if node.retention.expired_up_to_ms(namespace):
         stored = filter(None, await paced_map(node.store.delta, ids))
@@ -89,7 +89,7 @@ class Authorship:
         self._node = call.node
         self._agent = call.agent
         self._former = {
-            author[:AUTHOR_PREFIX_BYTES] for author in _parsed(former_authors, "reissues_of")
+            author[:AUTHOR_PREFIX_BYTES] for author in parse_ids(former_authors, "reissues_of")
         }
 
     def logs(self) -> list[Head]:
@@ -135,7 +135,7 @@ async def search_authored(
     cursor: str,
 ) -> tuple[list[Held], str]:
     """A page of the narrowed listing of `authored`, and the cursor of the next page."""
-    store, ids = call.node.store, frozenset(_parsed(versions))
+    store, ids = call.node.store, frozenset(parse_ids(versions))
     substrings = [each.encode("utf-8", "replace") for each in containing]
     key = await call.shared.cursors.key(
         call.node, "authored-search", call.agent, authorship.namespace
@@ -159,7 +159,7 @@ async def search_authored(
     return list(filter(authorship.includes, found)), following
 
 
-def _parsed(ids: Sequence[str], argument: str = "versions") -> list[DeltaId]:
+def parse_ids(ids: Sequence[str], argument: str = "versions") -> list[DeltaId]:
     if not all(map(_ID.fullmatch, ids)):
         raise ConfigError(f"`{argument}` has an invalid id", hint="give all 64 hexadecimal digits")
     return [DeltaId(bytes.fromhex(id)) for id in ids]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
 from hive.errors import ConfigError
@@ -25,15 +25,21 @@ class ExportedState:
             if entity := fields.get(key):
                 self._entities.setdefault(name, set()).add(entity)
 
-    def restore_aliases(self, call: Call, where: Mapping[str, Any]) -> tuple[int, list[str]]:
+    def restore_aliases(
+        self, call: Call, where: Mapping[str, Any], stored: Iterable[Fact]
+    ) -> tuple[int, list[str]]:
         """Returns the number of new aliases, and why others were left out.
 
         All imported links belong to one organisation. An alias is therefore restored only if it
-        applied to every link with that name, so that it renames nobody else's entity.
+        applied to every link with that name, so that it renames nobody else's entity. Only the
+        names in `stored` count: the other links were erased, or belong to another namespace.
         """
         count = 0
         warnings = []
+        used = {name for fact in stored for name in (fact.subject, fact.object)}
         for name, entities in self._entities.items():
+            if name not in used:
+                continue
             entity = min(entities)
             if len(entities) > 1 or self._entities.get(entity, {entity}) != {entity}:
                 warnings.append(f"left out the alias {name!r}: the file's links disagree about it")
@@ -49,7 +55,9 @@ class ExportedState:
         self, call: Call, where: Mapping[str, Any], ids: Mapping[Fact, str]
     ) -> int:
         """Invalidates those of the imported links `ids` that still need it. Returns their count."""
-        pending = {id: self.invalidated[fact] for fact, id in ids.items()}
+        pending = {
+            id: self.invalidated[fact] for fact, id in ids.items() if fact in self.invalidated
+        }
         cursor = None
         while pending:
             page = call(

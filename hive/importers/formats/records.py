@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.graph.model import format_time
-from hive.importers.model import Document
+from hive.importers.model import Document, FileRecord, Origin
 from hive.importers.values import is_missing, nested, number_of, tags_of, typed
 from hive.memory.deltas.attributes import ATTRIBUTES
 from hive.memory.deltas.bodies import PRIORITY_MAX
@@ -38,13 +38,29 @@ def matches(record: Mapping[str, Any]) -> bool:
 
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     values, others = split(document, record)
-    if all(name in record for name in _PROVENANCE):  # hive's own output
-        for name, stored in ATTRIBUTES.items():
-            if type(others.get(name)) is type(stored.default):
-                values[name] = others.pop(name)
-        document.left_out.update(f"field `{key}`" for key in others)
-        others = {}
+    if not all(name in record for name in _PROVENANCE):
+        add_row(document, record, values, others, place)
+        return
+    for name, stored in ATTRIBUTES.items():  # hive's own output
+        if type(others.get(name)) is type(stored.default):
+            values[name] = others.pop(name)
+    document.left_out.update(f"field `{key}`" for key in others if key not in Origin._fields)
+    first = len(document.items)
+    add(document, values, {}, place)
+    document.origins.setdefault(Origin.of(record), []).extend(document.items[first:])
+
+
+def add_row(
+    document: Document,
+    cells: Mapping[str, Any],
+    values: dict[str, Any],
+    others: Mapping[str, Any],
+    place: str,
+) -> None:
+    """Like `add`, and keeps the cells, which may identify the row."""
+    first = len(document.items)
     add(document, values, others, place)
+    document.records.append(FileRecord(cells, place, range(first, len(document.items))))
 
 
 def add(document: Document, values: dict[str, Any], others: Mapping[str, Any], place: str) -> None:

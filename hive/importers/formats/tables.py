@@ -64,7 +64,7 @@ def read(document: Document, text: str) -> None:
                     values["text"] = "\n".join(f"{name}: {cell}" for name, cell in row.items())
                     values["passages"] = ["\n".join(sorted(row.values()))]
                     others = {}
-                records.add(document, values, others | found, place)
+                records.add_row(document, row, values, others | found, place)
 
 
 def _numbers_in(

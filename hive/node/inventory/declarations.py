@@ -534,7 +534,7 @@ INVENTORY: Final = (
             "node.log*",
             "staging.lock",
             "config.partial",
-            "imports/taken.new",
+            "imports/*.new",
         ),
     ),
     Item(

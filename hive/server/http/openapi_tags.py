@@ -49,7 +49,17 @@ OPERATIONS_BY_TAG: Final = {
     ),
     "reading": ("key_prefixes", "list", "recall", "search", "taxonomy"),
     "versions": ("get", "history", "update"),
-    "writing": ("authored", "destination", "remember", "remember_many", "remembered"),
+    "writing": (
+        "authored",
+        "destination",
+        "import_history",
+        "import_history_add",
+        "import_links",
+        "import_states",
+        "remember",
+        "remember_many",
+        "remembered",
+    ),
 }
 
 

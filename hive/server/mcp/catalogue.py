@@ -38,7 +38,7 @@ def declarations() -> Mapping[str, Declaration]:
     """The agent operations of the registry."""
     from hive.api.registry import operations
 
-    return {name: each for name, each in operations().items() if each.agents}
+    return {name: each for name, each in operations().items() if each.agents and each.is_tool}
 
 
 def recorded() -> Mapping[str, Declaration]:

@@ -133,7 +133,7 @@ def test_the_full_profile_has_every_agent_operation(served):
         async with over_http(served, query="?profile=full") as client:
             listed = (await client.list_tools()).tools
             assert len(listed) == sum(
-                x.agents for x in operations().values() if x.name != "project"
+                x.agents and x.is_tool for x in operations().values() if x.name != "project"
             )
             assert await use(client, "pending_list") == {"actions": []}
             id = (await use(client, "store", content="evidence"))["id"]

@@ -1,0 +1,262 @@
+"""The operations behind the import commands' history. They are not MCP tools."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+from itertools import islice
+from typing import Annotated, Any, Final, Literal, TypedDict
+
+import trio
+
+from hive.api.calls.arguments import VERSION_ID_COUNT_MAX, Cursor, Namespace
+from hive.api.calls.call import Call
+from hive.api.calls.cursors import open_cursor, seal_cursor
+from hive.api.calls.operation import operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.schema import Range
+from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
+from hive.errors import ConfigError, NotPermitted
+from hive.graph.index import GraphIndex
+from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
+from hive.memory.deltas.log import Held, State
+from hive.node.memories.admission import require_rights
+from hive.node.runtime.followers.backlog import Need
+from hive.store.import_log import BLOCKS_PER_CALL_MAX, CONTENT_BYTES_MAX, Block, ImportLog
+from hive.store.lmdb.row_search import without_body
+from hive.trust.capability import INVALIDATE, LINK, RECALL, REMEMBER, SUPERSEDE
+from hive.wire.ids import DeltaId, RecordId
+
+FREE_BYTES: Final = 64 * 2**20
+BYTES_PER_DELTA_MAX: Final = 4_096
+"""Beyond `FREE_BYTES`, agents can grow the history only with the store, which has quotas."""
+INDEX_BACKLOG_COUNT_MAX: Final = 2_048
+LINK_PAGE_COUNT: Final = 4_096
+
+_EDIT_RIGHTS: Final = {"supersede": SUPERSEDE, "invalidate": INVALIDATE}
+_Loss = Literal["forgotten", "expired", "absent"]
+
+
+class HistoryPage(TypedDict):
+    """Blocks of digests and ids."""
+
+    blocks: list[str]
+    cursor: Annotated[str, "Continues after these blocks, also once more have been added."]
+    has_more: bool
+    now_ms: int
+    expired_up_to_ms: Annotated[int, "The newest write time that is past the retention period."]
+    denied: Annotated[list[str], "Which of `supersede` and `invalidate` the agent lacks."]
+    federation: str
+    regions: Annotated[list[str], "Where the namespace may be stored; empty for anywhere."]
+
+
+class HistoryAdded(TypedDict):
+    """How many blocks were stored."""
+
+    count: int
+
+
+class ImportStates(TypedDict):
+    """The ids that are not readable, and those that have a new id."""
+
+    forgotten: list[str]
+    expired: list[str]
+    absent: list[str]
+    reissued: dict[str, str]
+
+
+class StoredLink(TypedDict):
+    """A link as it was signed. Open bounds lie outside the years 1 to 9999."""
+
+    id: str
+    subject: str
+    relation: str
+    object: str
+    valid_from_ms: int
+    valid_until_ms: int
+    observed_by: str
+    author_name: str
+    ends_at_ms: Annotated[int, "Its end after all invalidations."]
+    invalidated_by: str
+    is_from_batch: bool
+
+
+class StoredLinks(TypedDict):
+    """A page of links."""
+
+    links: list[StoredLink]
+    cursor: Annotated[str, "Continues the listing; empty on the last page."]
+
+
+def _readable(call: Call, namespace: str | None) -> str:
+    """The operator also imports for agents that may write but not read."""
+    name = call.namespace(namespace)
+    if not (call.caller.is_operator or call.may_read(name)):
+        raise NotPermitted(
+            f"an import must read {name}, to find what is stored or was erased",
+            hint="use the token of an agent that has the right `recall` there",
+        )
+    return name
+
+
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
+async def import_history(
+    call: Call, namespace: Namespace = None, cursor: Cursor = ""
+) -> HistoryPage:
+    """Read a namespace's import history."""
+    name = _readable(call, namespace)
+    key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
+    offset = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
+    blocks = ImportLog(call.node.home.path).read(offset, name)
+    found = await trio.to_thread.run_sync(lambda: list(islice(blocks, BLOCKS_PER_CALL_MAX)))
+    return {
+        "blocks": [block.content for block, _ in found],
+        "cursor": seal_cursor(key, found[-1][1].to_bytes(8)) if found else cursor,
+        "has_more": len(found) == BLOCKS_PER_CALL_MAX,
+        "now_ms": call.now_ms,
+        "expired_up_to_ms": call.node.retention.expired_up_to_ms(name),
+        "denied": [right for right, bit in _EDIT_RIGHTS.items() if not call.allows(bit, name)],
+        "federation": call.node.federation.hex(),
+        "regions": list(call.node.access.rules.regions(name)),
+    }
+
+
+@operation(agents=True, needs=REMEMBER | LINK, stores_deltas=False, is_tool=False)
+async def import_history_add(
+    call: Call,
+    blocks: Annotated[Sequence[str], Range(0, BLOCKS_PER_CALL_MAX)] = (),
+    namespace: Namespace = None,
+    paced: Annotated[bool, "Also wait until a running search index has caught up."] = False,
+) -> HistoryAdded:
+    """Add blocks to a namespace's import history, durably."""
+    name = _readable(call, namespace)
+    node = call.node
+    require_rights(node, call.chain, name, [Kind.LINK if call.allows(LINK, name) else Kind.MEMORY])
+    for content in blocks:
+        if not (len(content) <= CONTENT_BYTES_MAX and content.isascii() and content.isprintable()):
+            hint = f"send up to {CONTENT_BYTES_MAX:,} printable ASCII characters in each"
+            raise ConfigError("`blocks` has an invalid block", hint=hint)
+    log = ImportLog(node.home.path)
+    is_full = log.size_bytes() > FREE_BYTES + BYTES_PER_DELTA_MAX * node.store.last_row()
+    if is_full and not call.caller.is_operator:
+        hint = "run the import on the node's machine, without a token"
+        raise NotPermitted("the import history has reached its size limit", hint=hint)
+    if blocks:
+        await trio.to_thread.run_sync(log.append, [Block(name, content) for content in blocks])
+    if paced:
+        await _wait_for_index(call)
+    return {"count": len(blocks)}
+
+
+async def _wait_for_index(call: Call) -> None:
+    """Keeps an import from leaving a backlog that later searches would have to wait for."""
+    indexer = call.node.indexer
+    if indexer.is_open and indexer.backlog_count > INDEX_BACKLOG_COUNT_MAX:
+        try:
+            await indexer.catch_up()
+        except indexer.failures as error:  # writes do not depend on the index
+            indexer.note_failure(error)
+
+
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
+async def import_states(
+    call: Call, namespace: Namespace = None, versions: VersionIds = ()
+) -> ImportStates:
+    """Report which imported entries are erased, lost or re-issued."""
+    name = _readable(call, namespace)
+    node = call.node
+    ids = parse_ids(versions)
+    names = [name]
+    if call.caller.is_operator:  # an agent must not learn which ids other namespaces have
+        names = list(project_counterparts(call, name)) or names
+        if len(names) == 1 and not node.retention.expired_up_to_ms(name):
+            ids = sorted(await trio.to_thread.run_sync(without_body, node.store, ids))
+    result = ImportStates(forgotten=[], expired=[], absent=[], reissued={})
+    states = await paced_map(lambda id: _state(call, names, id), ids)
+    for id, state in zip(ids, states, strict=True):
+        if isinstance(state, str):
+            result[state].append(id.hex())
+        elif state != id:
+            result["reissued"][id.hex()] = state.hex()
+    return result
+
+
+def _state(call: Call, namespaces: Sequence[str], id: DeltaId) -> DeltaId | _Loss:
+    """The id of the readable copy in the first of the namespaces that has one."""
+    node = call.node
+    copies = [
+        held
+        for held in map(node.store.delta, (id, *node.store.reissues_of(id)))
+        if held and held.state is not State.VOID and held.delta.header.namespace in namespaces
+        if held.delta.id == id or _is_of_own_org(call, held)
+    ]
+    for held in sorted(copies, key=lambda held: namespaces.index(held.delta.header.namespace)):
+        if held.delta.body and not node.retention.has_ended(held.delta.header):
+            return held.delta.id
+    if copies:
+        return "forgotten" if any(held.state is State.FORGOTTEN for held in copies) else "expired"
+    is_named = any(forget.namespace in namespaces for forget in node.store.forgets_of(id))
+    return "forgotten" if is_named else "absent"
+
+
+def _is_of_own_org(call: Call, held: Held) -> bool:
+    return call.node.trust.org_of(RecordId(held.delta.header.leaf)) == call.node.own.org
+
+
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
+async def import_links(
+    call: Call,
+    namespace: Namespace = None,
+    versions: VersionIds = (),
+    subjects: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
+    cursor: Cursor = "",
+) -> StoredLinks:
+    """List the links with the ids in `versions`, or else the agent's own, of `subjects` or all."""
+    name = _readable(call, namespace)
+    author = call.agent.hex()
+    key = await call.shared.cursors.key(call.node, "import-links", call.agent, name)
+    after = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
+    named = await paced_map(call.node.store.delta, parse_ids(versions))
+    column = "row" if versions else "subject"
+    wanted = json.dumps([held.row for held in named if held] if versions else list(subjects))
+    condition = f"{column} IN (SELECT value FROM json_each(:wanted))" if versions or subjects else 1
+
+    def select(index: GraphIndex) -> list[tuple[Any, ...]]:
+        origins = [
+            number
+            for number, origin in enumerate(index.origins)
+            if origin.namespace == name and (versions or origin.author == author)
+        ]
+        sql = f"""SELECT row, lower(hex(id)), subject, relation, object, valid_from, valid_until,
+                observed_by, (SELECT author_name FROM origins WHERE number = origin), ends_at,
+                (SELECT lower(hex(min(i.id))) FROM invalidations i
+                    WHERE i.target = l.id AND i.org = l.org AND i.space = l.space)
+            FROM links l WHERE {condition} AND row > :after
+                AND origin IN (SELECT value FROM json_each(:origins))
+            ORDER BY row LIMIT {LINK_PAGE_COUNT}"""
+        values = {"wanted": wanted, "after": after, "origins": json.dumps(origins)}
+        return index.db.execute(sql, values).fetchall()
+
+    rows = await call.node.graph.read(select, need=Need([name]))
+    links = await paced_map(lambda row: _stored_link(call, row[1:]), rows)
+    return {
+        "links": list(filter(None, links)),
+        "cursor": seal_cursor(key, rows[-1][0].to_bytes(8)) if len(rows) == LINK_PAGE_COUNT else "",
+    }
+
+
+def _stored_link(call: Call, columns: Sequence[Any]) -> StoredLink | None:
+    held = call.node.store.delta(DeltaId(bytes.fromhex(columns[0])))
+    if held is None or not call.node.retention.as_of_now(held).delta.body:
+        return None
+    values = (*columns, _is_from_batch(call, held))
+    link: Any = dict(zip(StoredLink.__annotations__, values, strict=True))
+    return StoredLink(link)
+
+
+def _is_from_batch(call: Call, held: Held) -> bool:
+    """The last delta of a call is signed alone if the others fill their batches."""
+    if held.delta.proof.count:
+        return True
+    previous = call.node.store.rows_after(max(0, held.row - 2), 1)
+    return any(other.delta.proof.count == BATCH_COUNT_MAX for other in previous)

@@ -1,0 +1,243 @@
+"""An import's view of the node's history (`hive.store.import_log`). Its entries are:
+
+    source   a source's kind, agent, hashed path or name, and key columns
+    events   what an import is about to do to a source's records (`rows.planning.Event`)
+    ids      the deltas that those events wrote; null for an event that did not happen
+    erased   ids that were erased before a restore or a move dropped their deltas
+    recheck  the history came from a backup: the store may have imports that the history lacks
+    marks    lines of `marks`, which follows paragraphs and other texts without an identity
+
+Events without their ids are *unfinished*: the import was killed, and the store tells what happened.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from enum import StrEnum, auto
+from typing import Any, NamedTuple, TypeVar
+
+from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
+from hive.errors import StateError
+from hive.importers.model import Caller
+from hive.importers.rows.planning import Event, Loss, Record, records_of
+from hive.store.import_log import (
+    BLOCKS_PER_CALL_MAX,
+    ERASED,
+    EVENTS,
+    IDS,
+    MARKS,
+    RECHECK,
+    SOURCE,
+    Entry,
+    entries_in,
+    hashed_names,
+    is_id,
+)
+
+T = TypeVar("T")
+
+
+class Kind(StrEnum):
+    TEXTS = auto()
+    LINKS = auto()
+    LINKS_BESIDE_TEXTS = auto()
+    """Of a memory export. `hive kg import --sync` with the same source name must not end them."""
+    PASSAGES = auto()
+    """The ids of the texts that `marks` follows, so that their erasure binds every agent."""
+
+    @property
+    def has_links(self) -> bool:
+        return self in (Kind.LINKS, Kind.LINKS_BESIDE_TEXTS)
+
+
+class Source(NamedTuple):
+    id: str
+    kind: Kind
+    author: str
+    """Empty for a named source, which any agent continues."""
+    location: str
+    """`Document.location`, hashed."""
+    path: str
+    """The hashed path of the file that first had this location."""
+    key: list[str]
+
+
+class Batch(NamedTuple):
+    id: str
+    clock: int
+    events: list[Event]
+
+
+def chunks(values: Sequence[T], count: int) -> Iterator[Sequence[T]]:
+    return (values[first : first + count] for first in range(0, len(values), count))
+
+
+class History:
+    """Changes take effect here at once, and reach the node with `save`."""
+
+    def __init__(
+        self, client: Caller, namespace: str, author: str, namespaces: Sequence[str]
+    ) -> None:
+        self._client = client
+        self._place = {"namespace": namespace, "agent": author}
+        self.sources: dict[str, Source] = {}
+        self.checked: set[str] = set()
+        """The sources that were compared with the store since the last `recheck`."""
+        self.marks: dict[str, str] = {}
+        """Lines of marks, by their entry's id."""
+        self._batches: dict[str, list[Batch]] = defaultdict(list)
+        self._source_of: dict[str, str] = {}
+        self._ids: dict[str, list[str | None]] = {}
+        self._events: dict[str, list[Event]] = {}
+        self._records: dict[str, list[Record]] = {}
+        self._losses: dict[str, Loss] = {}
+        self._reissued: dict[str, str] = {}
+        self._asked: set[str] = set()
+        self._unsaved: list[Entry] = []
+        self._cursors = dict.fromkeys(namespaces, "")
+        self.denied: list[str] = []
+        """The rights to change entries that the agent lacks."""
+        self.now_ms = 0
+        """The node's time at the last read."""
+        self._clock = 0
+        self._expired_up_to_ms = 0
+        for entry in entries_in(block for name in namespaces for block in self._read(name)):
+            with suppress(ValueError, TypeError):  # an agent can add any content
+                self._apply(entry)
+
+    def _read(self, namespace: str) -> Iterator[str]:
+        while True:
+            place = self._place | {"namespace": namespace}
+            page = self._client.call("import_history", cursor=self._cursors[namespace], **place)
+            self._cursors[namespace] = page["cursor"]
+            if namespace == self._place["namespace"]:
+                self.denied = page["denied"]
+            self.now_ms = page["now_ms"]
+            self._clock = max(self._clock, self.now_ms)
+            self._expired_up_to_ms = max(self._expired_up_to_ms, page["expired_up_to_ms"])
+            yield from page["blocks"]
+            if not page["has_more"]:
+                return
+
+    def _apply(self, entry: Entry) -> None:
+        self._clock = max(self._clock, entry.clock)
+        kind, *values = json.loads(entry.json_text)
+        if kind == SOURCE:
+            id, source_kind, author, location, path, *key = map(str, values)
+            self.sources[id] = Source(id, Kind(source_kind), author, location, path, key)
+            self.checked.add(id)
+        elif kind == EVENTS:
+            source, _names, lines = values
+            events = [Event(*str(line).split(" ", 4)) for line in lines]
+            self._batches[source].append(Batch(entry.id, entry.clock, events))
+            self._source_of[entry.id] = source
+        elif kind == IDS:
+            self._apply_ids(*values)
+        elif kind == ERASED:
+            loss, *ids = values
+            self._losses.update(dict.fromkeys(ids, Loss(loss)))
+        elif kind == RECHECK:
+            self.checked.clear()
+        elif kind == MARKS:
+            (lines,) = values
+            self.marks[entry.id] = str(lines)
+
+    def _apply_ids(self, batch: str, ids: list[Any]) -> None:
+        """Another import may have found the batch unfinished. An id wins over its null."""
+        ids = [id if id == "" or is_id(id) else None for id in ids]
+        earlier = self._ids.get(batch, ids)
+        self._ids[batch] = [old or new for old, new in zip(earlier, ids, strict=True)]
+        source = self._source_of.get(batch, "")
+        self._events.pop(source, None)
+        self._records.pop(source, None)
+
+    def events(self, source: str) -> list[Event]:
+        """Those that happened, oldest first."""
+        if source not in self._events:
+            self._events[source] = [
+                Event(event.action, event.record or f"{batch.id}.{number}", *event[2:5], id)
+                for batch in self._batches[source]
+                for number, (event, id) in enumerate(
+                    zip(batch.events, self._ids.get(batch.id, ()), strict=False)
+                )
+                if id is not None
+            ]
+        return self._events[source]
+
+    def unfinished(self, source: str) -> list[Batch]:
+        return [batch for batch in self._batches[source] if batch.id not in self._ids]
+
+    def records(self, *sources: str) -> list[Record]:
+        missing = [source for source in sources if source not in self._records]
+        self._fetch_states(batch for source in missing for batch in self._batches[source])
+        for source in missing:
+            self._records[source] = records_of(self.events(source), self._losses)
+        return [record for source in sources for record in self._records[source]]
+
+    def _fetch_states(self, batches: Iterable[Batch]) -> None:
+        written_ms = {
+            id: batch.clock
+            for batch in batches
+            for id in self._ids.get(batch.id, ())
+            if id and id not in self._asked and id not in self._losses
+        }
+        self._asked.update(written_ms)
+        for ids in chunks(list(written_ms), VERSION_ID_COUNT_MAX):
+            found = self._client.call("import_states", versions=ids, **self._place)
+            self._reissued |= found["reissued"]
+            self._losses |= {id: loss for loss in Loss for id in found[loss]}
+            for id in found[Loss.ABSENT]:
+                if written_ms[id] <= self._expired_up_to_ms:  # retention also removes headers
+                    self._losses[id] = Loss.EXPIRED
+
+    def current_id(self, id: str) -> str:
+        """What the id of a record's event has become through a move, relocation or restore."""
+        return self._reissued.get(id, id)
+
+    def declare(self, source: Source) -> None:
+        if self.sources.get(source.id) != source or source.id not in self.checked:
+            self._add(SOURCE, *source[:-1], *source.key)
+
+    def begin(self, source: str, name: str, events: Iterable[Event]) -> str:
+        """Returns the batch to `finish`. `name` is what `hive forget --source` finds it by."""
+        return self._add(
+            EVENTS, source, hashed_names(name), [" ".join(event[:5]) for event in events]
+        )
+
+    def finish(self, batch: str, ids: Sequence[str | None]) -> None:
+        self._add(IDS, batch, ids)
+
+    def note(self, source: str, name: str, events: Sequence[Event]) -> None:
+        """Adds events that need no write."""
+        if events:
+            self.finish(self.begin(source, name, events), [event.id for event in events])
+
+    def add_marks(self, lines: str) -> str:
+        return self._add(MARKS, lines)
+
+    def _add(self, *values: object) -> str:
+        entry = Entry.of(self._clock + 1, *values)
+        self._apply(entry)
+        self._unsaved.append(entry)
+        return entry.id
+
+    def save(self, *, paced: bool = False) -> None:
+        """With `paced`, it also waits for the search index."""
+        contents = [content for entry in self._unsaved for content in entry.contents()]
+        for blocks in chunks(contents, BLOCKS_PER_CALL_MAX):
+            self._client.call("import_history_add", blocks=blocks, paced=paced, **self._place)
+        self._unsaved = []
+
+    def require_only_writer(self, source: str) -> None:
+        """Raises `StateError` if another import has begun to change the source."""
+        for entry in entries_in(self._read(self._place["namespace"])):
+            if entry.id not in self._source_of and entry.json_text.startswith(
+                f'["{EVENTS}","{source}"'
+            ):
+                raise StateError(
+                    "another import of this source is running",
+                    hint="wait for it to finish, then repeat this one",
+                )

@@ -1,0 +1,96 @@
+"""Changes the import history of a stopped home, for a restore or a move."""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+from hive.importers.marks import Marks
+from hive.importers.model import parse_destination
+from hive.memory.deltas.log import State
+from hive.store.import_log import (
+    ERASED,
+    IDS,
+    MARKS,
+    RECHECK,
+    Block,
+    Entry,
+    ImportLog,
+    entries_in,
+    is_id,
+)
+from hive.wire.ids import DeltaId
+
+if TYPE_CHECKING:
+    from hive.protocol.ports import StoreReader
+
+
+class LocalHistory:
+    """The entries of one namespace."""
+
+    def __init__(self, log: ImportLog, namespace: str, entries: Iterable[Entry]) -> None:
+        self._log = log
+        self.namespace = namespace
+        self._entries = list(entries)
+
+    def _last_values(self, kind: str) -> Iterator[tuple[str, Any]]:
+        for entry in self._entries:
+            if entry.json_text.startswith(f'["{kind}",'):
+                with suppress(ValueError):  # an agent can add any content
+                    yield entry.id, json.loads(entry.json_text)[-1]
+
+    @property
+    def marks(self) -> dict[str, str]:
+        return {id: str(lines) for id, lines in self._last_values(MARKS)}
+
+    def add(self, *values: object) -> str:
+        entry = Entry.of(self._entries[-1].clock + 1 if self._entries else 0, *values)
+        self._append([entry])
+        return entry.id
+
+    def _append(self, entries: list[Entry]) -> None:
+        contents = (content for entry in entries for content in entry.contents())
+        self._log.append(Block(self.namespace, content) for content in contents)
+        self._entries += entries
+
+    def keep_erasures(self, store: StoreReader) -> None:
+        """Notes the erased ids of a store that is being replaced, so that they do not look lost."""
+        lists = (ids for _, ids in self._last_values(IDS) if isinstance(ids, list))
+        erased: dict[str, list[str]] = defaultdict(list)
+        for text in (id for ids in lists for id in ids if is_id(id)):
+            id = DeltaId(bytes.fromhex(text))
+            found = filter(None, map(store.delta, (id, *store.reissues_of(id))))
+            copies = [held for held in found if held.state is not State.VOID]
+            if copies and not any(held.delta.body for held in copies):
+                is_forgotten = any(held.state is State.FORGOTTEN for held in copies)
+                erased["forgotten" if is_forgotten else "expired"].append(text)
+        for loss, ids in erased.items():
+            self.add(ERASED, loss, *ids)
+
+    def copy_to(self, namespace: str, renamed: Iterable[tuple[str, str]]) -> None:
+        """Continues under a new name. `renamed` has the old and new name of each destination."""
+        moved = self
+        if namespace != self.namespace:
+            moved = LocalHistory(self._log, namespace, [])
+            moved._append(self._entries)
+        marks = Marks(None)
+        marks.rename(pair for pair in renamed if parse_destination(pair[0])[0] == self.namespace)
+        marks.share(partial(moved.add, MARKS))
+
+
+def local_histories(log: ImportLog) -> list[LocalHistory]:
+    contents: dict[str, list[str]] = defaultdict(list)
+    for block, _ in log.read():
+        contents[block.namespace].append(block.content)
+    return [LocalHistory(log, name, entries_in(blocks)) for name, blocks in contents.items()]
+
+
+def request_recheck(home: Path) -> None:
+    """For a history from a backup: peers may return later imports, which it does not list."""
+    for history in local_histories(ImportLog(home)):
+        history.add(RECHECK)

@@ -1,0 +1,68 @@
+"""Returns hive's own exports to their namespaces, so that no further holder gets them."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence, Set
+from dataclasses import replace
+
+from hive.errors import ConfigError, NotPermitted, Refused
+from hive.graph.model import Fact
+from hive.importers.model import Caller, Document, Item, Origin
+from hive.trust.capability import is_narrower_place
+
+
+def by_namespace(
+    client: Caller, documents: Sequence[Document], agent: str | None
+) -> dict[str, list[Document]]:
+    """For an import that names no namespace. Raises `NotPermitted` if it must name one."""
+    default = client.call("destination", agent=agent)["namespace"]
+    found: dict[str, list[Document]] = defaultdict(list)
+    for document in documents:
+        if not document.origins:
+            found[default].append(document)
+            continue
+        values: dict[str, set[Item | Fact]] = defaultdict(set)
+        for origin, exported in document.origins.items():
+            values[_checked_namespace(client, document, origin, agent)].update(exported)
+        if others := {*document.items, *document.links}.difference(*values.values()):
+            values[default] |= others
+        for number, (namespace, wanted) in enumerate(values.items()):
+            part = _part(document, wanted, has_others=namespace == default)
+            found[namespace].append(replace(part, left_out=Counter()) if number else part)
+    return found or {default: []}
+
+
+def _part(document: Document, wanted: Set[Item | Fact], *, has_others: bool) -> Document:
+    return replace(
+        document,
+        items=[item for item in document.items if item in wanted],
+        links=[fact for fact in document.links if fact in wanted],
+        entities=document.entities if has_others else [],
+        memory_links=document.memory_links if has_others else [],
+        records=[],
+        fingerprint="",  # no part can tell that the whole file needs no import
+    )
+
+
+def _checked_namespace(
+    client: Caller, document: Document, origin: Origin, agent: str | None
+) -> str:
+    place = {"namespace": origin.namespace, "agent": agent}
+    try:
+        client.call("import_history_add", **place)  # without blocks, it only checks the rights
+        here = client.call("import_history", **place)
+    except (ConfigError, NotPermitted, Refused) as error:
+        reason = f"where this agent cannot write ({error})"
+    else:
+        if origin.federation not in ("", here["federation"]):
+            reason = "that of another federation"
+        elif not is_narrower_place(here["regions"], origin.regions.split()):
+            reason = f"which was kept in {origin.regions}, unlike here"
+        else:
+            return str(client.call("destination", **place)["namespace"])
+    raise NotPermitted(
+        f"{document.path} was exported from {origin.namespace[:200]}, {reason}; "
+        "nothing was imported",
+        hint="name the destination with --namespace; all its holders then get the whole file",
+    )

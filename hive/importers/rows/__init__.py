@@ -1,0 +1,5 @@
+"""Keeps the rows of a source, texts or links, equal to its file.
+
+`identities` turns a document into rows. `sources` finds the source that it continues, `adoption`
+adds stored entries that the history lacks, `planning` compares, and `writing` carries out the plan.
+"""

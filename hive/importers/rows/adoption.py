@@ -1,0 +1,265 @@
+"""Adds stored entries to a source whose history lacks them, so that they are not doubled.
+
+They come from a killed import, from a release before 0.9, from imports after a restored backup, or,
+for links, from another source or from the agent itself.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence, Set
+from typing import Any, Final, NamedTuple
+
+from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
+from hive.errors import NotFound
+from hive.graph.model import Fact
+from hive.importers.history import History, Kind, Source, chunks
+from hive.importers.marks import Marks
+from hive.importers.model import Caller, Item
+from hive.importers.planning import Plan, Stored, key_of, undated_key_of
+from hive.importers.rows.identities import link_row, possible_contents, stored_row
+from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
+from hive.importers.stored import StoredVersions
+from hive.importers.target import Target
+from hive.memory.deltas.bodies import REMOVED
+
+SUBJECT_COUNT_MAX: Final = 1_024
+"""For more subjects, all the agent's links are listed."""
+
+
+class StoredLink(NamedTuple):
+    id: str
+    row: Row
+    contents: tuple[str, ...]
+    """Of the rows that it may come from. A link without an observer gets its agent's name."""
+    fact: Fact
+    ends_at_ms: int
+    invalidated_by: str
+    is_from_batch: bool
+
+    @classmethod
+    def of(cls, link: Mapping[str, Any]) -> StoredLink:
+        fact = Fact(*(link[name] for name in Fact._fields))
+        is_default = fact.observed_by == link["author_name"]
+        row = link_row(fact._replace(observed_by="") if is_default else fact)
+        contents = (row.content, link_row(fact).content)
+        state = link["ends_at_ms"], link["invalidated_by"], link["is_from_batch"]
+        return cls(link["id"], row, contents, fact, *state)
+
+
+class Adoption:
+    """Reads the store, and changes only the unsaved history."""
+
+    def __init__(self, client: Caller, history: History, target: Target, marks: Marks) -> None:
+        self._client = client
+        self._history = history
+        self._target = target
+        self._marks = marks
+        self._claims: dict[bool, dict[str, str]] = {}
+        self.adopted_ids: list[str] = []
+        """They may still lack their storage receipts."""
+
+    def _claimed(self, has_links: bool) -> dict[str, str]:
+        """The ids that any source has, with their last action."""
+        if has_links not in self._claims:
+            history = self._history
+            ids = [
+                id
+                for id, source in history.sources.items()
+                if source.kind.has_links == has_links and source.kind is not Kind.PASSAGES
+            ]
+            history.records(*ids)
+            self._claims[has_links] = {
+                id: event.action
+                for source in ids
+                for event in history.events(source)
+                for id in (event.id, history.current_id(event.id))
+            }
+        return self._claims[has_links]
+
+    def is_row(self, id: str) -> bool:
+        """Whether a memory belongs to a source of rows."""
+        return id in self._claimed(False)
+
+    def _note(self, source: Source, name: str, events: Sequence[Event]) -> None:
+        self._history.note(source.id, name, events)
+        for event in events:
+            self._claim(source, event, event.id)
+
+    def _claim(self, source: Source, event: Event, id: str | None) -> None:
+        if id:
+            self._claimed(source.kind.has_links)[id] = event.action
+            self.adopted_ids.append(id)
+
+    def _links(self, **arguments: Any) -> Iterator[StoredLink]:
+        for namespace in self._target.namespaces:
+            place = {"namespace": namespace, "agent": self._target.author}
+            cursor = ""
+            while True:
+                page = self._client.call("import_links", cursor=cursor, **place, **arguments)
+                yield from map(StoredLink.of, page["links"])
+                if not (cursor := page["cursor"]):
+                    break
+
+    def links_of(self, records: Sequence[Record]) -> dict[Record, StoredLink]:
+        """Without those that have just been erased."""
+        by_id = {self._history.current_id(record.last.id): record for record in records}
+        return {
+            by_id[link.id]: link
+            for ids in chunks(list(by_id), VERSION_ID_COUNT_MAX)
+            for link in self._links(versions=ids)
+        }
+
+    def finish_batches(self, source: Source) -> None:
+        """Finds out what a killed import wrote."""
+        if not (batches := self._history.unfinished(source.id)):
+            return
+        records = {record.last.record: record for record in self._history.records(source.id)}
+        if source.kind.has_links:
+            stored = {link.id: list(link.contents) for link in self._links()}
+        else:
+            versions = StoredVersions(self._client, self._target, self._marks).all()
+            stored = {version.id: possible_contents(version.item) for version in versions}
+        claimed = self._claimed(source.kind.has_links)
+        written = {content: id for id in stored if id not in claimed for content in stored[id]}
+        for batch in batches:
+            ids = [
+                self._ending_of(source, records.get(event.record))
+                if event.action == Action.ENDED
+                else written.pop(event.content, None)
+                for event in batch.events
+            ]
+            self._history.finish(batch.id, ids)
+            for event, id in zip(batch.events, ids, strict=True):
+                self._claim(source, event, id)
+
+    def _ending_of(self, source: Source, record: Record | None) -> str | None:
+        if record is None or record.state is not State.CURRENT:
+            return None
+        if source.kind.has_links:
+            link = self.links_of([record]).get(record)
+            return link.invalidated_by or None if link else None
+        try:
+            memory = self._client.call("get", id=self._history.current_id(record.last.id))
+        except NotFound:  # it has just been erased
+            return None
+        return str(memory["id"]) if memory["text"] == REMOVED else None
+
+    def adopt_endings(self, source: Source, name: str) -> None:
+        """After a restore, peers may have returned invalidations that the history lacks."""
+        current = [x for x in self._history.records(source.id) if x.state is State.CURRENT]
+        events = [
+            record.event(Action.ENDED, link.invalidated_by)
+            for record, link in self.links_of(current).items()
+            if link.invalidated_by and link.ends_at_ms < link.fact.valid_until_ms
+        ]
+        self._note(source, name, events)
+
+    def adopt_links(self, source: Source, name: str, rows: Sequence[Row], is_checked: bool) -> bool:
+        """Looks for the links that would be written. Returns whether it found any.
+
+        Earlier releases kept no history of links. A file counts as imported by one of them if the
+        agent has written most of its links in batches. Other equal links are the agent's own.
+        """
+        subjects = sorted({row.value.subject for row in rows if isinstance(row.value, Fact)})
+        identities = {row.identity for row in rows}
+        listed = self._links(subjects=subjects if len(subjects) <= SUBJECT_COUNT_MAX else [])
+        found = [link for link in listed if link.row.identity in identities] if rows else []
+        if not found:
+            return False
+        claimed = self._claimed(True)
+        imported = {link.row.identity for link in found if link.is_from_batch}
+        is_known = source.id in self._history.sources
+        was_imported = not is_checked and (is_known or 2 * len(imported) > len(identities))
+        missing = {row.content: row for row in rows}
+        observers = {row.value.observed_by for row in rows if isinstance(row.value, Fact)}
+        seen: set[Fact] = set()
+        events = []
+        for link in sorted(
+            found, key=lambda link: (bool(link.invalidated_by), not link.is_from_batch)
+        ):
+            action = claimed.get(link.id)
+            if link.fact in seen or (link.invalidated_by and (action or is_known)):
+                continue
+            seen.add(link.fact)
+            is_released = not action and was_imported and (link.is_from_batch or is_known)
+            is_imported = is_released or action not in (None, Action.BORROWED)
+            row = next((missing.pop(x) for x in link.contents if x in missing), None)
+            assert isinstance(link.row.value, Fact)
+            if row or (is_released and link.row.value.observed_by in observers):
+                action = Action.STORED if is_imported else Action.BORROWED
+                events.append(event_for(action, row or link.row, id=link.id))
+        self._note(source, name, events)
+        return bool(events)
+
+    def adopt_texts(
+        self, source: Source, rows: Sequence[Row], plan: Plan, stored: Sequence[Stored]
+    ) -> None:
+        """`plan` compares the file with `stored` by content, as earlier releases did."""
+        name = plan.document.name
+        claimed = self._claimed(False)
+        self._note(source, name, list(self._later_versions(source, rows, stored)))
+        known = {record.last.identity for record in self._history.records(source.id)}
+        superseded = {version.supersedes for version in stored}
+        forgotten = set(plan.forgotten)
+        events: dict[str, Event] = {}
+        for row in rows:
+            assert isinstance(row.value, Item)
+            old = plan.known.get(row.value)
+            if row.identity in known:
+                continue
+            if row.value in forgotten:
+                events[row.content] = event_for(Action.LEFT_OUT, row)
+            elif old and (action := self._action_for(plan, old, superseded)):
+                events[row.content] = event_for(action, row, id=old.id)
+        self._note(source, name, list(events.values()))
+        dropped = list(plan.outdated)
+        if source.id in self._history.sources:  # rows that were added after a restored backup
+            current = (old for old in stored if old.id not in superseded)
+            dropped += [
+                old for old in current if _is_placed(plan, old) and old.item.text != REMOVED
+            ]
+        adopted = {
+            old.id: event_for(Action.STORED, stored_row(old.item, source.key), id=old.id)
+            for old in dropped
+            if old.id not in claimed and old.supersedes not in claimed
+        }
+        self._note(source, name, list(adopted.values()))
+
+    def _action_for(self, plan: Plan, old: Stored, superseded: Set[str | None]) -> Action | None:
+        """None if the equal memory belongs to another source, or an import has replaced it."""
+        where = self._target.record
+        keys = (key_of(where, old.item), undated_key_of(where, old.item))
+        is_marked = not self._marks.taken.isdisjoint(keys)
+        if old.id in plan.document.ids:  # the original of an export
+            return Action.BORROWED
+        if old.id in self._claimed(False) or (old.id in superseded and not is_marked):
+            return None
+        return Action.STORED if is_marked or _is_placed(plan, old) else Action.BORROWED
+
+    def _later_versions(
+        self, source: Source, rows: Sequence[Row], stored: Sequence[Stored]
+    ) -> Iterator[Event]:
+        """Updates of the source's records that its history lacks."""
+        successors = {version.supersedes: version for version in stored}
+        by_content = {row.content: row for row in rows}
+        for record in self._history.records(source.id):
+            newest = None
+            id = self._history.current_id(record.last.id)
+            while id in successors:
+                newest = successors.pop(id)
+                id = newest.id
+            if not newest or id in self._claimed(False) or record.last.action == Action.BORROWED:
+                continue
+            if newest.item.text == REMOVED:
+                yield record.event(Action.ENDED, id)
+            else:
+                equal = filter(None, map(by_content.get, possible_contents(newest.item)))
+                row = next(equal, stored_row(newest.item, source.key))
+                yield event_for(
+                    Action.STORED, row._replace(identity=record.last.identity), record, id
+                )
+
+
+def _is_placed(plan: Plan, old: Stored) -> bool:
+    """Whether its source is a line of the file."""
+    return old.item.source != old.item.source_name in plan.manifest.names

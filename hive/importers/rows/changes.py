@@ -1,0 +1,219 @@
+"""Gathers what the planner needs for each source of an import, and keeps its plans."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import field
+from pathlib import Path
+
+from hive.errors import ConfigError
+from hive.graph.model import Fact
+from hive.importers.history import History, Kind, Source
+from hive.importers.marks import Marks, link_mark
+from hive.importers.model import Caller, Document, Edits, Item, Options
+from hive.importers.planning import Plan, Stored
+from hive.importers.rows.adoption import Adoption
+from hive.importers.rows.identities import digest_of, key_columns, link_row, text_mark, text_rows
+from hive.importers.rows.planning import (
+    Action,
+    Event,
+    Record,
+    Row,
+    RowPlan,
+    State,
+    erased_marks,
+    event_for,
+    plan_rows,
+)
+from hive.importers.rows.sources import Sources
+from hive.importers.scope import Scope
+from hive.importers.target import Target
+from hive.lazy_dataclass import dataclass
+
+Compare = Callable[[Sequence[Document]], tuple[list[Stored], list[Plan]]]
+
+
+@dataclass(slots=True)
+class Change:
+    """What an import does to one source."""
+
+    source: Source
+    document: Document
+    rows: list[Row]
+    similar: list[Source] = field(default_factory=list)
+    """Other copies of its table. What was erased there stays out here."""
+    plan: RowPlan = field(default_factory=RowPlan)
+    ended: list[Record] = field(default_factory=list)
+    replaced: list[Record] = field(default_factory=list)
+    """Links whose new version is stored already."""
+
+    @property
+    def new_rows(self) -> list[Row]:
+        return [row for row, _ in (*self.plan.added, *self.plan.updated)]
+
+
+class Changes:
+    """`add` each document, then `plan`."""
+
+    def __init__(
+        self,
+        client: Caller,
+        history: History,
+        target: Target,
+        marks: Marks,
+        options: Options,
+        scope: Scope,
+    ) -> None:
+        self._history = history
+        self._target = target
+        self._marks = marks
+        self._options = options
+        self._sources = Sources(history, target, scope)
+        self._link_kind = Kind.LINKS if scope.has_only_links else Kind.LINKS_BESIDE_TEXTS
+        self.adoption = Adoption(client, history, target, marks)
+        self.all: list[Change] = []
+        self.warnings: list[str] = []
+
+    def add(self, document: Document) -> bool:
+        """Returns False if the document's texts are no rows, and must be matched by content."""
+        if document.links or self._sources.known(self._link_kind, document):
+            self._add(self._link_kind, document, list(map(link_row, document.links)), [])
+        if self._link_kind is Kind.LINKS:
+            return True
+        known = self._sources.known(Kind.TEXTS, document)
+        key = key_columns(document, self._options.key or (known.key if known else ()))
+        is_followed = self._options.sync or bool(document.named_location)
+        is_table = is_followed and document.edits is not Edits.DOCUMENT
+        if not (known or is_table or (key and document.records)):
+            return False
+        rows, duplicates = text_rows(document, key)
+        if duplicates and (self._options.sync or self._options.key):
+            hint = "correct them, or name the columns that identify a row, each with --key"
+            raise ConfigError(duplicates, hint=hint)
+        if duplicates:
+            self.warnings.append(f"{duplicates}. These rows replace nothing")
+        self._add(Kind.TEXTS, document, rows, key)
+        return True
+
+    def _add(self, kind: Kind, document: Document, rows: list[Row], key: list[str]) -> None:
+        before = self._sources.known(kind, document)
+        similar = [] if before else self._sources.similar(kind, rows)
+        before = before or self._sources.moved(document, rows, similar)
+        source = self._sources.continue_with(before, kind, document, key)
+        self.all.append(Change(source, document, rows, similar))
+
+    def plan(self, compare: Compare) -> None:
+        """`compare` matches documents with the stored memories by their content."""
+        self.all += [Change(gone, Document(Path(), ""), []) for gone in self._sources.vanished()]
+        for change in self.all:
+            self.adoption.finish_batches(change.source)
+        if unchecked := list(filter(self._may_lack_texts, self.all)):
+            stored, plans = compare([change.document for change in unchecked])
+            for change, plan in zip(unchecked, plans, strict=False):
+                self.adoption.adopt_texts(change.source, change.rows, plan, stored)
+        for has_links in (False, True):
+            changes = [change for change in self.all if change.source.kind.has_links == has_links]
+            erased = self._erased(has_links) if changes else set()
+            for change in changes:
+                (self._plan_links if has_links else self._plan)(change, erased)
+                self._choose_endings(change)
+        for change in self.all:
+            self._history.declare(change.source)
+
+    def _may_lack_texts(self, change: Change) -> bool:
+        document = change.document
+        if change.source.kind.has_links or not document.name:
+            return False
+        manifest = self._marks.manifest_for(self._target.record, document)
+        is_checked = change.source.id in self._history.checked
+        return not is_checked or bool(document.origins or (manifest and manifest.keys))
+
+    def _erased(self, has_links: bool) -> set[str]:
+        sources = self._history.sources.values()
+        ids = [source.id for source in sources if source.kind.has_links == has_links]
+        return erased_marks(self._history.records(*ids))
+
+    def _plan(self, change: Change, erased: set[str]) -> None:
+        if copies := self._history.records(*(source.id for source in change.similar)):
+            erased = erased | {x.last.identity for x in copies if x.state is State.ERASED}
+        options = self._options
+        change.plan = plan_rows(
+            change.rows,
+            self._history.records(change.source.id),
+            erased,
+            again=options.again,
+            keep_old=options.keep_old,
+            sync=options.sync,
+        )
+
+    def _plan_links(self, change: Change, erased: set[str]) -> None:
+        source = change.source
+        name = change.document.name
+        is_checked = source.id in self._history.checked
+        if not is_checked:
+            self.adoption.adopt_endings(source, name)
+        if source.id not in self._history.sources and self._marks.taken:
+            erased = erased | {row.identity for row in change.rows if self._is_marked(row)}
+        self._plan(change, erased)
+        missing = change.new_rows + [row for row, record in change.plan.forgotten if not record]
+        if self.adoption.adopt_links(source, name, missing, is_checked):
+            self._plan(change, erased)
+
+    def _is_marked(self, row: Row) -> bool:
+        """Whether an earlier release imported the link, which is erased unless it is adopted."""
+        assert isinstance(row.value, Fact)
+        records = (self._target.record, *self._target.other_records)
+        return any(link_mark(where, row.value) in self._marks.taken for where in records)
+
+    def _choose_endings(self, change: Change) -> None:
+        """A link stays if its row is still there, but invalid."""
+        plan = change.plan
+        invalid = {digest_of(*triple) for triple in change.document.invalid_triples}
+        plan.outdated = [x for x in plan.outdated if x.last.erasure_mark not in invalid]
+        if plan.outdated and change.source.kind.has_links and not self._options.keep_old:
+            stated = {row.identity for row, _ in (*plan.known, *plan.added, *plan.updated)}
+            change.replaced = [x for x in plan.outdated if x.last.identity in stated]
+            plan.outdated = [x for x in plan.outdated if x.last.identity not in stated]
+        if self._options.sync:
+            change.ended = plan.outdated
+            plan.outdated = []
+
+    def erased_among(self, items: Sequence[Item]) -> set[Item]:
+        """The texts that were erased after any agent had imported them."""
+        if self._options.again or not (items and self._history.sources):
+            return set()
+        marks = {item: text_mark(item.text) for item in items}
+        wanted = set(marks.values())
+        related = [
+            id
+            for id, source in self._history.sources.items()
+            if not source.kind.has_links
+            if any(event.erasure_mark in wanted for event in self._history.events(id))
+        ]
+        erased = erased_marks(self._history.records(*related))
+        return {item for item, mark in marks.items() if mark in erased}
+
+    def note_passages(self, document: Document, ids: Iterable[tuple[Item, str]]) -> None:
+        """Records the ids of texts that are no rows. An erased one has no id."""
+        known = self._sources.known(Kind.PASSAGES, document)
+        source = self._sources.continue_with(known, Kind.PASSAGES, document, [])
+        noted = {event.id or event.erasure_mark for event in self._history.events(source.id)}
+        events = [
+            Event(Action.STORED if id else Action.LEFT_OUT, "", "", "", text_mark(item.text), id)
+            for item, id in ids
+            if (id or text_mark(item.text)) not in noted
+        ]
+        if events:
+            self._history.declare(source)
+            self._history.note(source.id, document.name, events)
+
+    def note_unwritten(self, change: Change) -> None:
+        """Records the identities of erased rows, and of rows that have another key now."""
+        plan = change.plan
+        events = [event_for(Action.LEFT_OUT, row) for row, record in plan.forgotten if not record]
+        events += [
+            record.last._replace(identity=row.identity)
+            for row, record in plan.known
+            if record.last.identity != row.identity
+        ]
+        self._history.note(change.source.id, change.document.name, events)

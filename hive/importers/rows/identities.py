@@ -1,0 +1,111 @@
+"""What identifies a row: its id or key columns, a link's triple and start, or else its content."""
+
+from __future__ import annotations
+
+import hashlib
+from collections import defaultdict
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import replace
+from functools import lru_cache
+from itertools import islice
+from operator import attrgetter
+from typing import Any, Final
+
+from hive.errors import ConfigError
+from hive.graph.model import Fact
+from hive.importers.formats.records import field_of
+from hive.importers.model import FIELDS, Document, Item
+from hive.importers.passages import canonical
+from hive.importers.rows.planning import Row
+from hive.memory.deltas.metadata import parse_metadata
+
+DEFAULT_KEYS: Final = ("id", "key")
+DUPLICATES_SHOWN: Final = 20
+_COMPARED: Final = attrgetter(*(name for name in FIELDS if name != "source"))
+
+
+def digest_of(*values: object) -> str:
+    return hashlib.sha256(ascii(values).encode()).hexdigest()[:16]
+
+
+def link_row(fact: Fact) -> Row:
+    return Row(digest_of(*fact[:4]), digest_of(*fact), digest_of(*fact[:3]), fact)
+
+
+def text_mark(text: str) -> str:
+    return digest_of(canonical(text))
+
+
+def text_row(item: Item, name: str, identity: str = "") -> Row:
+    """A source that is only a place in the file `name` is not content."""
+    content = digest_of("" if item.source_name == name else item.source, _COMPARED(item))
+    if not identity and (import_id := item.import_id):
+        identity = digest_of("import id", import_id)
+    return Row(identity or content, content, text_mark(item.text), item)
+
+
+def possible_contents(stored: Item) -> list[str]:
+    """Of the rows that it may come from. An update or a re-issue adds the memory's date."""
+    items = (stored, replace(stored, created_at_ms=0))
+    return [text_row(item, name).content for item in items for name in (stored.source_name, "")]
+
+
+def key_columns(document: Document, named: Sequence[str]) -> list[str]:
+    """The columns that identify the rows. Raises `ConfigError` if a named one is missing."""
+    columns = dict.fromkeys(name for record in document.records for name in record.cells)
+    present = set(map(_column_name, columns))
+    for name in named if document.records else ():
+        if _column_name(name) not in present:
+            raise ConfigError(
+                f"{document.path} has no values in a column {name!r}",
+                hint=f"give --key one of {', '.join(islice(columns, 50))}",
+            )
+    return list(map(_column_name, named)) or [key for key in DEFAULT_KEYS if key in present][:1]
+
+
+def text_rows(document: Document, key: Sequence[str]) -> tuple[list[Row], str]:
+    """The rows, and a sentence that names the duplicate ids, if there are any."""
+    identities: dict[int, str] = {}
+    places: dict[tuple[str, ...], list[str]] = defaultdict(list)
+    for record in document.records if key else ():
+        if any(values := _key_values(record.cells, key)):
+            places[values].append(record.place.rpartition(":")[2])
+            for piece, position in enumerate(record.positions):
+                identities[position] = digest_of(key, values, piece)
+    rows = [
+        text_row(item, document.name, identities.get(position, ""))
+        for position, item in enumerate(document.items)
+    ]
+    repeated = [
+        f"{', '.join(values)[:80]!r} in lines {_listed(lines, ', ')}"
+        for values, lines in places.items()
+        if len(lines) > 1
+    ]
+    return rows, f"{document.path} has duplicate ids: {_listed(repeated, '; ')}" if repeated else ""
+
+
+def stored_row(item: Item, key: Sequence[str]) -> Row:
+    """A stored memory has its row's cells in its fields, metadata or `column: value` lines."""
+    cells: dict[str, Any] = {
+        name: getattr(item, field) for name in key if hasattr(item, field := field_of(name) or "")
+    }
+    cells |= parse_metadata(item.metadata)
+    lines = dict(line.partition(": ")[::2] for line in reversed(item.text.split("\n")))
+    values = _key_values(cells, key)
+    values = values if all(values) else _key_values(lines | cells, key)
+    return text_row(item, item.source_name, digest_of(key, values, 0) if any(values) else "")
+
+
+def _key_values(cells: Mapping[str, Any], key: Iterable[str]) -> tuple[str, ...]:
+    named = {_column_name(name): value for name, value in cells.items() if value is not None}
+    return tuple([canonical(str(named.get(name, ""))) for name in key])
+
+
+@lru_cache(maxsize=1_024)
+def _column_name(name: str) -> str:
+    return "".join(name.lower().replace("_", " ").replace("-", " ").split())
+
+
+def _listed(values: Sequence[str], separator: str) -> str:
+    surplus = len(values) - DUPLICATES_SHOWN
+    return separator.join(values[:DUPLICATES_SHOWN]) + f" and {surplus:,} more" * (surplus > 0)

@@ -1,0 +1,204 @@
+"""Compares the rows of a file with the records of its source. Pure, and alike for texts and links.
+
+A *record* is one memory with its versions, or one link. The history has an `Event` for each thing
+that an import did to it. The last event whose delta the store knows gives the record's state, so
+the events that a restore has lost do not count, and an erased delta makes an erased record.
+
+    record      the file has it   has it changed   lacks it
+    none        add               -                -
+    current     nothing           update           outdated; a sync ends it
+    ended       add to it         add to it        nothing
+    erased      leave out         leave out        nothing
+
+Several rows may have one identity. Those are matched by content only, and replace nothing.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Container, Iterable, Mapping, Sequence
+from dataclasses import field
+from enum import Enum, StrEnum, auto
+from typing import TYPE_CHECKING, NamedTuple
+
+from hive.lazy_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from hive.graph.model import Fact
+    from hive.importers.model import Item
+
+
+class Row(NamedTuple):
+    """A memory or link of a file, with three digests."""
+
+    identity: str
+    content: str
+    erasure_mark: str
+    """Of its text or triple. It recognises an erased row in any source."""
+    value: Item | Fact
+
+
+class Action(StrEnum):
+    """The values are stored."""
+
+    STORED = "s"
+    STORED_AGAIN = "a"
+    """Stored on request, although it had been erased."""
+    BORROWED = "b"
+    """An agent had written the same. The import never changes that entry."""
+    ENDED = "e"
+    RELEASED = "r"
+    """The source no longer has it, but an agent or another source does."""
+    LEFT_OUT = "x"
+    """It was recognised as erased."""
+
+
+class Event(NamedTuple):
+    """`id` is the delta that the action wrote or found, if there is one."""
+
+    action: str
+    record: str
+    identity: str
+    content: str
+    erasure_mark: str
+    id: str = ""
+
+
+class Loss(StrEnum):
+    FORGOTTEN = auto()
+    EXPIRED = auto()
+    ABSENT = auto()
+
+
+class State(Enum):
+    CURRENT = auto()
+    ENDED = auto()
+    RELEASED = auto()
+    ERASED = auto()
+
+
+class Record(NamedTuple):
+    state: State
+    last: Event
+    """The last event that gave it content."""
+    erased_marks: tuple[str, ...]
+    """Of its versions that must not return."""
+
+    def event(self, action: Action, id: str = "") -> Event:
+        return self.last._replace(action=action, id=id)
+
+
+def event_for(action: Action, row: Row, record: Record | None = None, id: str = "") -> Event:
+    """Without `record`, the event begins one."""
+    return Event(action, record.last.record if record else "", *row[:3], id)
+
+
+def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Record]:
+    """The state after `events`, oldest first. `losses` has the ids that are not readable."""
+    records: dict[str, Record] = {}
+    for event in events:
+        loss = losses.get(event.id)
+        before = records.get(event.record)
+        if event.action in (Action.ENDED, Action.RELEASED):
+            if before and before.state is State.CURRENT and not loss:
+                state = State.ENDED if event.action == Action.ENDED else State.RELEASED
+                records[event.record] = before._replace(state=state)
+        elif loss is not Loss.ABSENT:
+            marks = before.erased_marks if before and event.action != Action.STORED_AGAIN else ()
+            if loss is Loss.FORGOTTEN:
+                marks += (event.erasure_mark,)
+            state = State.ERASED if loss or event.action == Action.LEFT_OUT else State.CURRENT
+            records[event.record] = Record(state, event, marks)
+    return list(records.values())
+
+
+def erased_marks(records: Iterable[Record]) -> set[str]:
+    """The texts and triples that were erased, and that no current record has."""
+    erased: set[str] = set()
+    current: set[str] = set()
+    for record in records:
+        erased.update(record.erased_marks)
+        if record.state is State.ERASED:
+            erased.add(record.last.erasure_mark)
+        elif record.state is State.CURRENT:
+            current.add(record.last.erasure_mark)
+    return erased - current
+
+
+@dataclass(slots=True)
+class RowPlan:
+    """Each row is in one of the first four lists, with the record that it continues."""
+
+    known: list[tuple[Row, Record]] = field(default_factory=list)
+    added: list[tuple[Row, Record | None]] = field(default_factory=list)
+    updated: list[tuple[Row, Record]] = field(default_factory=list)
+    forgotten: list[tuple[Row, Record | None]] = field(default_factory=list)
+    outdated: list[Record] = field(default_factory=list)
+
+
+def plan_rows(
+    rows: Iterable[Row],
+    records: Sequence[Record],
+    erased: Container[str] = (),
+    *,
+    again: bool = False,
+    keep_old: bool = False,
+    sync: bool = False,
+) -> RowPlan:
+    """`erased` has the erasure marks and identities that stay out because of any source."""
+    plan = RowPlan()
+    distinct = list({row[:2]: row for row in rows}.values())
+    changed, unmatched = _match_content(plan, distinct, records)
+    row_counts = dict.fromkeys((row.identity for row in changed), 0)
+    for row in distinct:
+        if row.identity in row_counts:
+            row_counts[row.identity] += 1
+    for row in changed:
+        candidates = unmatched[row.identity]
+        is_unique = row_counts[row.identity] == 1
+        current = [record for record in candidates if record.state is State.CURRENT]
+        gone = next((record for record in candidates if record.state is State.ERASED), None)
+        was_erased = row.erasure_mark in erased or row.identity in erased
+        if is_unique and current and (sync or len(current) == 1) and not keep_old:
+            candidates.remove(old := current[-1])
+            stays_out = row.erasure_mark in old.erased_marks and not again
+            (plan.forgotten if stays_out else plan.updated).append((row, old))
+        elif (gone or was_erased) and not again:
+            plan.forgotten.append((row, gone))
+        else:
+            plan.added.append((row, _take_former(candidates, row, is_unique)))
+    remaining = (record for candidates in unmatched.values() for record in candidates)
+    plan.outdated = [record for record in remaining if record.state is State.CURRENT]
+    return plan
+
+
+def _match_content(
+    plan: RowPlan, rows: Sequence[Row], records: Sequence[Record]
+) -> tuple[list[Row], dict[str, list[Record]]]:
+    """Fills `plan.known`. Returns the other rows, and the other records by identity.
+
+    The content includes the identifying cells, so equal content is the same record even after the
+    user has named another key.
+    """
+    current = {record.last.content: record for record in records if record.state is State.CURRENT}
+    changed = []
+    for row in rows:
+        if record := current.pop(row.content, None):
+            plan.known.append((row, record))
+        else:
+            changed.append(row)
+    matched = {record.last.record for _, record in plan.known}
+    unmatched: dict[str, list[Record]] = defaultdict(list)
+    for record in records:
+        if record.last.record not in matched:
+            unmatched[record.last.identity].append(record)
+    return changed, unmatched
+
+
+def _take_former(candidates: list[Record], row: Row, is_unique: bool) -> Record | None:
+    """The ended or erased record that a returning row continues."""
+    for record in reversed(candidates):
+        if record.state is not State.CURRENT and (is_unique or record.last.content == row.content):
+            candidates.remove(record)
+            return record
+    return None

@@ -1,0 +1,205 @@
+"""Carries out the plans of rows. Each batch is in the history before its first write.
+
+A memory changes by an update, and ends by an update to `[removed]`. A link has no versions, so a
+changed one is written anew and the old one is *retracted*: invalidated from its start. Only queries
+as of an earlier time still see it.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import cached_property
+from typing import Any, Final, cast
+
+from hive.errors import NotFound, NotPermitted, Refused
+from hive.graph.model import Fact, format_time
+from hive.importers import links
+from hive.importers.history import History, chunks
+from hive.importers.model import Caller, Item, Report, batches
+from hive.importers.patience import OUTAGE_REASONS
+from hive.importers.rows.adoption import StoredLink
+from hive.importers.rows.changes import Change, Changes
+from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
+from hive.memory.deltas.bodies import REMOVED
+
+EDIT_BATCH_COUNT: Final = 256
+
+_Step = tuple[Row, Record | None]
+
+
+class RowWriter:
+    """`remember` stores new memories and returns their ids. `advance` counts finished rows."""
+
+    def __init__(
+        self,
+        client: Caller,
+        history: History,
+        changes: Changes,
+        place: Mapping[str, Any],
+        report: Report,
+        *,
+        remember: Callable[[Sequence[Item]], list[str]],
+        advance: Callable[[int], object],
+        unqueued: Mapping[str, bool],
+        sync: bool,
+    ) -> None:
+        self._client = client
+        self._history = history
+        self._changes = changes
+        self._place = place
+        self._report = report
+        self._remember = remember
+        self._advance = advance
+        self._edit_options = {"agent": place["agent"], **unqueued}
+        self._sync = sync
+        self.ids: dict[Item | Fact, str] = {}
+        """Of the rows that were written."""
+        self.left_out: Counter[str] = Counter()
+
+    def run(self) -> None:
+        for change in self._changes.all:
+            self._changes.note_unwritten(change)
+            (self._write_links if change.source.kind.has_links else self._write_texts)(change)
+        for change in self._changes.all:
+            (self._end_links if change.source.kind.has_links else self._end_texts)(change)
+
+    @contextmanager
+    def _batch(self, change: Change, events: Sequence[Event]) -> Iterator[list[str | None]]:
+        """The block appends an id for each event. After an error, the batch stays unfinished."""
+        history = self._history
+        source = change.source.id
+        history.require_only_writer(source)  # so that usually only the later import stops
+        batch = history.begin(source, change.document.name, events)
+        history.save()
+        history.require_only_writer(source)
+        ids: list[str | None] = []
+        yield ids
+        history.finish(batch, ids)
+        history.save(paced=not change.source.kind.has_links)
+
+    def _edit(self, verb: str, record: Record, **arguments: Any) -> str | None:
+        """The new delta's id. None if the agent may not change it, which fails a sync."""
+        id = self._history.current_id(record.last.id)
+        try:
+            return str(self._client.call(verb, id=id, **self._edit_options, **arguments)["id"])
+        except NotFound:  # erased meanwhile; its id tells the next import so
+            return id
+        except (NotPermitted, Refused) as error:
+            if self._sync or (isinstance(error, Refused) and error.reason in OUTAGE_REASONS):
+                raise
+            self.left_out[f"replacing earlier versions: {error}"] += 1
+            return None
+
+    def _write_texts(self, change: Change) -> None:
+        edits: list[tuple[Row, Record]] = []
+        added: list[_Step] = []
+        for row, record in (*change.plan.added, *change.plan.updated):
+            if record and record.state in (State.CURRENT, State.ENDED) and not _is_borrowed(record):
+                edits.append((row, record))
+            else:
+                added.append((row, record))
+        for steps in chunks(edits, EDIT_BATCH_COUNT):
+            with self._batch(change, list(map(_storing, steps))) as ids:
+                for row, record in steps:
+                    ids.append(self._update(cast("Item", row.value), record))
+                    if not ids[-1]:
+                        added.append((row, None))
+        done = 0
+        for items in batches(cast("Item", row.value) for row, _ in added):
+            with self._batch(change, list(map(_storing, added[done : done + len(items)]))) as ids:
+                ids += self._remember(items)
+            done += len(items)
+            self._advance(len(items))
+
+    def _update(self, item: Item, record: Record) -> str | None:
+        if id := self._edit("update", record, **item.as_changes()):
+            self.ids[item] = id
+            self._report.imported += 1
+            self._report.updated += record.state is State.CURRENT
+            self._advance(1)
+        return id
+
+    def _end_texts(self, change: Change) -> None:
+        removal = Item(REMOVED).as_changes() | {"verbatim": False}
+        del removal["source"]  # a forget by source must still find it
+        for records in chunks(self._release(change, change.ended), EDIT_BATCH_COUNT):
+            with self._batch(change, [record.event(Action.ENDED) for record in records]) as ids:
+                for record in records:
+                    ids.append(self._edit("update", record, **removal))
+                    self._report.removed += 1
+                    self._advance(1)
+
+    def _write_links(self, change: Change) -> None:
+        plan = change.plan
+        returning = [old for _, old in plan.added if old and old.state is State.ENDED]
+        for record, link in self._changes.adoption.links_of(returning).items():
+            if link.ends_at_ms > max(link.fact.valid_from_ms, 1):  # or both would hold in the past
+                self._invalidate(record, link, retracts=True)
+        steps: list[_Step] = [*plan.added, *((row, None) for row, _ in plan.updated)]
+        for some in chunks(steps, links.BATCH_COUNT):
+            facts = [cast("Fact", row.value) for row, _ in some]
+            new = [fact for fact in facts if fact not in self.ids]  # another file may have it too
+            with self._batch(change, list(map(_storing, some))) as ids:
+                arguments = list(map(links.link_argument, new))
+                done = self._client.call("link_many", links=arguments, once=False, **self._place)
+                self.ids.update(zip(new, done["ids"], strict=True))
+                self._report.links += len(new)
+                ids += (self.ids[fact] for fact in facts)
+            self._advance(len(some))
+
+    def _end_links(self, change: Change) -> None:
+        replaced = dict.fromkeys([*change.replaced, *(old for _, old in change.plan.updated)])
+        for records in chunks(self._release(change, [*replaced, *change.ended]), EDIT_BATCH_COUNT):
+            stored = self._changes.adoption.links_of(records)
+            with self._batch(change, [record.event(Action.ENDED) for record in stored]) as ids:
+                for record, link in stored.items():
+                    ids.append(self._invalidate(record, link, retracts=record in replaced))
+                    if record in replaced:
+                        self._report.links_updated += bool(ids[-1])
+                    else:
+                        self._report.links_ended += 1
+                        self._advance(1)
+
+    def _invalidate(self, record: Record, link: StoredLink, *, retracts: bool) -> str | None:
+        """A link about the past cannot end now, so it is retracted too."""
+        now_ms = self._history.now_ms
+        start_ms = max(link.fact.valid_from_ms, 1)
+        is_retracted = (retracts or link.fact.valid_until_ms <= now_ms) and start_ms < now_ms
+        end = format_time(start_ms) if is_retracted else None
+        reason = "changed in its source" if retracts else "no longer in its source"
+        return self._edit("kg_invalidate", record, valid_until=end, reason=reason)
+
+    def _release(self, change: Change, records: Sequence[Record]) -> list[Record]:
+        """Gives up the records that somebody else still states, and returns the others."""
+        released = []
+        own = []
+        for record in records:
+            is_shared = False
+            if change.source.kind.has_links:
+                id = self._history.current_id(record.last.id)
+                self._holder_counts[id] -= 1
+                is_shared = self._holder_counts[id] > 0
+            if is_shared or _is_borrowed(record):
+                released.append(record.event(Action.RELEASED))
+            else:
+                own.append(record)
+        self._history.note(change.source.id, change.document.name, released)
+        return own
+
+    @cached_property
+    def _holder_counts(self) -> Counter[str]:
+        history = self._history
+        records = history.records(*(x.id for x in history.sources.values() if x.kind.has_links))
+        return Counter(history.current_id(x.last.id) for x in records if x.state is State.CURRENT)
+
+
+def _storing(step: _Step) -> Event:
+    row, record = step
+    is_again = record and (record.state is State.ERASED or row.erasure_mark in record.erased_marks)
+    return event_for(Action.STORED_AGAIN if is_again else Action.STORED, row, record)
+
+
+def _is_borrowed(record: Record) -> bool:
+    return record.last.action == Action.BORROWED
