@@ -53,7 +53,7 @@ class Preview:
             report.outdated += len(rows.outdated)
             if change.source.kind.has_links:
                 report.links += len(rows.added) + len(rows.updated)
-                report.links_updated += len(rows.updated) + len(change.replaced)
+                report.links_updated += len(change.replaced)
                 report.links_ended += len(change.ended)
                 report.links_forgotten += len(rows.forgotten)
             else:

@@ -56,6 +56,11 @@ class StoredVersions:
     def all(self) -> list[Stored]:
         return [_stored(version) for page in self._pages() for version in page["versions"]]
 
+    def with_texts(self, texts: Sequence[str]) -> list[Stored]:
+        """Empty if the node does not search for this caller."""
+        found = self._search([text[-SUBSTRING_LENGTH_MAX:] for text in texts], []) if texts else {}
+        return [version for version in (found or {}).values() if version.item.text in texts]
+
     def left_behind(self, stored: Sequence[Stored]) -> list[str]:
         """The ids of versions that the project no longer uses.
 

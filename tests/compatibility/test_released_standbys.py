@@ -13,8 +13,9 @@ from hive import HiveError, connect
 from hive.node.home import Home
 from tests.compatibility.project_states import running_homes, texts
 from tests.compatibility.release import PROTOCOL_12, eventually, recorded
-from tests.compatibility.standby_states import HOMES
+from tests.compatibility.standby_states import ERASED, HOMES
 from tests.compatibility.walkthrough import hive
+from tests.importers.spaces import run, write
 
 pytestmark = pytest.mark.integration
 MADE = recorded(PROTOCOL_12, "standbys")
@@ -49,6 +50,14 @@ def test_the_imported_tables_double_nothing_and_erased_rows_stay_out(folder):
     with chdir(folder):
         hive("import parts.csv --home ann")
         assert texts("ann") == MADE["ann"]["memories"]
+        done = run("ann", "kg", "import", "links.csv")
+        assert (done["written"], done["forgotten"]) == (0, 1)
+        write("parts.csv", f"id,text\n2,{ERASED} paid\n1,The pump is green\n")
+        done = run("ann", "import", "parts.csv", "--sync", "--dry-run")
+        assert done["examples"] == {
+            "update": ["The pump is blue -> The pump is green"],
+            "end": ["The valve is red"],
+        }
 
 
 @pytest.mark.parametrize("home", HOMES)

@@ -85,3 +85,15 @@ def test_a_text_that_is_erased_after_sharing_stays_out_of_all_namespaces(space, 
         assert load(space, namespace, "Monday", heading=namespace)["forgotten"] == 1
     assert passages(space, shared) == ["Deploy on Monday", "Use tabs"]
     assert passages(space, private) == []
+
+
+def test_a_sync_follows_a_start_and_a_stop(space, private):
+    def sync(namespace, day):
+        write("a.csv", f"id,text\n1,Deploy on {day}\n2,Anna on {day}\n{day},Only {day}\n3,Tabs")
+        run(space.home, "import", "a.csv", "-n", namespace, "--sync")
+
+    sync(private, "Monday")
+    space.client.forget_matching(prefix=private, contains="Anna")
+    for day, options in {"Tuesday": ["-n", f"commons/{space.name}"], "Friday": ["--undo"]}.items():
+        sync(present := share(space, *options), day)
+        assert passages(space, present) == [f"Deploy on {day}", f"Only {day}", "Tabs"]

@@ -254,3 +254,13 @@ def test_a_sync_after_a_restore_repeats_only_what_was_lost(tmp_path, monkeypatch
     texts = [memory["text"] for memory in run("home", "list")["memories"]]
     objects = [link["object"] for link in run("home", "kg", "query", "s")["links"]]
     assert sorted(texts) == sorted(objects) == ["a1", "b2", "d1"]
+
+
+def test_links_that_were_imported_without_a_history_are_continued(space):
+    links = [{"subject": "s", "relation": "r", "object": name} for name in "abcde"]
+    ids = space.client.link_many(links, namespace=space.name)["ids"]
+    space.client.forget([ids[2]])
+    space.load_links("a.csv", ["s,r,new", "s,r,a", "s,r,b", "s,r,c", "s,r,d,,2020", "s,r,e"])
+    assert space.objects(valid_at="now") == ["a", "b", "e", "new"]
+    space.load_links("a.csv", ["s,r,c", "s,r,a"], *SYNC)
+    assert space.objects() == ["a"]

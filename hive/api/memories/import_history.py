@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Sequence
 from itertools import islice
-from typing import Annotated, Any, Final, Literal, TypedDict
+from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, cast
 
 import trio
 
@@ -21,16 +21,19 @@ from hive.graph.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights
+from hive.node.presentation.views import log_of
 from hive.node.runtime.followers.backlog import Need
+from hive.protocol.ports import StoreReader
 from hive.store.import_log import BLOCKS_PER_CALL_MAX, CONTENT_BYTES_MAX, Block, ImportLog
 from hive.store.lmdb.row_search import without_body
 from hive.trust.capability import INVALIDATE, LINK, RECALL, REMEMBER, SUPERSEDE
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId, Inception, RecordId
 
 FREE_BYTES: Final = 64 * 2**20
 BYTES_PER_DELTA_MAX: Final = 4_096
 """Beyond `FREE_BYTES`, agents can grow the history only with the store, which has quotas."""
 INDEX_BACKLOG_COUNT_MAX: Final = 2_048
+ERASED_COUNT_MAX: Final = 32_768
 LINK_PAGE_COUNT: Final = 4_096
 
 _EDIT_RIGHTS: Final = {"supersede": SUPERSEDE, "invalidate": INVALIDATE}
@@ -79,12 +82,14 @@ class StoredLink(TypedDict):
     ends_at_ms: Annotated[int, "Its end after all invalidations."]
     invalidated_by: str
     is_from_batch: bool
+    sequence: Annotated[int, "Its position in its agent's log."]
 
 
 class StoredLinks(TypedDict):
     """A page of links."""
 
     links: list[StoredLink]
+    erased: NotRequired[Annotated[dict[str, int], "The `sequence` of each id."]]
     cursor: Annotated[str, "Continues the listing; empty on the last page."]
 
 
@@ -105,6 +110,8 @@ async def import_history(
 ) -> HistoryPage:
     """Read a namespace's import history."""
     name = _readable(call, namespace)
+    if not cursor:
+        await call.node.standbys.settled()
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
     offset = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
     blocks = ImportLog(call.node.home.path).read(offset, name)
@@ -143,6 +150,7 @@ async def import_history_add(
         raise NotPermitted("the import history has reached its size limit", hint=hint)
     if blocks:
         await trio.to_thread.run_sync(log.append, [Block(name, content) for content in blocks])
+        await node.kinds.imports.publish()
     if paced:
         await _wait_for_index(call)
     return {"count": len(blocks)}
@@ -210,9 +218,13 @@ async def import_links(
     versions: VersionIds = (),
     subjects: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
     cursor: Cursor = "",
+    erased: Annotated[bool, "List only the ids of the agent's erased links from batches."] = False,
 ) -> StoredLinks:
     """List the links with the ids in `versions`, or else the agent's own, of `subjects` or all."""
     name = _readable(call, namespace)
+    if erased:
+        found = await trio.to_thread.run_sync(_erased_links, call.node.store, call.agent, name)
+        return {"links": [], "erased": found, "cursor": ""}
     author = call.agent.hex()
     key = await call.shared.cursors.key(call.node, "import-links", call.agent, name)
     after = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
@@ -245,13 +257,24 @@ async def import_links(
     }
 
 
+def _erased_links(store: StoreReader, agent: Inception, namespace: str) -> dict[str, int]:
+    heads = (head for head in store.heads_of(agent) if head.namespace == namespace)
+    erased = (
+        (held.delta.id.hex(), held.delta.header.sequence)
+        for head in heads
+        for held in log_of(store, head)
+        if held.state is State.FORGOTTEN and held.delta.header.kind == Kind.LINK
+        if held.delta.proof.count
+    )
+    return dict(islice(erased, ERASED_COUNT_MAX))
+
+
 def _stored_link(call: Call, columns: Sequence[Any]) -> StoredLink | None:
     held = call.node.store.delta(DeltaId(bytes.fromhex(columns[0])))
     if held is None or not call.node.retention.as_of_now(held).delta.body:
         return None
-    values = (*columns, _is_from_batch(call, held))
-    link: Any = dict(zip(StoredLink.__annotations__, values, strict=True))
-    return StoredLink(link)
+    values = (*columns, _is_from_batch(call, held), held.delta.header.sequence)
+    return cast("StoredLink", dict(zip(StoredLink.__annotations__, values, strict=True)))
 
 
 def _is_from_batch(call: Call, held: Held) -> bool:

@@ -7,7 +7,9 @@ for links, from another source or from the agent itself.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence, Set
-from typing import Any, Final, NamedTuple
+from functools import cached_property
+from itertools import groupby
+from typing import Any, Final, NamedTuple, cast
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import NotFound
@@ -22,6 +24,7 @@ from hive.importers.stored import StoredVersions
 from hive.importers.target import Target
 from hive.memory.deltas.bodies import REMOVED
 
+SAMPLE_COUNT: Final = 16
 SUBJECT_COUNT_MAX: Final = 1_024
 """For more subjects, all the agent's links are listed."""
 
@@ -35,6 +38,7 @@ class StoredLink(NamedTuple):
     ends_at_ms: int
     invalidated_by: str
     is_from_batch: bool
+    sequence: int
 
     @classmethod
     def of(cls, link: Mapping[str, Any]) -> StoredLink:
@@ -42,7 +46,7 @@ class StoredLink(NamedTuple):
         is_default = fact.observed_by == link["author_name"]
         row = link_row(fact._replace(observed_by="") if is_default else fact)
         contents = (row.content, link_row(fact).content)
-        state = link["ends_at_ms"], link["invalidated_by"], link["is_from_batch"]
+        state = link["ends_at_ms"], link["invalidated_by"], link["is_from_batch"], link["sequence"]
         return cls(link["id"], row, contents, fact, *state)
 
 
@@ -78,7 +82,7 @@ class Adoption:
 
     def is_row(self, id: str) -> bool:
         """Whether a memory belongs to a source of rows."""
-        return id in self._claimed(False)
+        return id in self._claimed(has_links=False)
 
     def _note(self, source: Source, name: str, events: Sequence[Event]) -> None:
         self._history.note(source.id, name, events)
@@ -158,45 +162,97 @@ class Adoption:
         """Looks for the links that would be written. Returns whether it found any.
 
         Earlier releases kept no history of links. A file counts as imported by one of them if the
-        agent has written most of its links in batches. Other equal links are the agent's own.
+        agent has written half of its links in batches. Other equal links are the agent's own.
         """
-        subjects = sorted({row.value.subject for row in rows if isinstance(row.value, Fact)})
+        subjects = sorted({_fact(row).subject for row in rows})
         identities = {row.identity for row in rows}
         listed = self._links(subjects=subjects if len(subjects) <= SUBJECT_COUNT_MAX else [])
         found = [link for link in listed if link.row.identity in identities] if rows else []
         if not found:
             return False
-        claimed = self._claimed(True)
-        imported = {link.row.identity for link in found if link.is_from_batch}
-        is_known = source.id in self._history.sources
-        was_imported = not is_checked and (is_known or 2 * len(imported) > len(identities))
-        missing = {row.content: row for row in rows}
-        observers = {row.value.observed_by for row in rows if isinstance(row.value, Fact)}
-        seen: set[Fact] = set()
-        events = []
-        for link in sorted(
-            found, key=lambda link: (bool(link.invalidated_by), not link.is_from_batch)
-        ):
-            action = claimed.get(link.id)
-            if link.fact in seen or (link.invalidated_by and (action or is_known)):
-                continue
-            seen.add(link.fact)
-            is_released = not action and was_imported and (link.is_from_batch or is_known)
-            is_imported = is_released or action not in (None, Action.BORROWED)
-            row = next((missing.pop(x) for x in link.contents if x in missing), None)
-            assert isinstance(link.row.value, Fact)
-            if row or (is_released and link.row.value.observed_by in observers):
-                action = Action.STORED if is_imported else Action.BORROWED
-                events.append(event_for(action, row or link.row, id=link.id))
+        claimed = self._claimed(has_links=True)
+        unclaimed = [link for link in found if link.id not in claimed]
+        erased: list[Row] = []
+        if source.id in self._history.sources:
+            found = [link for link in found if not link.invalidated_by]
+            imported = [] if is_checked else unclaimed
+        else:
+            imported = [link for link in unclaimed if link.is_from_batch]
+            erased = self._erased_without_history(rows, found) if imported else []
+            batched = {link.row.identity for link in found if link.is_from_batch}
+            if 2 * (len(batched) + len(erased)) < len(identities):
+                imported = []
+        events = list(self._link_events(rows, found, {link.id for link in imported}))
+        events += [event_for(Action.LEFT_OUT, row) for row in erased]
         self._note(source, name, events)
         return bool(events)
+
+    def _link_events(
+        self, rows: Sequence[Row], found: Sequence[StoredLink], imported: Set[str]
+    ) -> Iterator[Event]:
+        """`imported` has the ids of this source's own links, which may have another end by now."""
+        claimed = self._claimed(has_links=True)
+        missing = {row.content: row for row in rows}
+        observers = {_fact(row).observed_by for row in rows}
+        seen: set[Fact] = set()
+        for link in sorted(found, key=lambda x: (bool(x.invalidated_by), x.id not in imported)):
+            if link.fact in seen or (link.invalidated_by and link.id in self._ended_ids):
+                continue
+            seen.add(link.fact)
+            is_shared = claimed.get(link.id, Action.BORROWED) != Action.BORROWED
+            action = Action.STORED if is_shared or link.id in imported else Action.BORROWED
+            if row := next((missing.pop(x) for x in link.contents if x in missing), None):
+                yield event_for(action, row, id=link.id)
+            elif link.id in imported and _fact(link.row).observed_by in observers:
+                yield event_for(action, link.row, id=link.id)
+
+    @cached_property
+    def _ended_ids(self) -> set[str]:
+        """The links that an import has invalidated, unlike those that an agent has."""
+        history = self._history
+        records = history.records(*(x.id for x in history.sources.values() if x.kind.has_links))
+        current = {history.current_id(x.last.id) for x in records if x.state is State.CURRENT}
+        return self._claimed(has_links=True).keys() - current
+
+    def _erased_without_history(
+        self, rows: Sequence[Row], found: Sequence[StoredLink]
+    ) -> list[Row]:
+        """The rows that an earlier release has imported, and that were erased since.
+
+        Only gaps in the agent's log remain of them. The log has the order of the file, so a missing
+        row counts as erased if it lies at a gap, or if as many rows are missing as the log lacks.
+        """
+        sequences = {link.row.identity: link.sequence for link in found}
+        if not (missing := [row for row in rows if row.identity not in sequences]):
+            return []
+        place = {"namespace": self._target.namespace, "agent": self._target.author}
+        erased = self._client.call("import_links", erased=True, **place)["erased"]
+        gaps = {at for id, at in erased.items() if id not in self._claimed(has_links=True)}
+        if len(gaps) == len(missing):
+            return missing
+        runs = [list(run) for _, run in groupby(rows, lambda row: row.identity in sequences)]
+        at_gaps = []
+        for number, run in enumerate(runs):
+            if run[0].identity not in sequences:
+                expected = [
+                    sequences[x[-1].identity] + 1 for x in runs[max(0, number - 1) : number]
+                ]
+                expected += [sequences[x[0].identity] - 1 for x in runs[number + 1 : number + 2]]
+                at_gaps += run if gaps.intersection(expected) else []
+        return at_gaps
+
+    def has_unlisted_texts(self, name: str, new: Sequence[Row]) -> bool:
+        """Whether a sample of the new rows is stored, as after a revert of the whole disk."""
+        texts = [cast("Item", row.value).text for row in new[:: 1 + len(new) // SAMPLE_COUNT]]
+        versions = StoredVersions(self._client, self._target, self._marks).with_texts(texts)
+        return any(old.item.source_name == name and not self.is_row(old.id) for old in versions)
 
     def adopt_texts(
         self, source: Source, rows: Sequence[Row], plan: Plan, stored: Sequence[Stored]
     ) -> None:
         """`plan` compares the file with `stored` by content, as earlier releases did."""
         name = plan.document.name
-        claimed = self._claimed(False)
+        claimed = self._claimed(has_links=False)
         self._note(source, name, list(self._later_versions(source, rows, stored)))
         known = {record.last.identity for record in self._history.records(source.id)}
         superseded = {version.supersedes for version in stored}
@@ -232,7 +288,7 @@ class Adoption:
         is_marked = not self._marks.taken.isdisjoint(keys)
         if old.id in plan.document.ids:  # the original of an export
             return Action.BORROWED
-        if old.id in self._claimed(False) or (old.id in superseded and not is_marked):
+        if self.is_row(old.id) or (old.id in superseded and not is_marked):
             return None
         return Action.STORED if is_marked or _is_placed(plan, old) else Action.BORROWED
 
@@ -248,7 +304,7 @@ class Adoption:
             while id in successors:
                 newest = successors.pop(id)
                 id = newest.id
-            if not newest or id in self._claimed(False) or record.last.action == Action.BORROWED:
+            if not newest or self.is_row(id) or record.last.action == Action.BORROWED:
                 continue
             if newest.item.text == REMOVED:
                 yield record.event(Action.ENDED, id)
@@ -263,3 +319,8 @@ class Adoption:
 def _is_placed(plan: Plan, old: Stored) -> bool:
     """Whether its source is a line of the file."""
     return old.item.source != old.item.source_name in plan.manifest.names
+
+
+def _fact(row: Row) -> Fact:
+    assert isinstance(row.value, Fact)
+    return row.value

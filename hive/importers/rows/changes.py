@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field
 from pathlib import Path
@@ -45,7 +46,15 @@ class Change:
     plan: RowPlan = field(default_factory=RowPlan)
     ended: list[Record] = field(default_factory=list)
     replaced: list[Record] = field(default_factory=list)
-    """Links whose new version is stored already."""
+    """Links that have a new version."""
+    released: list[Record] = field(default_factory=list)
+    """What would be ended or replaced, if nobody else stated it."""
+
+    def release(self, is_kept: Callable[[Record], bool]) -> None:
+        kept = dict.fromkeys(filter(is_kept, (*self.replaced, *self.ended)))
+        self.released += kept
+        self.replaced = [record for record in self.replaced if record not in kept]
+        self.ended = [record for record in self.ended if record not in kept]
 
     @property
     def new_rows(self) -> list[Row]:
@@ -107,31 +116,66 @@ class Changes:
         self.all += [Change(gone, Document(Path(), ""), []) for gone in self._sources.vanished()]
         for change in self.all:
             self.adoption.finish_batches(change.source)
-        if unchecked := list(filter(self._may_lack_texts, self.all)):
-            stored, plans = compare([change.document for change in unchecked])
-            for change, plan in zip(unchecked, plans, strict=False):
-                self.adoption.adopt_texts(change.source, change.rows, plan, stored)
-        for has_links in (False, True):
-            changes = [change for change in self.all if change.source.kind.has_links == has_links]
-            erased = self._erased(has_links) if changes else set()
-            for change in changes:
-                (self._plan_links if has_links else self._plan)(change, erased)
-                self._choose_endings(change)
+        texts = [change for change in self.all if not change.source.kind.has_links]
+        links = [change for change in self.all if change.source.kind.has_links]
+        unchecked = list(filter(self._may_lack_texts, texts))
+        self._plan_texts(texts, unchecked, compare)
+        behind = [
+            change
+            for change in texts
+            if change.source.id in self._history.checked
+            if self.adoption.has_unlisted_texts(change.document.name, change.new_rows)
+        ]
+        self._plan_texts(behind, behind, compare)
+        erased = self._erased(has_links=True) if links else set()
+        for change in links:
+            self._plan_links(change, erased)
         for change in self.all:
+            self._choose_endings(change)
             self._history.declare(change.source)
+        self._release_shared(links)
+
+    def _plan_texts(
+        self, changes: Sequence[Change], unchecked: Sequence[Change], compare: Compare
+    ) -> None:
+        if unchecked:
+            stored, plans = compare([change.document for change in unchecked])
+            for change, plan in zip(unchecked, plans, strict=True):
+                self.adoption.adopt_texts(change.source, change.rows, plan, stored)
+        erased = self._erased(has_links=False) if changes else set()
+        for change in changes:
+            self._plan(change, erased)
+
+    def _release_shared(self, changes: Sequence[Change]) -> None:
+        """A link that several sources state ends with the last of them."""
+        if not any(change.replaced or change.ended for change in changes):
+            return
+        current_id = self._history.current_id
+        records = self._records(has_links=True)
+        counts = Counter(current_id(x.last.id) for x in records if x.state is State.CURRENT)
+
+        def is_still_stated(record: Record) -> bool:
+            counts[id := current_id(record.last.id)] -= 1
+            return counts[id] > 0
+
+        for change in changes:
+            change.release(is_still_stated)
 
     def _may_lack_texts(self, change: Change) -> bool:
         document = change.document
-        if change.source.kind.has_links or not document.name:
+        if not document.name:
             return False
         manifest = self._marks.manifest_for(self._target.record, document)
         is_checked = change.source.id in self._history.checked
         return not is_checked or bool(document.origins or (manifest and manifest.keys))
 
     def _erased(self, has_links: bool) -> set[str]:
+        return erased_marks(self._records(has_links))
+
+    def _records(self, has_links: bool) -> list[Record]:
         sources = self._history.sources.values()
         ids = [source.id for source in sources if source.kind.has_links == has_links]
-        return erased_marks(self._history.records(*ids))
+        return self._history.records(*ids)
 
     def _plan(self, change: Change, erased: set[str]) -> None:
         if copies := self._history.records(*(source.id for source in change.similar)):
@@ -177,6 +221,9 @@ class Changes:
         if self._options.sync:
             change.ended = plan.outdated
             plan.outdated = []
+        if change.source.kind.has_links:
+            change.replaced += [old for _, old in plan.updated]
+        change.release(lambda record: record.last.action == Action.BORROWED)
 
     def erased_among(self, items: Sequence[Item]) -> set[Item]:
         """The texts that were erased after any agent had imported them."""
@@ -208,9 +255,10 @@ class Changes:
             self._history.note(source.id, document.name, events)
 
     def note_unwritten(self, change: Change) -> None:
-        """Records the identities of erased rows, and of rows that have another key now."""
+        """Records what needs no write: erased rows, released ones, and those with another key."""
         plan = change.plan
         events = [event_for(Action.LEFT_OUT, row) for row, record in plan.forgotten if not record]
+        events += [record.event(Action.RELEASED) for record in change.released]
         events += [
             record.last._replace(identity=row.identity)
             for row, record in plan.known

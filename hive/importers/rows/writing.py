@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import cached_property
 from typing import Any, Final, cast
 
 from hive.errors import NotFound, NotPermitted, Refused
@@ -61,6 +60,7 @@ class RowWriter:
     def run(self) -> None:
         for change in self._changes.all:
             self._changes.note_unwritten(change)
+        for change in self._changes.all:
             (self._write_links if change.source.kind.has_links else self._write_texts)(change)
         for change in self._changes.all:
             (self._end_links if change.source.kind.has_links else self._end_texts)(change)
@@ -124,7 +124,7 @@ class RowWriter:
     def _end_texts(self, change: Change) -> None:
         removal = Item(REMOVED).as_changes() | {"verbatim": False}
         del removal["source"]  # a forget by source must still find it
-        for records in chunks(self._release(change, change.ended), EDIT_BATCH_COUNT):
+        for records in chunks(change.ended, EDIT_BATCH_COUNT):
             with self._batch(change, [record.event(Action.ENDED) for record in records]) as ids:
                 for record in records:
                     ids.append(self._edit("update", record, **removal))
@@ -150,8 +150,8 @@ class RowWriter:
             self._advance(len(some))
 
     def _end_links(self, change: Change) -> None:
-        replaced = dict.fromkeys([*change.replaced, *(old for _, old in change.plan.updated)])
-        for records in chunks(self._release(change, [*replaced, *change.ended]), EDIT_BATCH_COUNT):
+        replaced = dict.fromkeys(change.replaced)
+        for records in chunks([*replaced, *change.ended], EDIT_BATCH_COUNT):
             stored = self._changes.adoption.links_of(records)
             with self._batch(change, [record.event(Action.ENDED) for record in stored]) as ids:
                 for record, link in stored.items():
@@ -170,29 +170,6 @@ class RowWriter:
         end = format_time(start_ms) if is_retracted else None
         reason = "changed in its source" if retracts else "no longer in its source"
         return self._edit("kg_invalidate", record, valid_until=end, reason=reason)
-
-    def _release(self, change: Change, records: Sequence[Record]) -> list[Record]:
-        """Gives up the records that somebody else still states, and returns the others."""
-        released = []
-        own = []
-        for record in records:
-            is_shared = False
-            if change.source.kind.has_links:
-                id = self._history.current_id(record.last.id)
-                self._holder_counts[id] -= 1
-                is_shared = self._holder_counts[id] > 0
-            if is_shared or _is_borrowed(record):
-                released.append(record.event(Action.RELEASED))
-            else:
-                own.append(record)
-        self._history.note(change.source.id, change.document.name, released)
-        return own
-
-    @cached_property
-    def _holder_counts(self) -> Counter[str]:
-        history = self._history
-        records = history.records(*(x.id for x in history.sources.values() if x.kind.has_links))
-        return Counter(history.current_id(x.last.id) for x in records if x.state is State.CURRENT)
 
 
 def _storing(step: _Step) -> Event:
