@@ -26,6 +26,7 @@ from hive.files import replace_file, sync_directory
 from hive.store.import_history import hash_name, marks_file, with_hashed_names
 
 CONTENT_BYTES_MAX: Final = 48 * 1_024
+SALT_TAG_BYTES: Final = 8
 BLOCKS_PER_CALL_MAX: Final = 32
 
 # The kinds of entries.
@@ -146,6 +147,15 @@ class ImportLog:
 
 def is_id(value: object) -> bool:
     return isinstance(value, str) and bool(_ID.fullmatch(value))
+
+
+def tagged_salt(salt: bytes, source: str) -> bytes:
+    """A link has no source field. The end of its salt names the source if the history is lost."""
+    secret = salt[:-SALT_TAG_BYTES]
+    return (
+        secret
+        + hashlib.sha256(secret + source.encode("utf-8", "replace")).digest()[:SALT_TAG_BYTES]
+    )
 
 
 def hashed_names(name: str) -> list[str]:

@@ -35,6 +35,7 @@ from hive.memory.deltas.log import Held
 from hive.node import clocks
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
+from hive.store.import_log import tagged_salt
 from hive.trust.capability import INVALIDATE, LINK
 
 
@@ -94,6 +95,7 @@ async def link_many(
     namespace: Namespace | None = None,
     once: Annotated[bool, "Skip links that this agent already wrote in the namespace."] = True,
     dry_run: DryRun = False,
+    import_source: Annotated[str, Range(0, 64), "Set by `hive kg import`."] = "",
 ) -> BatchWritten:
     """Add up to 4,096 links. All are validated before any is written."""
     where, author, graph = call.namespace(namespace), call.agent.hex(), call.node.graph
@@ -112,12 +114,12 @@ async def link_many(
         skipped = len(facts) - len(new)
         return {"ids": [], "written": len(new), "skipped": skipped, "body_bytes": size}
     if not once:
-        ids = await _write(call, where, facts)
+        ids = await _write(call, where, facts, import_source)
         return {"ids": [id.hex() for id in ids], "written": len(ids), "skipped": 0}
     async with write_lock(call, where):
         known = await written()
         new = [fact for fact in dict.fromkeys(facts) if fact not in known]
-        known.update(zip(new, await _write(call, where, new), strict=True))
+        known.update(zip(new, await _write(call, where, new, import_source), strict=True))
     return {
         "ids": [known[fact].hex() for fact in facts],
         "written": len(new),
@@ -150,15 +152,16 @@ def _checked_facts(links: Sequence[LinkItem], agent: str) -> list[Fact]:
     return facts
 
 
-async def _write(call: Call, namespace: str, facts: Sequence[Fact]) -> Sequence[bytes]:
-    return await call.write(namespace, _drafts(facts)) if facts else ()
+async def _write(call: Call, namespace: str, facts: Sequence[Fact], source: str) -> Sequence[bytes]:
+    return await call.write(namespace, _drafts(facts, source)) if facts else ()
 
 
-def _drafts(facts: Sequence[Fact]) -> Sequence[Draft]:
-    salts = clocks.entropy(SALT_BYTES * len(facts))
+def _drafts(facts: Sequence[Fact], source: str = "") -> Sequence[Draft]:
+    entropy = clocks.entropy(SALT_BYTES * len(facts))
+    salts = (entropy[at : at + SALT_BYTES] for at in range(0, len(entropy), SALT_BYTES))
     return tuple(
-        Draft(Kind.LINK, fact.to_body(salts[at * SALT_BYTES : (at + 1) * SALT_BYTES]))
-        for at, fact in enumerate(facts)
+        Draft(Kind.LINK, fact.to_body(tagged_salt(salt, source) if source else salt))
+        for fact, salt in zip(facts, salts, strict=True)
     )
 
 

@@ -21,10 +21,16 @@ from hive.graph.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights
-from hive.node.presentation.views import log_of
+from hive.node.presentation.views import body_of, log_of
 from hive.node.runtime.followers.backlog import Need
 from hive.protocol.ports import StoreReader
-from hive.store.import_log import BLOCKS_PER_CALL_MAX, CONTENT_BYTES_MAX, Block, ImportLog
+from hive.store.import_log import (
+    BLOCKS_PER_CALL_MAX,
+    CONTENT_BYTES_MAX,
+    Block,
+    ImportLog,
+    tagged_salt,
+)
 from hive.store.lmdb.row_search import without_body
 from hive.trust.capability import INVALIDATE, LINK, RECALL, REMEMBER, SUPERSEDE
 from hive.wire.ids import DeltaId, Inception, RecordId
@@ -83,6 +89,7 @@ class StoredLink(TypedDict):
     invalidated_by: str
     is_from_batch: bool
     sequence: Annotated[int, "Its position in its agent's log."]
+    is_from_source: Annotated[bool, "It was written with this `import_source`."]
 
 
 class StoredLinks(TypedDict):
@@ -219,6 +226,7 @@ async def import_links(
     subjects: Annotated[Sequence[str], Range(0, VERSION_ID_COUNT_MAX)] = (),
     cursor: Cursor = "",
     erased: Annotated[bool, "List only the ids of the agent's erased links from batches."] = False,
+    import_source: Annotated[str, Range(0, 64)] = "",
 ) -> StoredLinks:
     """List the links with the ids in `versions`, or else the agent's own, of `subjects` or all."""
     name = _readable(call, namespace)
@@ -250,7 +258,7 @@ async def import_links(
         return index.db.execute(sql, values).fetchall()
 
     rows = await call.node.graph.read(select, need=Need([name]))
-    links = await paced_map(lambda row: _stored_link(call, row[1:]), rows)
+    links = await paced_map(lambda row: _stored_link(call, row[1:], import_source), rows)
     return {
         "links": list(filter(None, links)),
         "cursor": seal_cursor(key, rows[-1][0].to_bytes(8)) if len(rows) == LINK_PAGE_COUNT else "",
@@ -269,11 +277,12 @@ def _erased_links(store: StoreReader, agent: Inception, namespace: str) -> dict[
     return dict(islice(erased, ERASED_COUNT_MAX))
 
 
-def _stored_link(call: Call, columns: Sequence[Any]) -> StoredLink | None:
+def _stored_link(call: Call, columns: Sequence[Any], source: str) -> StoredLink | None:
     held = call.node.store.delta(DeltaId(bytes.fromhex(columns[0])))
-    if held is None or not call.node.retention.as_of_now(held).delta.body:
+    if held is None or not (body := body_of(call.node.retention.as_of_now(held).delta)):
         return None
-    values = (*columns, _is_from_batch(call, held), held.delta.header.sequence)
+    is_tagged = body.salt == tagged_salt(body.salt, source)
+    values = (*columns, _is_from_batch(call, held), held.delta.header.sequence, is_tagged)
     return cast("StoredLink", dict(zip(StoredLink.__annotations__, values, strict=True)))
 
 

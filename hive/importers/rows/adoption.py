@@ -39,6 +39,7 @@ class StoredLink(NamedTuple):
     invalidated_by: str
     is_from_batch: bool
     sequence: int
+    is_from_source: bool
 
     @classmethod
     def of(cls, link: Mapping[str, Any]) -> StoredLink:
@@ -46,7 +47,13 @@ class StoredLink(NamedTuple):
         is_default = fact.observed_by == link["author_name"]
         row = link_row(fact._replace(observed_by="") if is_default else fact)
         contents = (row.content, link_row(fact).content)
-        state = link["ends_at_ms"], link["invalidated_by"], link["is_from_batch"], link["sequence"]
+        state = (
+            link["ends_at_ms"],
+            link["invalidated_by"],
+            link["is_from_batch"],
+            link["sequence"],
+            link["is_from_source"],
+        )
         return cls(link["id"], row, contents, fact, *state)
 
 
@@ -119,7 +126,7 @@ class Adoption:
             return
         records = {record.last.record: record for record in self._history.records(source.id)}
         if source.kind.has_links:
-            stored = {link.id: list(link.contents) for link in self._links()}
+            stored = {link.id: list(link.contents) for link in self._written_by(source)}
         else:
             versions = StoredVersions(self._client, self._target, self._marks).all()
             stored = {version.id: possible_contents(version.item) for version in versions}
@@ -148,8 +155,19 @@ class Adoption:
             return None
         return str(memory["id"]) if memory["text"] == REMOVED else None
 
-    def adopt_endings(self, source: Source, name: str) -> None:
-        """After a restore, peers may have returned invalidations that the history lacks."""
+    def _written_by(self, source: Source) -> Iterator[StoredLink]:
+        return (link for link in self._links(import_source=source.id) if link.is_from_source)
+
+    def adopt_later_links(self, source: Source, name: str, rows: Sequence[Row]) -> None:
+        """After a restore or a revert, peers may have returned imports that the history lacks."""
+        claimed = self._claimed(has_links=True)
+        by_content = {row.content: row for row in rows}
+        later = [
+            event_for(Action.STORED, by_content.get(link.contents[-1], link.row), id=link.id)
+            for link in self._written_by(source)
+            if link.id not in claimed
+        ]
+        self._note(source, name, later)
         current = [x for x in self._history.records(source.id) if x.state is State.CURRENT]
         events = [
             record.event(Action.ENDED, link.invalidated_by)
@@ -158,7 +176,7 @@ class Adoption:
         ]
         self._note(source, name, events)
 
-    def adopt_links(self, source: Source, name: str, rows: Sequence[Row], is_checked: bool) -> bool:
+    def adopt_links(self, source: Source, name: str, rows: Sequence[Row]) -> bool:
         """Looks for the links that would be written. Returns whether it found any.
 
         Earlier releases kept no history of links. A file counts as imported by one of them if the
@@ -166,16 +184,21 @@ class Adoption:
         """
         subjects = sorted({_fact(row).subject for row in rows})
         identities = {row.identity for row in rows}
-        listed = self._links(subjects=subjects if len(subjects) <= SUBJECT_COUNT_MAX else [])
+        listed = self._links(
+            subjects=subjects if len(subjects) <= SUBJECT_COUNT_MAX else [], import_source=source.id
+        )
         found = [link for link in listed if link.row.identity in identities] if rows else []
         if not found:
             return False
         claimed = self._claimed(has_links=True)
         unclaimed = [link for link in found if link.id not in claimed]
+        if any(link.is_from_source for link in unclaimed):
+            self.adopt_later_links(source, name, rows)
+            return True
         erased: list[Row] = []
         if source.id in self._history.sources:
             found = [link for link in found if not link.invalidated_by]
-            imported = [] if is_checked else unclaimed
+            imported = []
         else:
             imported = [link for link in unclaimed if link.is_from_batch]
             erased = self._erased_without_history(rows, found) if imported else []

@@ -193,14 +193,13 @@ class Changes:
     def _plan_links(self, change: Change, erased: set[str]) -> None:
         source = change.source
         name = change.document.name
-        is_checked = source.id in self._history.checked
-        if not is_checked:
-            self.adoption.adopt_endings(source, name)
+        if source.id in self._history.sources and source.id not in self._history.checked:
+            self.adoption.adopt_later_links(source, name, change.rows)
         if source.id not in self._history.sources and self._marks.taken:
             erased = erased | {row.identity for row in change.rows if self._is_marked(row)}
         self._plan(change, erased)
         missing = change.new_rows + [row for row, record in change.plan.forgotten if not record]
-        if self.adoption.adopt_links(source, name, missing, is_checked):
+        if self.adoption.adopt_links(source, name, missing):
             self._plan(change, erased)
 
     def _is_marked(self, row: Row) -> bool:

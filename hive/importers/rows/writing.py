@@ -143,7 +143,13 @@ class RowWriter:
             new = [fact for fact in facts if fact not in self.ids]  # another file may have it too
             with self._batch(change, list(map(_storing, some))) as ids:
                 arguments = list(map(links.link_argument, new))
-                done = self._client.call("link_many", links=arguments, once=False, **self._place)
+                done = self._client.call(
+                    "link_many",
+                    links=arguments,
+                    once=False,
+                    import_source=change.source.id,
+                    **self._place,
+                )
                 self.ids.update(zip(new, done["ids"], strict=True))
                 self._report.links += len(new)
                 ids += (self.ids[fact] for fact in facts)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import json
+import zlib
 from typing import Any, Final
 
 import trio
@@ -92,10 +94,18 @@ class Host:
         return [row for row in notes if row["kind"] != "message"]
 
     async def import_notes(self, paragraphs: list[str]) -> None:
-        """`hive import` of the clone's file of notes, which now has these paragraphs."""
+        """`hive import` of the clone's file of notes, which now has these paragraphs.
+
+        Half of the clones keep them as records with ids.
+        """
         home = self._session.world.machines[self.node].home.path
         file = home.with_name(f"{self.node}-{self.project}.md")
-        file.write_text("\n\n".join(paragraphs))
+        if zlib.crc32(file.name.encode()) % 2:
+            file = file.with_suffix(".json")
+            records = [{"id": digest_of(text), "text": text} for text in paragraphs]
+            file.write_text(json.dumps(records))
+        else:
+            file.write_text("\n\n".join(paragraphs))
         names = {file: file.name}
         client = Client(WorldLink(self._session, self.node))
         place: dict[str, Any] = {"namespace": await self.namespace(), "agent": self.agent}
