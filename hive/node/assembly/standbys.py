@@ -10,6 +10,7 @@ from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
 from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.agents.revocations import SharedRevocations
 from hive.node.standbys.agents.tokens import SharedTokens
+from hive.node.standbys.agents.uses import SharedUses
 from hive.node.standbys.channel import Channel
 from hive.node.standbys.kinds.all import SharedKinds
 from hive.node.standbys.members import SharedMembers
@@ -40,6 +41,7 @@ def _share_agents(node: NodeParts) -> None:
     standbys.add(SharedKeyFiles(agents, renewal, node.signers, node.keyring, node.admit))
     standbys.add(SharedAgents(agents, node.agent_directory))
     standbys.add(SharedRecords(agents, node.agent_directory))
+    standbys.add(SharedUses(agents.table))
     node.agent_reports = AgentReports(
         node.facades,
         standbys,
@@ -56,6 +58,7 @@ def _share_agents(node: NodeParts) -> None:
 
     agents.table.on_change = table_changed
     agents.on_new_seed = lambda seed: standbys.changed(SharedSeeds.name, [seed])
+    agents.on_uses_saved = lambda used: standbys.changed(SharedUses.name, used)
 
 
 def build_kinds(node: NodeParts) -> None:

@@ -143,6 +143,9 @@ class AgentTable:
         rows = self.file.query("SELECT at_ms FROM uses WHERE inception = ?", inception)
         return rows[0][0] if rows else 0
 
+    def uses(self) -> list[tuple[Inception, int]]:
+        return self.file.query("SELECT inception, at_ms FROM uses")
+
     async def record_uses(self, uses: Mapping[Inception, int]) -> None:
         await self.file.write(("INSERT OR REPLACE INTO uses VALUES (?, ?)", list(uses.items())))
 

@@ -6,14 +6,13 @@ and pinned in the trust state, and its key is derived. An active agent is renewe
 record's lifetime. An idle one is left to expire, and its next call renews it first.
 
 An agent stays active for 10 minutes after its last call. After a rotation of the issuer's key, the
-idle agents are renewed once, 256 a minute. The last use is stored once a minute, and only on the
-node that served the call.
+idle agents are renewed once, 256 a minute. The last use is stored once a minute.
 """
 
 from __future__ import annotations
 
 from collections import OrderedDict
-from collections.abc import Awaitable, Callable, Container, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Container, Iterable, Iterator, Sequence
 from typing import Final, NamedTuple, TypeAlias, cast
 
 import trio
@@ -131,6 +130,7 @@ class Agents:
         self._unsaved_uses: dict[Inception, int] = {}
         self._adopting = trio.Lock()
         self.on_new_seed: Callable[[bytes], None] = lambda seed: None
+        self.on_uses_saved: Callable[[Iterable[bytes]], None] = lambda agents: None
         self._seed_checked_at = -1
         """The trust state's version at the last `ensure_seed`."""
         self.creating = trio.Lock()
@@ -581,6 +581,7 @@ class Agents:
             uses = {k: ms for k, ms in uses.items() if abs(ms - saved(k)) >= USE_RESOLUTION_MS}
         if uses:
             await self.table.record_uses(uses)
+            self.on_uses_saved(uses)
 
     async def close(self) -> None:
         try:

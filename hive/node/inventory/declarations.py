@@ -364,7 +364,7 @@ INVENTORY: Final = (
         Move.CONVERTED,
         Erasure.NO_TEXT,
         files=("agents.sqlite", "agents.sqlite-*"),
-        kinds=("agents", "agent-records", "agent-keys", "agent-seeds"),
+        kinds=("agents", "agent-records", "agent-keys", "agent-seeds", "agent-uses"),
     ),
     Item(
         "Hashes of bearer tokens, also of revoked ones",

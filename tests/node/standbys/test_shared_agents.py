@@ -18,9 +18,13 @@ from shared_agents_world import (
     write,
 )
 
+from hive.client.signing.key_file import AgentKey
 from hive.errors import StoreError
 from hive.node.standbys import replica
+from simulations.benchmarks.fixtures.softhsm import temporary_token
 from simulations.nodes import operators
+from tests.custody import key_stores
+from tests.ssh_agents import ssh_agent
 
 pytestmark = pytest.mark.integration
 each_custody = pytest.mark.parametrize("custody", ["keyring", "derived"])
@@ -69,6 +73,25 @@ def test_a_key_can_be_rotated_on_either_node_also_while_the_other_is_off(custody
         assert (listed["generation"], listed["key"]) == (5, "keyring")
 
 
+def test_an_agent_that_works_on_the_standby_is_not_listed_as_idle():
+    @with_standby
+    async def scenario(world):
+        await write(world, STANDBY, await issue(world, FIRST, "scribe"))
+        await world.advance(61)
+        assert not (await world.call(FIRST, "agents", prefix="scribe", idle_for_s=3_600))["agents"]
+
+
+def test_an_agent_with_its_own_key_is_known_on_the_standby(tmp_path):
+    with AgentKey.create(tmp_path / "scribe.key") as key:
+        public_key = key.public_key
+
+    @with_standby
+    async def scenario(world):
+        await world.call(FIRST, "agent_issue", name="scribe", public_key=public_key)
+        assert (await agents(world, STANDBY))["scribe"]["key"] == "client"
+        assert await works(world, STANDBY, await token_of(world, FIRST, "scribe"))
+
+
 def test_a_revocation_ends_a_token_and_its_tasks_on_the_standby_before_it_returns():
     @with_standby
     async def scenario(world):
@@ -94,6 +117,23 @@ def test_a_returning_or_reverted_standby_never_accepts_a_revoked_token():
             assert not await works(world, STANDBY, token)
             await world.advance(5)
             assert not await works(world, FIRST, token)
+
+
+def test_a_new_standby_knows_a_revoked_agent_before_its_first_link():
+    @with_standby
+    async def scenario(world):
+        tokens = [await issue(world, FIRST, name) for name in ("scribe", "clerk")]
+        await world.call(FIRST, "revoke", name="scribe")
+        machine = world.add("acme-4")
+        start = machine.start
+
+        async def start_alone():
+            world.partition(machine.name)
+            await start()
+
+        machine.start = start_alone
+        await operators.enrol_standby(world.machines[FIRST], machine)
+        assert [await works(world, machine.name, token) for token in tokens] == [False, True]
 
 
 def test_a_revocation_wins_over_a_token_that_arrives_later():
@@ -242,3 +282,36 @@ def test_an_issuer_lists_and_revokes_another_nodes_reader():
             assert [agent for page in pages for agent in page[key]] == whole[key]
         own = (await agents(world, FIRST))["me"]["inception"]
         assert (await world.call(FIRST, "revoke", name="me", dry_run=True))["subject"] == own
+
+
+@pytest.mark.slow
+def test_a_standby_gets_only_the_location_of_a_key_in_a_device(pytestconfig, tmp_path):
+    key_stores.require(pytestconfig, "softhsm2-util")
+
+    async def scenario(world):
+        await world.call(FIRST, "agent_issue", name="scribe", custody=uri)
+        token = await token_of(world, FIRST, "scribe")
+        await write(world, STANDBY, token)
+        assert [key.uri for key in world.node(STANDBY).keyring.material("agent-scribe")] == [
+            uri,
+            uri,
+        ]
+        await world.call(STANDBY, "rotate", name="scribe")
+        await write(world, FIRST, token)
+
+    with temporary_token(tmp_path) as uri:
+        with_standby(scenario)
+
+
+def test_an_agent_in_ssh_agent_writes_on_a_standby_that_has_its_key(monkeypatch, tmp_path_factory):
+    async def scenario(world):
+        await world.call(FIRST, "agent_issue", name="scribe", ssh_keys=["a", "b"])
+        token = await token_of(world, FIRST, "scribe")
+        await write(world, STANDBY, token)
+        await world.call(STANDBY, "rotate", name="scribe", ssh_key="c")
+        await write(world, FIRST, token)
+
+    seeds = {name: name.encode() * 32 for name in "abc"}
+    with ssh_agent(tmp_path_factory.mktemp("ssh"), seeds) as socket:
+        monkeypatch.setenv("SSH_AUTH_SOCK", str(socket))
+        with_standby(scenario)
