@@ -31,6 +31,8 @@ OPEN_COUNT_MAX: Final = 64
 LINK_WAIT_US: Final = 7 * SECOND_US
 """How long a contact may take to open a missing link. It may first wait for this node to dial."""
 ANSWER_WAIT_US: Final = 60 * SECOND_US
+LINGER_US: Final = 2 * SECOND_US
+"""How long a link stays pinned after an answer, so that a series of requests pins it only once."""
 
 
 @record("link-request", 1, bytes_max=REQUEST_BYTES_MAX + 64)
@@ -96,6 +98,7 @@ class LinkRequests(Component):
         self._pins = pins
         self._serve = serve
         self._open: SharedMap[RequestId, _Open] = SharedMap(OPEN_COUNT_MAX, 1)
+        self._lingering_until_us: dict[PeerId, int] = {}
         self._deadline: MonotonicUs | None = None
 
     @property
@@ -121,12 +124,15 @@ class LinkRequests(Component):
         return effects
 
     def disconnected(self, peer: PeerId, now: Now) -> Effects:
+        self._lingering_until_us.pop(peer, None)
         return self._finish([id for id, entry in self._open_at(peer) if entry.is_sent])
 
     def ticked(self, now: Now) -> Effects:
         now_us = now.monotonic_us
         if self._deadline is None or now_us < self._deadline:
             return []
+        lingering = self._lingering_until_us.items()
+        self._lingering_until_us = {peer: end_us for peer, end_us in lingering if end_us > now_us}
         return self._finish([id for id, entry in self._open.items() if entry.until_us <= now_us])
 
     def cost(self, message: Record) -> Cost:
@@ -139,6 +145,7 @@ class LinkRequests(Component):
         assert isinstance(message, LinkAnswer)
         for id, entry in self._open_at(sender):
             if entry.command.request.number == message.number:
+                self._lingering_until_us[sender] = now.monotonic_us + LINGER_US
                 return self._finish([id], message.payload)
         return []
 
@@ -150,6 +157,8 @@ class LinkRequests(Component):
         for request in requests:
             self._open.pop(request)
         left = [entry for _, entry in self._open.items()]
-        self._pins.keep(self, dict.fromkeys(entry.command.peer for entry in left))
-        self._deadline = min((MonotonicUs(entry.until_us) for entry in left), default=None)
+        lingering = self._lingering_until_us
+        self._pins.keep(self, dict.fromkeys((*lingering, *(entry.command.peer for entry in left))))
+        ends_us = *lingering.values(), *(entry.until_us for entry in left)
+        self._deadline = min(map(MonotonicUs, ends_us), default=None)
         return [Reply(request, LinkOutcome(untrusted)) for request in requests]
