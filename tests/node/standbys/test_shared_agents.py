@@ -20,6 +20,7 @@ from shared_agents_world import (
 
 from hive.client.signing.key_file import AgentKey
 from hive.errors import StoreError
+from hive.node.node import running
 from hive.node.standbys import replica
 from simulations.benchmarks.fixtures.softhsm import temporary_token
 from simulations.nodes import operators
@@ -125,14 +126,19 @@ def test_a_new_standby_knows_a_revoked_agent_before_its_first_link():
         tokens = [await issue(world, FIRST, name) for name in ("scribe", "clerk")]
         await world.call(FIRST, "revoke", name="scribe")
         machine = world.add("acme-4")
+        invited = await world.call(FIRST, "invite", name=machine.name, standby=True)
         start = machine.start
 
         async def start_alone():
+            home = machine.home
+            with machine.command():  # as `hive join` does
+                async with running(home, home.settings(), None, is_online=False) as node:
+                    await node.standbys.pull_from(invited["addresses"])
             world.partition(machine.name)
             await start()
 
         machine.start = start_alone
-        await operators.enrol_standby(world.machines[FIRST], machine)
+        await operators.join_node(machine, invited["invite"])
         assert [await works(world, machine.name, token) for token in tokens] == [False, True]
 
 
