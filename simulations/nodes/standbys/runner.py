@@ -163,6 +163,8 @@ class _Runner:
         for kind in (kind for item in INVENTORY for kind in item.kinds):
             rows = [self._rows(node, kind) for node in (survivor, victim)]
             expect("S1", survivor, f"rows of {kind}", *rows)
+        for node in ISSUERS:  # a holder signs receipts only after its next erasure pass
+            await self._session.call(node, "compact")
         before = {name: await topic.listing(victim) for name, topic in self._topics.items()}
         await self._world.crash(victim)
         await self._world.remove(victim)

@@ -10,7 +10,7 @@ from typing import Any, Final
 import trio
 
 from hive.client.client import Client
-from hive.errors import NotFound, NotPermitted, Unauthenticated
+from hive.errors import NotFound, NotPermitted, Refused, Unauthenticated
 from hive.importers.files import read_all
 from hive.importers.marks import Marks, marks_file
 from hive.importers.writing import Importer
@@ -55,7 +55,7 @@ class Topic(ABC):
     async def accepts(self, node: str, token: str) -> bool:
         try:
             await self.call(node, "remember", bearer=token, text="Hello", namespace="acme/probe")
-        except (Unauthenticated, NotPermitted):
+        except (Unauthenticated, NotPermitted, Refused):
             return False
         return True
 
