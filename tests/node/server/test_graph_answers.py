@@ -71,3 +71,14 @@ def test_every_interface_forgets_links_only_when_told_to(served, run):  # noqa: 
         assert "repeat it with" in str(kept["warnings"])
         assert [entry["id"] for entry in forget(True)["targets"]] == ids
         assert not served.operator.kg_links(prefix="home/bad")["links"]
+
+
+def test_a_forget_by_source_takes_only_the_links_of_that_file(run, tmp_path, monkeypatch):  # noqa: F811
+    monkeypatch.chdir(tmp_path)
+    for name in ("good", "bad"):
+        (tmp_path / f"{name}.csv").write_text(f"subject,relation,object\nvalve,made_by,{name}")
+        run(f"kg import {name}.csv -n home/files")
+    (left,) = run("forget --source bad.csv --yes")["left"]
+    (target,) = run("forget --source bad.csv --links --yes")["targets"]
+    assert left["id"] == target["id"]
+    assert [link["object"] for link in run("kg query valve")["links"]] == ["good"]
