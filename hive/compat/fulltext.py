@@ -17,7 +17,8 @@ from numpy.typing import NDArray
 from hive.errors import StoreError
 from hive.memory.queries.ranking import inverse_document_frequency
 from hive.search.index import FullTextConfig
-from hive.search.storage.columns import FORGOTTEN_TERM, Candidates
+from hive.search.storage.columns import Candidates
+from hive.search.storage.contents import FORGOTTEN_TERM
 from hive.search.text.analysis import query_terms, terms  # noqa: F401 (released names)
 from hive.store.errors import fault_of
 

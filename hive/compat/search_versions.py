@@ -33,11 +33,11 @@ def catalogue_versions(self: Catalogue, live: Mask, slot: int) -> list[int]:
     """The live slots connected to this one by updates, oldest first and current last."""
     import numpy as np
 
-    from hive.search.storage.catalogue import _HLC, _ID, _ROLE, _TARGET, NONE
+    from hive.search.storage.catalogue import HLC, ID, NONE, ROLE, TARGET
 
     if keyed := self._keys.versions_at(slot):
         return list(keyed)
-    targets, roles = self._column(_TARGET), self._column(_ROLE)
+    targets, roles = self._column(TARGET), self._column(ROLE)
     is_current: dict[int, bool] = {}
     reached = [slot] if roles[slot] != Role.INVALIDATE else []
     for each in reached:
@@ -48,7 +48,7 @@ def catalogue_versions(self: Catalogue, live: Mask, slot: int) -> list[int]:
             reached += [*newer.tolist(), int(targets[each]) if live[each] else NONE]
     return sorted(
         (each for each in is_current if live[each]),
-        key=lambda each: (is_current[each], *self._table[[_HLC, _ID], each].tolist()),
+        key=lambda each: (is_current[each], *self._table[[HLC, ID], each].tolist()),
     )
 
 

@@ -171,9 +171,10 @@ class NodeConfig:
     """A directory with the optional models, absolute or relative to the home. If empty, they are
     downloaded from the Hugging Face hub on first use."""
     search_memory_mib_max: int = 0
-    """The estimated memory in MiB of the embedded search index. Partners are held back before it is
-    full. If the own organisation alone fills it, searches fail while writes go on. 0 means half of
-    the machine's or container's memory beyond 256 MiB, but at least 32 and at most 4,096."""
+    """The estimated private memory in MiB of the embedded search index; mapped files do not count.
+    Partners are held back before it is full. If the own organisation alone fills it, searches fail
+    while writes go on. 0 means 4,096, but partners are then held back at half of the machine's or
+    container's memory beyond 256 MiB, if that is less (at least 32)."""
     governance_archive: bool = False
     """Keep the whole governance log, and fetch what is missing. Voters and nodes with a
     `postgres_url` always do; the others prune it after `hive upgrade`."""
@@ -374,8 +375,17 @@ class NodeConfig:
 
     @property
     def search_limit_mib(self) -> int:
-        """The limit of the embedded search index that is in force."""
+        """The size of the embedded search index below which partners are held back."""
         return self.search_memory_mib_max or _default_search_limit_mib()
+
+    @property
+    def search_ceiling_mib(self) -> int:
+        """The size at which the index refuses stored rows.
+
+        It does not follow the machine's memory, because a store that could be searched before an
+        upgrade must stay searchable.
+        """
+        return self.search_memory_mib_max or SEARCH_DEFAULT_MIB_MAX
 
 
 @cache

@@ -5,6 +5,7 @@ import shutil
 import pytest
 
 from hive.errors import StoreError
+from hive.node import config
 from hive.node.config import MIB
 from hive.node.monitoring.prometheus import exposition
 from simulations.nodes import operators
@@ -219,3 +220,18 @@ def test_a_search_that_failed_once_is_a_finding(in_world, monkeypatch):
         finding = (await findings(world))["read_failed"]
         assert finding["detail"].startswith("recall: StoreError")
         assert "valve" not in str(finding)
+
+
+def test_a_store_stays_searchable_when_the_default_limit_is_below_its_index(in_world, monkeypatch):
+    """Release 0.7 allowed 4,096 MiB on any machine."""
+
+    @in_world
+    async def _(world):
+        await flood(world, "documents", 1_500)
+        monkeypatch.setattr(config, "_default_search_limit_mib", lambda: 1)
+        await world.stop(ACME)
+        shutil.rmtree(world.machines[ACME].home.recall)
+        await world.settle()
+        assert (await world.call(ACME, "recall", text="pump1", prefix=FLOODED, exact=True))["hits"]
+        assert world.node(ACME).indexer.size_bytes > 1.1 * MIB
+        await use_private_memory(world)

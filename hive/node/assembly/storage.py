@@ -57,6 +57,7 @@ def build_indexer(node: NodeParts) -> None:
         reranker,
         is_local=is_local,
     )
+    node.indexer.log_repair = partial(_index_rebuilt, node)
     node.calls = CallQueue(1 if is_local and not reranker else PARALLEL_CALL_COUNT)
 
 
@@ -143,15 +144,19 @@ def _open_index(node: NodeParts) -> SearchBackend:
     if node.storage.postgres and node.storage.postgres.searches:
         return node.storage.postgres.open_index(*node.storage.embedding.for_index())
     made = node.storage.embedding.for_index()
-    opened = SearchIndex(node.home.recall, *made, node.storage.index_shares)
+    opened = SearchIndex(node.home.recall, *made, node.storage.index_shares, is_lazy=True)
     if not is_made_from(opened, node.store):
-        node.log.write("warning", "projection_rebuilt", reason="it belongs to another store")
+        _index_rebuilt(node, "it belongs to another store")
         opened.close()
         remove_index(node.home.recall)
         opened = SearchIndex(node.home.recall, *made, node.storage.index_shares)
     for notice in opened.notices:
-        node.log.write("warning", "projection_rebuilt", reason=notice)
+        _index_rebuilt(node, notice)
     return opened
+
+
+def _index_rebuilt(node: NodeParts, reason: str) -> None:
+    node.log.write("warning", "projection_rebuilt", reason=reason)
 
 
 def _index_failed(node: NodeParts, reason: str) -> None:

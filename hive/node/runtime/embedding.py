@@ -85,7 +85,11 @@ class Embedding:
             from hive.search.deferred import Deferred
 
             embedder = Deferred(embedder)
-        return embedder, replace(config, memory_mib_max=settings.search_limit_mib)
+        return embedder, replace(
+            config,
+            memory_mib_max=settings.search_ceiling_mib,
+            graph_mib_max=settings.search_limit_mib // 2,
+        )
 
     def _source(self) -> Source:
         settings = self._settings

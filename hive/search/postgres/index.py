@@ -30,17 +30,16 @@ from __future__ import annotations
 
 import struct
 import threading
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from itertools import islice
 from typing import Any, Final
 
 import numpy as np
-from numpy.typing import NDArray
 
 from hive.errors import StoreError
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.queries.ranking import Candidate, RankingConfig
+from hive.memory.queries.ranking import Candidate
 from hive.search.backend import (
     Entry,
     Query,
@@ -54,12 +53,13 @@ from hive.search.embedders.coverage import entry_vectors
 from hive.search.embedders.static import Embedder
 from hive.search.index import SearchIndexConfig, entry_terms, index_version, similarity_min
 from hive.search.postgres.conditions import AMENDS, visible
-from hive.search.postgres.estimate import Estimate, mask_of
 from hive.search.postgres.shortlist import Shortlist, vector_text
 from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_terms
 from hive.search.ranking.question import Matcher, Question, read_question, strong_matcher
-from hive.search.ranking.retrieval import Retrieval, rarity_vector, weighted_vector
-from hive.search.ranking.scoring import Corpus, Part, WordScores
+from hive.search.ranking.retrieval import rank_all
+from hive.search.ranking.scoring import Corpus
+from hive.search.shortlist.estimate import Estimate, mask_of
+from hive.search.shortlist.ranking import rank_shortlist
 from hive.search.storage.catalogue import (
     FOREVER,
     GENERIC_SOURCES,
@@ -69,7 +69,6 @@ from hive.search.storage.catalogue import (
     label_hash,
     labels_of,
 )
-from hive.search.storage.columns import Columns
 from hive.store.postgres.database import Database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
@@ -254,57 +253,22 @@ class PostgresIndex:
         is_exact = query.is_keyword or self._embedder.is_reproducible
         if not shortlist.count or query.count < 1:
             return [], is_exact
-        columns = shortlist.columns(None)
-        corpus = Corpus([Part("", columns, columns.live)], self._config.ranking)
-        words = corpus.score_words(question.words, with_context=not query.is_keyword)
-        vector = None
-        if not query.is_keyword:
-            vector = weighted_vector(corpus, question, words, self._embedder)
-        return self._retrieval(corpus, query, question, words, vector).candidates(), is_exact
+        corpus = Corpus(shortlist.parts(), self._config.ranking)
+        return rank_all(corpus, query, question, self._threshold(question)), is_exact
 
     def _approximate(
         self, shortlist: Shortlist, sketch: Sketch, allowed: Mask, query: Query, question: Question
     ) -> list[Candidate]:
-        ranking, vector = self._config.ranking, question.vector if question.has_vector else None
-        estimate = Estimate(sketch, allowed, query, question, ranking)
-        if vector is not None and estimate.has_context:
-            vector = rarity_vector(question, estimate.weights, self._embedder)
-        if vector is not None and query.is_exact:
-            estimate.compare_exactly(*shortlist.products(vector))
+        estimate = Estimate(sketch, allowed, query, question, self._config.ranking)
+        if estimate.vector is not None and query.is_exact:
+            estimate.compare_exactly(*shortlist.products(estimate.vector))
         else:
-            estimate.compare(vector)
-        rows = _fetch_best(shortlist, estimate, max(2 * query.count, ranking.candidates_count))
-        pairs = shortlist.neighbours(rows)
-        shortlist.include(set(rows).union(*pairs))
-        if not shortlist.count or query.count < 1:
-            return []
+            estimate.compare()
+        rows = _fetch_best(shortlist, estimate, estimate.depth)
+        return rank_shortlist(estimate, rows, shortlist, self._threshold(question))
 
-        def retrieve() -> tuple[list[Candidate], Retrieval]:
-            corpus = _Shortlisted(shortlist.columns(pairs), ranking, estimate.is_common)
-            words = corpus.score_words(
-                question.words, with_context=not query.is_keyword, statistics=estimate.statistics
-            )
-            retrieval = self._retrieval(corpus, query, question, words, vector)
-            return retrieval.candidates(), retrieval
-
-        found, retrieval = retrieve()
-        # The second hop and the list of duplicates need rows that the question does not match.
-        count = shortlist.count
-        shortlist.include(estimate.linked(retrieval.followed))
-        return found if shortlist.count == count else retrieve()[0]
-
-    def _retrieval(
-        self,
-        corpus: Corpus,
-        query: Query,
-        question: Question,
-        words: WordScores,
-        vector: NDArray[np.int8] | None,
-    ) -> Retrieval:
-        columns = corpus.parts[0].columns
-        similarities = np.zeros(columns.count, np.int32) if vector is None else columns.dots(vector)
-        threshold = similarity_min(self._embedder, self._config.ranking, question.text)
-        return Retrieval(corpus, query, question, words, similarities, threshold)
+    def _threshold(self, question: Question) -> int:
+        return similarity_min(self._embedder, self._config.ranking, question.text)
 
     def matcher(self, query: str) -> Matcher:
         return strong_matcher(self._embedder, query)
@@ -445,24 +409,6 @@ class PostgresIndex:
             for entry, row, signs in zip(batch, rows, np.packbits(vectors > 0, axis=1), strict=True)
             if entry.attributes.is_indexed and entry.attributes.role != Role.INVALIDATE
         ]
-
-
-class _Shortlisted(Corpus):
-    """Fetched rows. A name that is rare among them may be too common for the second hop."""
-
-    def __init__(
-        self,
-        columns: Columns,
-        config: RankingConfig,
-        is_common: Callable[[list[int], bytes], list[bool]],
-    ) -> None:
-        super().__init__([Part("", columns, columns.live)], config)
-        self._is_common = is_common
-
-    def names(self, position: int) -> list[int]:
-        names = super().names(position)
-        flags = self._is_common(names, self.org_ids[self.orgs[position]])
-        return [name for name, is_common in zip(names, flags, strict=True) if not is_common]
 
 
 def _fetch_best(shortlist: Shortlist, estimate: Estimate, depth: int) -> list[int]:

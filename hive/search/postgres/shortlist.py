@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 
 from hive.search.backend import Role
 from hive.search.postgres.conditions import AMENDS, Condition
+from hive.search.ranking.scoring import Part
 from hive.search.storage.catalogue import NONE, Catalogue, Integers
 from hive.search.storage.columns import Columns
 from hive.store.postgres.schema import Connection
@@ -62,6 +63,7 @@ class Shortlist:
         self._namespaces = frozenset(self._values["namespaces"])
         self._fetched: dict[int, _Fetched] = {}
         self._included: set[int] = set()
+        self._pairs: set[tuple[int, int]] | None = None
 
     def passing(self, count_max: int | None = None) -> Integers:
         """The visible rows, in any order."""
@@ -140,6 +142,14 @@ class Shortlist:
         """Adds those of the rows that are visible to the ones that `columns` returns."""
         wanted = set(rows)
         self._included |= wanted.difference(self.fetch(wanted))
+
+    def include_with_context(self, rows: Sequence[int]) -> None:
+        self._pairs = self.neighbours(rows)
+        self.include(set(rows).union(*self._pairs))
+
+    def parts(self) -> list[Part]:
+        columns = self.columns(self._pairs)
+        return [Part("", columns, columns.live)]
 
     def columns(self, pairs: set[tuple[int, int]] | None) -> Columns:
         """The included rows. No `pairs` of neighbours means that no visible row is left out.

@@ -7,26 +7,31 @@ filters. The sketch is never saved: it is read from Postgres, so an erasure has 
 from __future__ import annotations
 
 import threading
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from functools import lru_cache
+from math import pi, sqrt
 from typing import Any, Final, NamedTuple, TypeVar
 
 import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.filters import RecallFilter
-from hive.search.ranking.scoring import TRAILER_TERMS
+from hive.search.ranking.scoring import TRAILER_TERMS, UNIT
 from hive.search.storage.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
-from hive.search.storage.postings import Postings, Segment
+from hive.search.storage.postings import (
+    NO_POSTING,
+    Posting,
+    Postings,
+    SealedPostings,
+    joined_postings,
+)
+from hive.search.storage.signs import hamming_distances, sign_words, signs_of
+from hive.search.text.dates import Period
 
 SEGMENT_TERMS: Final = 1 << 20
 """So many terms are sealed into one segment of postings, after which only the postings are kept."""
 
 Name = TypeVar("Name", str, bytes)
-Posting = tuple[Integers, NDArray[np.uint8]]
-"""The ascending slots that contain a term, and how often each does."""
-_Piece = tuple[int, NDArray[np.integer], NDArray[np.uint8]]
-_NO_POSTING: Final[Posting] = np.zeros(0, dtype=np.int64), np.zeros(0, dtype=np.uint8)
 
 
 class SketchRow(NamedTuple):
@@ -43,25 +48,6 @@ class SketchRow(NamedTuple):
     terms: bytes
 
 
-class _Sealed:
-    """A finished segment. Slots are relative to its first, so they usually fit in 16 bits."""
-
-    def __init__(self, first_slot: int, terms: NDArray[np.uint32], lengths: Integers) -> None:
-        built = Segment(0, terms, lengths)
-        self.first_slot, self._terms = first_slot, built.terms
-        self._starts = built.starts.astype(np.min_scalar_type(len(terms)))
-        self._slots = built.slots.astype(np.min_scalar_type(len(lengths)))
-        self._frequencies = built.frequencies
-
-    def lookup(self, wanted: NDArray[np.uint32]) -> Iterator[_Piece]:
-        """As `Postings.lookup`."""
-        starts = self._starts.take(self._terms.searchsorted(wanted)).tolist()
-        stops = self._starts.take(self._terms.searchsorted(wanted, "right")).tolist()
-        for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
-            if start < stop:
-                yield number, self._slots[start:stop], self._frequencies[start:stop]
-
-
 def label_terms(labels: Iterable[int]) -> list[int]:
     """Label hashes as terms. Two labels can collide, so Postgres checks the filter again."""
     return [label & 0xFFFFFFFF for label in labels]
@@ -73,15 +59,8 @@ def author_label(author: bytes) -> int:
     return label_hash("author", author.hex())
 
 
-def sign_words(packed: NDArray[np.uint8]) -> NDArray[np.uint64]:
-    """Rows of packed bits as 64-bit words, with one column for each row."""
-    padded = np.zeros((len(packed), -(-packed.shape[1] // 8) * 8), dtype=np.uint8)
-    padded[:, : packed.shape[1]] = packed
-    return padded.view(np.uint64).T
-
-
 class Sketch:
-    """Columns by slot, mostly in row order. Thread-safe for one writer and many readers."""
+    """A `RowSketch`, mostly in row order. Thread-safe for one writer and many readers."""
 
     def __init__(self, dimensions: int) -> None:
         self.last_row = 0
@@ -105,7 +84,8 @@ class Sketch:
         self._namespace_numbers: dict[str, int] = {}
         self._namespace_names: list[str] = []
         self._last_in_source: tuple[int | None, int] = None, 0
-        self._sealed: list[_Sealed] = []
+        self._sealed: list[tuple[int, SealedPostings]] = []
+        """Each finished segment of postings with its first slot."""
         self._sealed_count = 0
         self._recent = Postings()
         self._recent_terms = np.zeros(0, dtype=np.uint32)
@@ -131,7 +111,7 @@ class Sketch:
         """Replaces the sign bits of a row, if it was added and not forgotten."""
         with self._lock:
             slots = self.slots_of([row_id])
-            self.signs[:, slots[self.live[slots]]] = sign_words(np.packbits(vector > 0)[None])
+            self.signs[:, slots[self.live[slots]]] = signs_of(vector[None])
 
     def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
         """The slots of those rows that were added."""
@@ -189,20 +169,56 @@ class Sketch:
     def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""
         wanted = np.array(terms, dtype=np.uint32)
-        pieces: dict[int, list[_Piece]] = {}
         with self._lock:
             self._recent.update(self._recent_terms, self._recent_ends)
-            lookups = [(each.first_slot, each.lookup(wanted)) for each in self._sealed]
-            for offset, hits in (*lookups, (self._sealed_count, self._recent.lookup(wanted))):
-                for number, some, counts in hits:
-                    pieces.setdefault(number, []).append((offset, some, counts))
-        found = [_NO_POSTING] * len(terms)
-        for number, own in pieces.items():
-            offsets, parts, frequencies = zip(*own, strict=True)
-            slots = np.repeat(np.array(offsets, dtype=np.int64), list(map(len, parts)))
-            slots += np.concatenate(parts)
+            lookups = [(first, list(sealed.lookup(wanted))) for first, sealed in self._sealed]
+            lookups.append((self._sealed_count, list(self._recent.lookup(wanted))))
+        found = [NO_POSTING] * len(terms)
+        for number, (slots, frequencies) in joined_postings(lookups).items():
             end = slots.searchsorted(count)
-            found[number] = slots[:end], np.concatenate(frequencies)[:end]
+            found[number] = slots[:end], frequencies[:end]
+        return found
+
+    def rows_at(self, slots: Integers) -> Integers:
+        return self.rows.take(slots)
+
+    def total_length(self, allowed: Mask) -> int:
+        lengths = self.lengths[: len(allowed)]
+        return int((lengths if allowed.all() else lengths * allowed).sum())
+
+    def has_neighbours(self, allowed: Mask) -> bool:
+        return bool((self.has_neighbour[: len(allowed)] & allowed).any())
+
+    def previous(self, slots: Integers) -> Integers:
+        return slots - self.has_neighbour.take(slots)
+
+    def next(self, slots: Integers, count: int) -> Integers:
+        later = np.minimum(slots + 1, count - 1)
+        return np.where(self.has_neighbour.take(later), later, slots)
+
+    def dated(self, periods: Sequence[Period], count: int) -> Mask:
+        created = self.created[:count]
+        found = np.zeros(count, dtype=np.bool_)
+        for _, since_ms, until_ms in periods:
+            found |= (since_ms <= created) & (created <= until_ms)
+        return found
+
+    def without_vectors(self, count: int) -> Integers:
+        return np.flatnonzero(self.signs[0, :count] == 0)
+
+    def distances(
+        self, vector: NDArray[np.int8], count: int, slots: Integers | None
+    ) -> NDArray[np.uint16]:
+        signs = self.signs[:, :count] if slots is None else self.signs.take(slots, axis=1)
+        return hamming_distances(signs, signs_of(vector[None]))
+
+    def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
+        """The product of the rows' signs with the whole vector."""
+        packed = np.ascontiguousarray(self.signs.take(slots, axis=1).T).view(np.uint8)
+        bits = np.unpackbits(packed, axis=1, count=len(vector)).astype(np.float32)
+        found: NDArray[np.float32] = 2 * (bits @ vector.astype(np.float32)) - int(vector.sum())
+        # The mean magnitude of a normally distributed component of an embedding.
+        found *= sqrt(2 / pi * UNIT / len(vector))
         return found
 
     def _append(self, rows: Sequence[tuple[Any, ...]]) -> None:
@@ -250,7 +266,8 @@ class Sketch:
         terms = np.concatenate((self._recent_terms, np.frombuffer(b"".join(rows), "<u4")))
         ends = np.concatenate((self._recent_ends, ends))
         if len(terms) >= SEGMENT_TERMS:
-            self._sealed.append(_Sealed(self._sealed_count, terms, np.diff(ends, prepend=0)))
+            sealed = SealedPostings.of(terms, np.diff(ends, prepend=0))
+            self._sealed.append((self._sealed_count, sealed))
             self._sealed_count += len(ends)
             self._recent, terms, ends = Postings(), terms[:0].copy(), ends[:0].copy()
         self._recent_terms, self._recent_ends = terms, ends

@@ -89,12 +89,11 @@ class _Builder:
         return ranked, rivals
 
     def _find(self, orgs: Iterable[bytes]) -> list[Candidate]:
-        filter = self._query.filter
+        query = replace(self._query, count=self._sought_count, is_pooled=True)
+        filter = query.filter
         if (wanted := tuple(sorted(orgs))) != filter.orgs:
-            filter = replace(filter, orgs=wanted)
-        found, is_exact = self._ask(
-            replace(self._query, count=self._sought_count, filter=filter, is_pooled=True)
-        )
+            query = replace(query, filter=replace(filter, orgs=wanted), is_narrowed=not filter.orgs)
+        found, is_exact = self._ask(query)
         self._is_exact &= is_exact
         return found
 

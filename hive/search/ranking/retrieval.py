@@ -50,6 +50,19 @@ FRONT_COUNT: Final = 24
 """At least this many rows reach the score from which the best are sought first."""
 
 
+def rank_all(
+    corpus: Corpus, query: Query, question: Question, similarity_min: int
+) -> list[Candidate]:
+    """The candidates, from an exact score for every row."""
+    words = corpus.score_words(question.words, with_context=not query.is_keyword)
+    if question.has_vector:
+        vector = weighted_vector(corpus, question, words, question.embedder)
+        similarities = corpus.similarities(vector)
+    else:
+        similarities = np.zeros(len(corpus.visible), dtype=np.int32)
+    return Retrieval(corpus, query, question, words, similarities, similarity_min).candidates()
+
+
 def weighted_vector(
     corpus: Corpus, question: Question, words: WordScores, embedder: Embedder
 ) -> NDArray[np.int8]:

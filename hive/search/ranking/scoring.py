@@ -25,8 +25,9 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.ranking.folding import fingerprint
+from hive.search.segments.columns import AnyColumns, SegmentedColumns
 from hive.search.storage.catalogue import Integers, Mask
-from hive.search.storage.columns import Columns, Scalar, inner_products
+from hive.search.storage.contents import Contents, Scalar, inner_products
 from hive.search.storage.layout import Layout
 from hive.search.storage.postings import Postings, run_bounds
 from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
@@ -89,7 +90,7 @@ class Part:
     """One namespace and its visible slots."""
 
     namespace: str
-    columns: Columns
+    columns: AnyColumns
     visible: Mask
     filter: RecallFilter = NO_FILTER
     layout: Layout | None = None
@@ -136,7 +137,7 @@ class Corpus:
         self._layouts = layouts
         self.visible: Mask = _joined([layout.visible for layout in layouts])
         self._config = config
-        self._indexes = _indexes(parts, self.offsets)
+        self._indexes = inverted_indexes(parts, self.offsets)
         self._size = len(self.visible)
         self._count = sum(layout.count for layout in layouts)
         self.is_all_visible = self._count == self._size
@@ -204,7 +205,8 @@ class Corpus:
     def similarities(self, vector: NDArray[np.int8]) -> NDArray[np.int32]:
         """The inner product with every visible row."""
         if self._size < POOLED_ROWS_MAX * len(self.parts):
-            vectors = np.concatenate([part.columns.vectors for part in self.parts])
+            blocks = (block for part in self.parts for block in part.columns.blocks)
+            vectors = np.concatenate([block.vectors for block in blocks])
             return inner_products(vectors, vector)
         return _joined(
             [
@@ -243,7 +245,7 @@ class Corpus:
             rows = list(map(self.locate, positions))
             ids = [part.columns.delta_id(slot) for part, slot in rows]
             words = [part.columns.word_terms(slot) for part, slot in rows]
-            vectors = np.array([part.columns.vectors[slot] for part, slot in rows])
+            vectors = np.array([part.columns.vector(slot) for part, slot in rows])
         if vector is None or not positions:
             return ids, words, [0] * len(positions)
         return ids, words, inner_products(vectors, vector).tolist()
@@ -251,15 +253,14 @@ class Corpus:
     def vector(self, position: int) -> NDArray[np.int8]:
         """The vector of a row."""
         part, slot = self.locate(position)
-        vector: NDArray[np.int8] = part.columns.vectors[slot]
-        return vector
+        return part.columns.vector(slot)
 
     def without_vectors(self, positions: Integers) -> Integers:
         """Those of the ascending positions whose vector is zero."""
         groups = np.split(positions, positions.searchsorted(self.offsets[1:-1]))
         return np.concatenate(
             [
-                group[~part.columns.vectors[group - offset].any(axis=1)]
+                group[~part.columns.vectors_at(group - offset).any(axis=1)]
                 for part, offset, group in zip(self.parts, self.offsets, groups, strict=False)
             ]
         )
@@ -270,7 +271,7 @@ class Corpus:
             return {}
         distinct = list(dict.fromkeys(terms))
         wanted = np.array(distinct, dtype=np.uint32)
-        pieces: dict[int, list[NDArray[np.int32]]] = {}
+        pieces: dict[int, list[NDArray[np.integer]]] = {}
         shortest = count_min if len(self._indexes) == 1 else 1
         for index, offset in self._indexes:
             for number, slots, _ in index.lookup(wanted, shortest):
@@ -424,7 +425,7 @@ class Corpus:
         groups = np.split(positions, positions.searchsorted(self.offsets[1:-1]))
         return np.concatenate(
             [
-                group[part.columns.ids[group - offset].argsort()[:count]]
+                group[part.columns.ids_at(group - offset).view("S32").argsort()[:count]]
                 for part, offset, group in zip(self.parts, self.offsets, groups, strict=False)
             ]
         )
@@ -526,20 +527,23 @@ def _saturated(
     return shifted.astype(np.int64)
 
 
-def _indexes(parts: Sequence[Part], offsets: Sequence[int]) -> list[tuple[Postings, int]]:
+def inverted_indexes(
+    parts: Sequence[Part], offsets: Sequence[int]
+) -> list[tuple[Postings | SegmentedColumns, int]]:
     """The inverted indexes, each with its first position. A run of small namespaces shares one."""
-    found: list[tuple[Postings, int]] = []
+    found: list[tuple[Postings | SegmentedColumns, int]] = []
     placed = zip((part.columns for part in parts), offsets, strict=False)
     for is_small, group in groupby(placed, lambda pair: pair[0].term_count <= POOLED_TERMS_MAX):
         run = list(group)
         if is_small and len(run) >= POOLED_COUNT_MIN:
-            found.append((_pooled([columns for columns, _ in run]), run[0][1]))
+            blocks = [block for columns, _ in run for block in columns.blocks]
+            found.append((_pooled(blocks), run[0][1]))
         else:
             found += [(columns.postings, offset) for columns, offset in run]
     return found
 
 
-def _pooled(namespaces: Sequence[Columns]) -> Postings:
+def _pooled(namespaces: Sequence[Contents]) -> Postings:
     """One inverted index over consecutive namespaces."""
     terms = [columns.terms for columns in namespaces]
     ends = [columns.ends for columns in namespaces]

@@ -14,7 +14,7 @@ import hashlib
 import json
 from array import array
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain
 from typing import Final, TypeAlias
@@ -23,7 +23,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.filters import RecallFilter
-from hive.search.backend import Attributes, Role, split_source
+from hive.memory.queries.where import Clause
+from hive.search.backend import Attributes, Role, key_order, split_source
+from hive.search.storage.dictionary import Prefix, label_value
 from hive.search.storage.fields import FieldColumns, KeyTable
 
 Mask: TypeAlias = NDArray[np.bool_]
@@ -40,15 +42,18 @@ GENERIC_SOURCES: Final = frozenset(
 UNINDEXED: Final = "unindexed"
 INSERT_COUNT_MAX: Final = 32
 """For up to so many rows, finding the place of each is faster than going through all rows."""
-SORTED_PER_INSERT: Final = 256
-"""Finding the place of one row takes as long as sorting this many."""
+SORTED_PER_INSERT: Final = 16
+"""In a batch, finding the place of one row takes as long as sorting this many."""
+SPARSE_DIVISOR: Final = 12
+"""If at most one row in so many is wanted, picking those is faster than a pass over all rows."""
+ID_PREFIX_BYTES: Final = 7
 
-# Rows of the table. Those from _CREATED on come from the body, and `forget` clears them.
-_AUTHOR, _HLC, _ID, _ROLE, _CREATED, _FROM, _UNTIL, _THREAD, _POSITION, _TARGET = range(10)
-_NEXT: Final = _TARGET + 1
+# Rows of the table. Those from CREATED on come from the body, and `forget` clears them.
+AUTHOR, HLC, ID, ROLE, CREATED, FROM, UNTIL, THREAD, POSITION, TARGET = range(10)
+NEXT: Final = TARGET + 1
 """The slot of the next version with the same key."""
-_FIELD_COUNT: Final = _NEXT + 1
-_READING_ORDER: Final = [_THREAD, _POSITION, _CREATED, _HLC, _ID]
+FIELD_COUNT: Final = NEXT + 1
+_READING_ORDER: Final = [THREAD, POSITION, CREATED, HLC, ID]
 
 
 class Catalogue:
@@ -56,9 +61,9 @@ class Catalogue:
 
     def __init__(self) -> None:
         self._count = 0
-        self._table: Integers = np.zeros((_FIELD_COUNT, 0), dtype=np.int64)
+        self._table: Integers = np.zeros((FIELD_COUNT, 0), dtype=np.int64)
         self._authors: list[tuple[bytes, bytes]] = []
-        """(organisation, agent), indexed by the _AUTHOR column."""
+        """(organisation, agent), indexed by the AUTHOR column."""
         self._author_numbers: dict[tuple[bytes, bytes], int] = {}
         self._labels = array("q")
         self._label_slots = array("q")
@@ -83,35 +88,33 @@ class Catalogue:
         """Memories that have passed their filter, with only what ranking needs. See `times`."""
         made = cls()
         numbers = made._author_numbers
-        made._count, made._table = len(ids), np.full((_FIELD_COUNT, len(ids)), NONE)
-        made._table[_AUTHOR] = [numbers.setdefault((org, b""), len(numbers)) for org in orgs]
-        made._table[_ID] = [int.from_bytes(id[:7]) for id in ids]
-        made._table[_ROLE] = Role.MEMORY
-        made._table[[_HLC, _CREATED, _FROM, _UNTIL]] = stamps, *times
-        made._table[[_THREAD, _POSITION]] = threads, positions
+        made._count, made._table = len(ids), np.full((FIELD_COUNT, len(ids)), NONE)
+        made._table[AUTHOR] = [numbers.setdefault((org, b""), len(numbers)) for org in orgs]
+        made._table[ID] = [int.from_bytes(id[:ID_PREFIX_BYTES]) for id in ids]
+        made._table[ROLE] = Role.MEMORY
+        made._table[[HLC, CREATED, FROM, UNTIL]] = stamps, *times
+        made._table[[THREAD, POSITION]] = threads, positions
         made._authors = list(numbers)
         return made
 
     @property
     def stamps(self) -> Integers:
         """The hybrid logical clock value of each slot."""
-        return self._column(_HLC)
+        return self._column(HLC)
 
     def append(self, delta_id: bytes, row: Attributes, target_slot: int | None) -> None:
         """Adds the next slot. `target_slot` is that of `row.target`, if it has arrived."""
         slot = self._count
         if slot == self._table.shape[1]:
-            room = np.zeros((_FIELD_COUNT, 4 + slot // 4), dtype=np.int64)
-            self._table = np.concatenate((self._table, room), axis=1)
-        author = self._author_numbers.setdefault((row.org, row.author), len(self._authors))
-        if author == len(self._authors):
-            self._authors.append((row.org, row.author))
+            larger = np.zeros((FIELD_COUNT, slot + 4 + slot // 4), dtype=np.int64)
+            larger[:, :slot] = self._table
+            self._table = larger
         name, position = split_source(row.source)
         is_threaded = position is not None or name.lower() not in GENERIC_SOURCES
         self._table[:, slot] = (
-            author,
+            self._author_number(row.org, row.author),
             min(row.hlc, FOREVER),
-            int.from_bytes(delta_id[:7]),
+            int.from_bytes(delta_id[:ID_PREFIX_BYTES]),
             row.role,
             min(row.created_at_ms or row.hlc >> 16, FOREVER),
             min(row.valid_from_ms or -FOREVER, FOREVER),
@@ -123,17 +126,9 @@ class Catalogue:
             NONE,
         )
         self._count += 1
-        self._fields.append(slot, row.fields)
-        if row.key is not None and row.org:
-            self._keys.add(slot, row.org, row.key, self._write_order)
-            self._relink(self._keys.versions_at(slot), slot, is_added=True)
-        labels = labels_of(row)
-        self._labels.extend(labels)
-        self._label_slots.extend([slot] * len(labels))
+        self._index(slot, row)
         for origin in row.origins:
-            if revisions := self._revisions.get(origin):
-                known = self._revisions.get(delta_id, ())
-                self._revisions[delta_id] = sorted({*known, *revisions})
+            self._inherit_revisions(origin, delta_id)
         for revision in self._revisions.get(delta_id, ()):
             self._link(revision, slot)
         if row.target:
@@ -143,35 +138,25 @@ class Catalogue:
 
     def forget(self, slot: int) -> None:
         """Clears everything that came from the row's body."""
-        if self._table[_THREAD, slot] != NONE:
+        if self._table[THREAD, slot] != NONE:
             self._has_gaps = True
-        if versions := self._keys.versions_at(slot):
-            self._relink(versions, slot, is_added=False)
-        self._keys.forget(slot)
-        self._fields.forget(slot)
-        self._table[_CREATED:, slot] = NONE
-        first, end = (bisect_left(self._label_slots, each) for each in (slot, slot + 1))
-        self._labels[first:end] = array("q", [0] * (end - first))
+        self._unindex(slot)
+        self._table[CREATED:, slot] = NONE
 
     def matching(self, live: Mask, filter: RecallFilter) -> Mask:
         """The live memories that pass the filter."""
-        if filter.as_of_ms is not None:
-            live = live & (self.stamps >> 16 <= filter.as_of_ms)
-        found: Mask = live & (self._column(_ROLE) != Role.INVALIDATE.value)
+        live = self.written_by(filter.as_of_ms, live)
+        found = live.copy()
+        found[self._with_role(Role.INVALIDATE)] = False
         if self._revisions and not filter.include_superseded:
             found[self._targets(live, Role.SUPERSEDE)] = False
             found[self._targets(live, Role.REMOVE)] = False
-            found &= self._column(_ROLE) != Role.REMOVE.value
+            found[self._with_role(Role.REMOVE)] = False
         if not filter.include_superseded:
-            replaced = np.flatnonzero(self._column(_NEXT) != NONE)
-            found[replaced[live[self._column(_NEXT)[replaced]]]] = False
+            replaced = self._with_next_version()
+            found[replaced[live[self._column(NEXT)[replaced]]]] = False
         if filter.orgs or filter.authors:
-            allowed = [
-                (not filter.orgs or org in filter.orgs)
-                and (not filter.authors or author in filter.authors)
-                for org, author in self._authors
-            ]
-            found &= np.array(allowed, dtype=np.bool_)[self._column(_AUTHOR)]
+            found &= self._authored(filter.orgs, filter.authors)
         for tag in filter.tags:
             found &= self._labelled("tag", [tag])
         if filter.kinds:
@@ -180,29 +165,70 @@ class Catalogue:
             found &= ~self._labelled("kind", [filter.without_kind])
         if filter.source:
             found &= self._labelled("source", [filter.source])
-        for condition in filter.where:
-            found &= self._fields.matching(condition, self._count)
+        for clause in filter.where:
+            found &= self._passing(clause)
         if filter.key_prefix:
-            has_prefix = np.zeros(self._count, dtype=np.bool_)
-            has_prefix[self._keys.starting_with(filter.key_prefix)] = True
-            found &= has_prefix
-        if filter.since_ms is not None:
-            found &= self._column(_CREATED) >= filter.since_ms
-        if filter.until_ms is not None:
-            found &= self._column(_CREATED) <= filter.until_ms
-        if filter.valid_at_ms is not None:
-            has_ended = self._column(_UNTIL) <= filter.valid_at_ms
-            found &= (self._column(_FROM) <= filter.valid_at_ms) & ~has_ended
-            found[self._targets(live & has_ended, Role.INVALIDATE)] = False
+            found &= self._with_key_prefix(filter.key_prefix)
+        if (filter.since_ms, filter.until_ms, filter.valid_at_ms) != (None, None, None):
+            self._filter_by_time(found, live, filter)
         return found
 
-    def times(self, known: Mask) -> Integers:
-        """Rows: creation, start and end of validity. Invalidations among `known` shorten it."""
-        times = self._table[_CREATED : _UNTIL + 1, : self._count]
+    def _filter_by_time(self, found: Mask, live: Mask, filter: RecallFilter) -> None:
+        is_sparse = SPARSE_DIVISOR * np.count_nonzero(found) <= self._count
+        among = np.flatnonzero(found) if is_sparse else slice(self._count)
+        created, begun, ended = self._table[CREATED : UNTIL + 1, among]
+        if filter.since_ms is not None:
+            found[among] &= created >= filter.since_ms
+        if filter.until_ms is not None:
+            found[among] &= created <= filter.until_ms
+        if filter.valid_at_ms is not None:
+            found[among] &= (begun <= filter.valid_at_ms) & (ended > filter.valid_at_ms)
+            endings = self._revising(live, Role.INVALIDATE)
+            endings = endings[self._column(UNTIL)[endings] <= filter.valid_at_ms]
+            found[self._column(TARGET)[endings]] = False
+
+    def written_by(self, as_of_ms: int | None, among: Mask) -> Mask:
+        """Those of the rows whose timestamp is not after this time."""
+        return among if as_of_ms is None else among & (self.stamps < (as_of_ms + 1) << 16)
+
+    def times(self, known: Mask, slots: Integers | None = None) -> Integers:
+        """Rows: creation, start and end of validity, of all slots or of these ascending ones.
+
+        Invalidations among `known` shorten the validity.
+        """
+        times = self._table[CREATED : UNTIL + 1, slice(self._count) if slots is None else slots]
         if self._revisions and len(endings := self._revising(known, Role.INVALIDATE)):
+            places = self._column(TARGET)[endings]
+            if slots is not None:
+                is_wanted = np.isin(places, slots)
+                endings = endings[is_wanted]
+                places = slots.searchsorted(places[is_wanted])
             times = times.copy()
-            np.minimum.at(times[2], self._column(_TARGET)[endings], times[2][endings])
+            np.minimum.at(times[2], places, self._column(UNTIL)[endings])
         return times
+
+    @property
+    def created(self) -> Integers:
+        return self._column(CREATED)
+
+    def thread_of(self, slot: int) -> int:
+        """The hash of the row's author and source, or `NONE` if it can have no neighbours."""
+        return self._table.item(THREAD, slot)
+
+    def with_id_prefixes(self, ids: Collection[bytes]) -> Integers:
+        """The ascending slots whose ids start like one of these."""
+        return np.flatnonzero(np.isin(self._column(ID), id_prefixes(ids), kind="sort"))
+
+    def excerpt(self, slots: Integers, times: Integers, *, with_sources: bool) -> Catalogue:
+        """What `of` gives for some of these rows."""
+        made = Catalogue()
+        made._count = len(slots)
+        made._table = self._table.take(slots, axis=1)
+        made._table[ROLE] = Role.MEMORY
+        made._table[CREATED : UNTIL + 1] = times
+        made._table[TARGET if with_sources else THREAD :] = NONE
+        made._authors = self._authors
+        return made
 
     def key_prefixes(self, visible: Mask, delimiter: str, after: str) -> Iterator[str]:
         """See `SearchBackend.key_prefixes`."""
@@ -224,22 +250,31 @@ class Catalogue:
             sizes[slot] += size
         return sizes
 
+    @property
+    def has_several_orgs(self) -> bool:
+        return any(org != self._authors[0][0] for org, _ in self._authors)
+
     def org_numbers(self, numbers: dict[bytes, int]) -> NDArray[np.int32]:
         """Each slot's organisation as its value in `numbers`, to which new ones are added."""
         by_author = [numbers.setdefault(org, len(numbers)) for org, _ in self._authors]
         if len(set(by_author)) == 1:
             return np.full(self._count, by_author[0], dtype=np.int32)
-        return np.array(by_author, dtype=np.int32)[self._column(_AUTHOR)]
+        return np.array(by_author, dtype=np.int32)[self._column(AUTHOR)]
 
-    def reading_order(self, around: Integers | None = None) -> Integers:
-        """The slots that have a source, sorted. Sources with no slot in `around` may be omitted."""
+    def reading_order(
+        self, around: Integers | None = None, threads: Iterable[int] = ()
+    ) -> Integers:
+        """The slots that have a source, sorted.
+
+        Sources that have no slot in `around` and are not in `threads` may be omitted.
+        """
         self._update_order()
         order = self._order
         if around is None or len(around) > INSERT_COUNT_MAX:
             return order
-        thread_of = self._column(_THREAD).item
+        thread_of = self._column(THREAD).item
         spans = [order[:0]]
-        for thread in sorted(set(map(thread_of, around))):
+        for thread in sorted({*map(thread_of, around), *threads}):
             first = bisect_left(order, thread, key=thread_of)
             spans.append(order[first : bisect_right(order, thread, key=thread_of)])
         return np.concatenate(spans)
@@ -248,10 +283,10 @@ class Catalogue:
         """Pairs (earlier, later) of consecutive visible slots with the same author and source."""
         order = self.reading_order() if order is None else order
         order = order[visible.take(order)]
-        threads = self._column(_THREAD).take(order)
+        threads = self._column(THREAD).take(order)
         is_pair = threads[1:] == threads[:-1]
-        timed = (self._column(_POSITION).take(order[:-1]) == NONE).nonzero()[0]
-        gaps = self._column(_CREATED)[order[timed + 1]] - self._column(_CREATED)[order[timed]]
+        timed = (self._column(POSITION).take(order[:-1]) == NONE).nonzero()[0]
+        gaps = self._column(CREATED)[order[timed + 1]] - self._column(CREATED)[order[timed]]
         is_pair[timed] &= np.abs(gaps) <= CONVERSATION_GAP_MS
         return order[:-1][is_pair], order[1:][is_pair]
 
@@ -260,7 +295,7 @@ class Catalogue:
         return [
             each
             for each in self._revisions.get(id, ())
-            if self._table[_ROLE, each] == Role.INVALIDATE and self._table[_TARGET, each] == slot
+            if self._table[ROLE, each] == Role.INVALIDATE and self._table[TARGET, each] == slot
         ]
 
     def compacted(self, kept: Mask) -> Catalogue:
@@ -268,8 +303,8 @@ class Catalogue:
         moved = np.append(np.where(kept, np.cumsum(kept) - 1, NONE), NONE)  # NONE maps to NONE
         made = Catalogue()
         made._table = np.ascontiguousarray(self._table[:, : self._count][:, kept])
-        made._table[_TARGET] = moved[made._table[_TARGET]]
-        made._table[_NEXT] = moved[made._table[_NEXT]]
+        made._table[TARGET] = moved[made._table[TARGET]]
+        made._table[NEXT] = moved[made._table[NEXT]]
         made._fields = self._fields.compacted(moved.tolist())
         made._keys = self._keys.compacted(moved.tolist())
         made._count = made._table.shape[1]
@@ -279,6 +314,23 @@ class Catalogue:
         made._label_slots.frombytes(slots[slots != NONE].tobytes())
         made._revisions = {id: moved[each].tolist() for id, each in self._revisions_in(kept)}
         return made
+
+    def lookup_values(self, first: int, end: int) -> Iterator[tuple[bytes, int]]:
+        """What a segment's dictionary needs for a range of slots: each value with its slot."""
+        for at in range(bisect_left(self._label_slots, first), bisect_left(self._label_slots, end)):
+            yield label_value(self._labels[at]), self._label_slots[at]
+        for slot, field in self._fields.between(first, end):
+            yield Prefix.FIELD + field, slot
+        for slot, author in enumerate(self._table[AUTHOR, first:end].tolist(), first):
+            yield Prefix.AUTHOR + self._authors[author][1], slot
+            if (key := self._keys.key_at(slot)) is not None:
+                yield Prefix.KEY + key_order(key), slot
+        for target, slots in self._revisions.items():
+            yield from ((Prefix.TARGET + target, slot) for slot in slots if first <= slot < end)
+
+    def fixed_columns(self, first: int, end: int) -> Integers:
+        """The columns for a range of slots, without those that refer to other rows or authors."""
+        return self._table[HLC:TARGET, first:end]
 
     def to_bytes(self, live: Mask) -> bytes:
         """The snapshot that `from_bytes` reads."""
@@ -297,9 +349,9 @@ class Catalogue:
         made._fields = FieldColumns.from_bytes(bytes(content[end : end + fields_size]))
         made._keys, end = KeyTable.from_plain(keys), end + fields_size
         table, labels = np.split(
-            np.frombuffer(content[end:], np.int64), [_FIELD_COUNT * made._count]
+            np.frombuffer(content[end:], np.int64), [FIELD_COUNT * made._count]
         )
-        made._table = table.reshape(_FIELD_COUNT, -1).copy()
+        made._table = table.reshape(FIELD_COUNT, -1).copy()
         made._labels, made._label_slots = (array("q", x.tobytes()) for x in np.split(labels, 2))
         made._authors = [(bytes.fromhex(org), bytes.fromhex(author)) for org, author in authors]
         made._author_numbers = {each: number for number, each in enumerate(made._authors)}
@@ -310,29 +362,29 @@ class Catalogue:
         return self._table[field, : self._count]
 
     def _write_order(self, slot: int) -> tuple[int, int]:
-        return int(self._table[_HLC, slot]), int(self._table[_ID, slot])
+        return int(self._table[HLC, slot]), int(self._table[ID, slot])
 
     def _relink(self, versions: Sequence[int], slot: int, *, is_added: bool) -> None:
-        """Updates `_NEXT` for a slot that has joined a key's versions or is about to leave them."""
+        """Updates `NEXT` for a slot that has joined a key's versions or is about to leave them."""
         at = len(versions) - 1 if versions[-1] == slot else versions.index(slot)
         following = versions[at + 1] if at + 1 < len(versions) else NONE
-        self._table[_NEXT, slot] = following
+        self._table[NEXT, slot] = following
         if at:
-            self._table[_NEXT, versions[at - 1]] = slot if is_added else following
+            self._table[NEXT, versions[at - 1]] = slot if is_added else following
 
     def _link(self, revision: int, target: int) -> None:
         """Records the edge if one organisation wrote both rows (`hive.memory.deltas.authority`)."""
-        one, other = (self._authors[self._table[_AUTHOR, slot]] for slot in (revision, target))
+        one, other = (self._authors[self._table[AUTHOR, slot]] for slot in (revision, target))
         has_authority = one[0] == other[0] != b""
-        if has_authority and self._table[_ROLE, target] != Role.INVALIDATE:
-            self._table[_TARGET, revision] = target
+        if has_authority and self._table[ROLE, target] != Role.INVALIDATE:
+            self._table[TARGET, revision] = target
 
     def _targets(self, among: Mask, role: Role) -> Integers:
-        return self._column(_TARGET)[self._revising(among, role)]
+        return self._column(TARGET)[self._revising(among, role)]
 
     def _revising(self, among: Mask, role: Role) -> Integers:
-        slots: Integers = np.flatnonzero(self._column(_ROLE) == role.value)
-        is_linked: Mask = among[slots] & (self._column(_TARGET)[slots] != NONE)
+        slots: Integers = self._with_role(role)
+        is_linked: Mask = among[slots] & (self._column(TARGET)[slots] != NONE)
         return slots[is_linked]
 
     def _revisions_in(self, kept: Mask) -> list[tuple[bytes, list[int]]]:
@@ -341,6 +393,57 @@ class Catalogue:
             for target, slots in self._revisions.items()
             if (left := [slot for slot in slots if kept[slot]])
         ]
+
+    def _inherit_revisions(self, origin: bytes, delta_id: bytes) -> None:
+        if revisions := self._revisions.get(origin):
+            known = self._revisions.get(delta_id, ())
+            self._revisions[delta_id] = sorted({*known, *revisions})
+
+    # Lookups, which `SegmentedCatalogue` replaces.
+
+    def _author_number(self, org: bytes, author: bytes) -> int:
+        number = self._author_numbers.setdefault((org, author), len(self._authors))
+        if number == len(self._authors):
+            self._authors.append((org, author))
+        return number
+
+    def _index(self, slot: int, row: Attributes) -> None:
+        self._fields.append(slot, row.fields)
+        if row.key is not None and row.org:
+            self._keys.add(slot, row.org, row.key, self._write_order)
+            self._relink(self._keys.versions_at(slot), slot, is_added=True)
+        labels = labels_of(row)
+        self._labels.extend(labels)
+        self._label_slots.extend([slot] * len(labels))
+
+    def _unindex(self, slot: int) -> None:
+        if versions := self._keys.versions_at(slot):
+            self._relink(versions, slot, is_added=False)
+        self._keys.forget(slot)
+        self._fields.forget(slot)
+        first, end = (bisect_left(self._label_slots, each) for each in (slot, slot + 1))
+        self._labels[first:end] = array("q", [0] * (end - first))
+
+    def _with_role(self, role: Role) -> Integers:
+        return (self._column(ROLE) == role.value).nonzero()[0]
+
+    def _with_next_version(self) -> Integers:
+        return (self._column(NEXT) != NONE).nonzero()[0]
+
+    def _authored(self, orgs: Sequence[bytes], authors: Sequence[bytes]) -> Mask:
+        allowed = [
+            (not orgs or org in orgs) and (not authors or author in authors)
+            for org, author in self._authors
+        ]
+        return np.array(allowed, dtype=np.bool_).take(self._column(AUTHOR))
+
+    def _passing(self, clause: Clause) -> Mask:
+        return self._fields.matching(clause, self._count)
+
+    def _with_key_prefix(self, prefix: str) -> Mask:
+        found = np.zeros(self._count, dtype=np.bool_)
+        found[self._keys.starting_with(prefix)] = True
+        return found
 
     def _labelled(self, field: str, values: Iterable[str]) -> Mask:
         is_wanted = np.zeros(len(self._labels), dtype=np.bool_)
@@ -351,6 +454,8 @@ class Catalogue:
             found[np.array(self._label_slots)[is_wanted]] = True
         return found
 
+    # Reading order.
+
     def _update_order(self) -> None:
         """Keeps the slots that have a source sorted in reading order."""
 
@@ -359,17 +464,40 @@ class Catalogue:
             return [fields[field] for field in _READING_ORDER]
 
         if self._has_gaps:
-            self._order = self._order[self._column(_THREAD).take(self._order) != NONE]
+            self._order = self._order[self._column(THREAD).take(self._order) != NONE]
             self._has_gaps = False
         first, self._ordered_count = self._ordered_count, self._count
-        added = np.flatnonzero(self._column(_THREAD)[first:] != NONE) + first
+        added = np.flatnonzero(self._column(THREAD)[first:] != NONE) + first
         if len(added) > max(INSERT_COUNT_MAX, len(self._order) // SORTED_PER_INSERT):
-            slots = np.concatenate((self._order, added))
-            keys = [self._column(field)[slots] for field in reversed(_READING_ORDER)]
-            self._order = slots[np.lexsort(keys)]
+            self._order = self._sorted(np.concatenate((self._order, added)))
+        elif len(added) > INSERT_COUNT_MAX:
+            added = self._sorted(added)
+            self._order = np.insert(self._order, self._places_in_order(added), added)
         elif new := sorted(added.tolist(), key=key):
             places = [bisect_left(self._order, key(slot), key=key) for slot in new]
             self._order = np.insert(self._order, places, new)
+
+    def _sorted(self, slots: Integers) -> Integers:
+        keys = [self._column(field)[slots] for field in reversed(_READING_ORDER)]
+        return slots.take(np.lexsort(keys))
+
+    def _places_in_order(self, slots: Integers) -> Integers:
+        """A binary search for all of the slots at once."""
+        places = np.zeros_like(slots)
+        for bit in reversed(range(len(self._order).bit_length())):
+            further = np.minimum(places + (1 << bit), len(self._order))
+            others = self._order[further - 1]
+            is_after = np.zeros(len(slots), dtype=np.bool_)
+            for column in map(self._column, reversed(_READING_ORDER)):
+                own = column[slots]
+                theirs = column[others]
+                is_after = (own > theirs) | ((own == theirs) & is_after)
+            places[is_after] = further[is_after]
+        return places
+
+
+def id_prefixes(ids: Iterable[bytes]) -> Integers:
+    return np.array([int.from_bytes(id[:ID_PREFIX_BYTES]) for id in ids], dtype=np.int64)
 
 
 def sole_org_in(snapshot: memoryview) -> bytes | None:

@@ -1,38 +1,33 @@
 """Columnar storage of one namespace: rows, delta ids, vectors and hashed terms.
 
 Rows are appended in any order. A forgotten row is zeroed in place, and the columns are
-compacted when there are many. Exact search scans them; the other indexes are built from them.
+compacted when there are many. A namespace that outgrows them continues as `SegmentedColumns`.
 """
 
 from __future__ import annotations
 
 import json
+from abc import ABC, abstractmethod
+from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import numpy as np
-import simsimd
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.storage.catalogue import Catalogue, sole_org_in
+from hive.search.storage.catalogue import Catalogue, Integers, Mask, sole_org_in
+from hive.search.storage.contents import DELTA_ID_BYTES, ContentArrays, Contents, Scalar, grown
 from hive.search.storage.layout import Layout
-from hive.search.storage.postings import Postings
 from hive.search.storage.snapshots import Chunk, SnapshotBroken
 
-DELTA_ID_BYTES = 32
 CAPACITY_MIN = 16
-SCAN_ROWS = 16_384
-"""Vectors gathered at a time when only some slots are compared."""
-FORGOTTEN_TERM = 0
 LAYOUT_COUNT_MAX = 2
 """Two, because flood protection repeats a query with another filter."""
-
-Scalar = TypeVar("Scalar", bound=np.generic)
 
 
 class OrgUsage(NamedTuple):
@@ -42,26 +37,134 @@ class OrgUsage(NamedTuple):
     row_count: int
     term_count: int
     fields_bytes: int
+    mapped_count: int = 0
+    """Further rows, whose vectors, terms and fields are in mapped files."""
 
 
-class Columns:
-    """Append-only columns with tombstones; the caller holds the lock."""
+class BaseColumns(ABC):
+    """The row ids and attributes of a namespace, wherever its vectors and terms are."""
 
-    def __init__(self, dimensions: int) -> None:
-        self.dimensions = dimensions
-        self.count = 0
+    count: int
+    dimensions: int
+    catalogue: Catalogue
+
+    def __init__(self) -> None:
         self.live_count = 0
-        # Room for one row: a node may have a namespace for each of its agents.
         self._rows = np.zeros(1, dtype=np.int64)
-        self._ids = np.zeros((1, DELTA_ID_BYTES), dtype=np.uint8)
-        self._vectors = np.zeros((1, dimensions), dtype=np.int8)
         self._live = np.zeros(1, dtype=np.bool_)
-        self._ends = np.zeros(1, dtype=np.int64)
-        self._terms = np.zeros(1, dtype=np.uint32)
-        self.catalogue = Catalogue()
-        self._postings = Postings()
         self._layouts: dict[bytes, Layout] = {}
         """The layouts of the latest filters by `layout_key`, oldest first."""
+
+    @abstractmethod
+    def ids_at(self, slots: Integers) -> NDArray[np.void]: ...
+
+    @abstractmethod
+    def word_counts(self, first: int = 0) -> NDArray[np.int32]: ...
+
+    @property
+    def rows(self) -> NDArray[np.int64]:
+        """The row id of each slot."""
+        return self._rows[: self.count]
+
+    @property
+    def live(self) -> NDArray[np.bool_]:
+        """Whether the row of a slot may be found."""
+        return self._live[: self.count]
+
+    @property
+    def last_row(self) -> int:
+        """The newest row id, forgotten or not; 0 where there is none."""
+        return int(self.rows.max(initial=0))
+
+    def searchable(self, filter: RecallFilter) -> Mask:
+        """The rows that a search with this filter sees now."""
+        return self.matching(filter) & ~self.catalogue.unindexed()
+
+    def has_layout(self, key: bytes) -> bool:
+        """Whether the layout for this `layout_key` is up to date."""
+        layout = self._layouts.get(key)
+        return layout is not None and len(layout.visible) == self.count and not layout.forgotten
+
+    def layout(self, filter: RecallFilter, key: bytes, visible: Mask | None = None) -> Layout:
+        """The layout of the `searchable` rows, which the caller may give as `visible`."""
+        if self.has_layout(key):
+            current = self._layouts.pop(key)
+        else:
+            visible = self.searchable(filter) if visible is None else visible
+            current = Layout(self, visible, filter, self._layouts.pop(key, None))
+        self._layouts[key] = current
+        if len(self._layouts) > LAYOUT_COUNT_MAX:
+            del self._layouts[next(iter(self._layouts))]
+        return current
+
+    def matching(self, filter: RecallFilter) -> NDArray[np.bool_]:
+        """The live memories that pass the filter."""
+        fixes = filter.corrections
+        live = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
+        found = self.catalogue.matching(live, filter)
+        if fixes.current and not filter.include_superseded:
+            versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
+            found |= versions & self._among(fixes.current)
+        if (left_out := fixes.left_out(filter)) and found.any():
+            found &= ~self._among(left_out)
+        return found
+
+    def times(self, filter: RecallFilter, slots: Integers | None = None) -> Integers:
+        """`Catalogue.times`, by the invalidations that the filter does not hide."""
+        known = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
+        times = self.catalogue.times(self.catalogue.written_by(filter.as_of_ms, known), slots)
+        if ends_ms := dict(filter.corrections.ends_ms):
+            times = times.copy()
+            is_ended = self._among(ends_ms)
+            places = np.flatnonzero(is_ended if slots is None else is_ended[slots])
+            ids = self.ids_at(places if slots is None else slots[places]).tolist()
+            for at, id in zip(places.tolist(), ids, strict=True):
+                times[2, at] = min(times[2, at], ends_ms[id])
+        return times
+
+    def _among(self, ids: Collection[bytes]) -> Mask:
+        found = np.zeros(self.count, dtype=np.bool_)
+        found[self._slots_of(ids)] = True
+        return found
+
+    def _slots_of(self, ids: Collection[bytes]) -> list[int]:
+        """The ascending slots with these ids."""
+        slots = self.catalogue.with_id_prefixes(ids)
+        candidates = zip(slots.tolist(), self.ids_at(slots).tolist(), strict=True)
+        return [slot for slot, id in candidates if id in ids]
+
+    def _add_row(self, row_id: int, delta_id: bytes, attributes: Attributes) -> int:
+        """Fills the next slot and returns it. The caller then adds its contents and counts it."""
+        slot = self.count
+        targets = self._slots_of([attributes.target]) if attributes.target else ()
+        self.catalogue.append(delta_id, attributes, targets[-1] if targets else None)
+        if slot == len(self._rows):
+            self._rows = grown(self._rows, slot + 1 + slot // 2)
+            self._live = grown(self._live, len(self._rows))
+        self._rows[slot] = row_id
+        self._live[slot] = True
+        self.live_count += 1
+        return slot
+
+
+class Columns(Contents, BaseColumns):
+    """A namespace in memory: append-only columns with tombstones. The caller holds the lock."""
+
+    def __init__(self, dimensions: int) -> None:
+        Contents.__init__(self, dimensions)
+        BaseColumns.__init__(self)
+        self.catalogue = Catalogue()
+
+    @classmethod
+    def around(cls, rows: Integers, arrays: ContentArrays, catalogue: Catalogue) -> Columns:
+        """Live rows, to be read only."""
+        made = cls(arrays.vectors.shape[1])
+        made._adopt(arrays)
+        made.live_count = made.count
+        made._rows = rows
+        made._live = np.ones(made.count, dtype=np.bool_)
+        made.catalogue = catalogue
+        return made
 
     @classmethod
     def of(
@@ -72,70 +175,18 @@ class Columns:
         catalogue: Catalogue,
     ) -> Columns:
         """Rows numbered from 1, to be read only. Terms are little-endian."""
-        made = cls(vectors.shape[1])
-        made.count = made.live_count = len(ids)
-        made._rows, made._live = np.arange(1, len(ids) + 1), np.ones(len(ids), dtype=np.bool_)
-        made._ids = np.frombuffer(b"".join(ids), np.uint8).reshape(-1, DELTA_ID_BYTES)
-        made._terms = np.frombuffer(b"".join(terms), "<u4").astype(np.uint32)
-        made._ends = np.cumsum([len(each) // 4 for each in terms])
-        made._vectors, made.catalogue = vectors, catalogue
-        return made
+        arrays = ContentArrays(
+            np.frombuffer(b"".join(ids), np.uint8).reshape(-1, DELTA_ID_BYTES),
+            vectors,
+            np.cumsum([len(each) // 4 for each in terms]),
+            np.frombuffer(b"".join(terms), "<u4").astype(np.uint32),
+        )
+        return cls.around(np.arange(1, len(ids) + 1), arrays, catalogue)
 
     @property
-    def postings(self) -> Postings:
-        """The inverted index of `terms`, brought up to date."""
-        self._postings.update(self.terms, self.ends)
-        return self._postings
-
-    @property
-    def new_term_count(self) -> int:
-        """How many terms the next use of `postings` has to index."""
-        return self.term_count - self._postings.term_count
-
-    @property
-    def ids(self) -> NDArray[np.bytes_]:
-        """Delta ids for comparing and sorting. To read one, use `delta_id`."""
-        return self._ids[: self.count].view(f"S{DELTA_ID_BYTES}")[:, 0]
-
-    @property
-    def rows(self) -> NDArray[np.int64]:
-        """The row id of each slot."""
-        return self._rows[: self.count]
-
-    @property
-    def vectors(self) -> NDArray[np.int8]:
-        """One vector a slot."""
-        return self._vectors[: self.count]
-
-    @property
-    def live(self) -> NDArray[np.bool_]:
-        """Whether the row of a slot may be found."""
-        return self._live[: self.count]
-
-    @property
-    def ends(self) -> NDArray[np.int64]:
-        """Where the terms of each slot end in `terms`."""
-        return self._ends[: self.count]
-
-    @property
-    def terms(self) -> NDArray[np.uint32]:
-        """The terms of all slots, one after another."""
-        return self._terms[: self.term_count]
-
-    @property
-    def lengths(self) -> NDArray[np.int64]:
-        """How many terms each slot has."""
-        return np.diff(self.ends, prepend=0)
-
-    @property
-    def last_row(self) -> int:
-        """The newest row id, forgotten or not; 0 where there is none."""
-        return int(self.rows.max(initial=0))
-
-    @property
-    def term_count(self) -> int:
-        """The length of `terms`."""
-        return int(self._ends[self.count - 1]) if self.count else 0
+    def blocks(self) -> Sequence[Contents]:
+        """As `SegmentedColumns.blocks`."""
+        return (self,)
 
     @property
     def fields_bytes(self) -> int:
@@ -163,74 +214,17 @@ class Columns:
         attributes: Attributes = NO_ATTRIBUTES,
     ) -> int:
         """Adds a row; returns its slot."""
-        slot, start = self.count, self.term_count
-        end = start + len(terms)
-        self._reserve(slot + 1, end)
-        target = self._slot_of(attributes.target) if attributes.target else None
-        self.catalogue.append(delta_id, attributes, target)
-        self._rows[slot] = row_id
-        self._ids[slot] = np.frombuffer(delta_id, dtype=np.uint8)
-        self._vectors[slot] = vector
-        self._live[slot] = True
-        self._terms[start:end] = terms
-        self._ends[slot] = end
-        self.count += 1
-        self.live_count += 1
+        slot = self._add_row(row_id, delta_id, attributes)
+        self.add_contents(delta_id, vector, terms)
         return slot
 
     def forget(self, slot: int) -> None:
         """Overwrites what the row said; its ids stay so that order and slots stay."""
-        start = int(self._ends[slot - 1]) if slot else 0
-        self._terms[start : int(self._ends[slot])] = FORGOTTEN_TERM
-        self._vectors[slot] = 0
+        self.erase_contents(slot)
         self._live[slot] = False
         self.live_count -= 1
         self.catalogue.forget(slot)
         self._layouts = {}
-
-    def layout(self, filter: RecallFilter, key: bytes) -> Layout:
-        """The rows that a search with this filter sees now. `key` is the filter's `layout_key`."""
-        current = self._layouts.pop(key, None)
-        if current is None or len(current.visible) < self.count:
-            visible = self.matching(filter) & ~self.catalogue.unindexed()
-            current = Layout(self, visible, filter, current)
-        self._layouts[key] = current
-        if len(self._layouts) > LAYOUT_COUNT_MAX:
-            del self._layouts[next(iter(self._layouts))]
-        return current
-
-    def matching(self, filter: RecallFilter) -> NDArray[np.bool_]:
-        """The live memories that pass the filter."""
-        fixes = filter.corrections
-        live = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
-        found = self.catalogue.matching(live, filter)
-        if fixes.current and not filter.include_superseded:
-            versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
-            found |= versions & self._among(fixes.current)
-        if (left_out := fixes.left_out(filter)) and found.any():
-            found &= ~self._among(left_out)
-        return found
-
-    def times(self, filter: RecallFilter) -> NDArray[np.int64]:
-        """`Catalogue.times`, by the invalidations that the filter does not hide."""
-        known = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
-        if filter.as_of_ms is not None:
-            known = known & (self.catalogue.stamps >> 16 <= filter.as_of_ms)
-        times = self.catalogue.times(known)
-        if ends_ms := dict(filter.corrections.ends_ms):
-            times = times.copy()
-            for slot in np.flatnonzero(self._among(ends_ms)).tolist():
-                times[2, slot] = min(times[2, slot], ends_ms[self.delta_id(slot)])
-        return times
-
-    def _among(self, ids: Collection[bytes]) -> NDArray[np.bool_]:
-        """The slots with these ids. Prefixes are compared first, because sorting ids is slow."""
-        prefixes = np.array(list(ids), dtype="S8").view(np.uint64)
-        found = np.isin(self._ids[: self.count].view(np.uint64)[:, 0], prefixes)
-        slots = np.flatnonzero(found)
-        candidates = self._ids[slots].view(f"V{DELTA_ID_BYTES}").ravel().tolist()
-        found[slots] = [id in ids for id in candidates]
-        return found
 
     def without_forgotten(self) -> Columns:
         """The same rows in new slots. The newest stays in any case: it tells how far this goes."""
@@ -243,53 +237,6 @@ class Columns:
         made._terms = self.terms[np.repeat(kept, self.lengths)]
         made.catalogue = self.catalogue.compacted(kept)
         return made
-
-    def delta_id(self, slot: int) -> bytes:
-        """The 32-byte id of the delta in a slot."""
-        id: bytes = self._ids[slot].tobytes()
-        return id
-
-    def terms_of(self, slot: int) -> list[int]:
-        """The terms of one slot, in the order of the text."""
-        start = self._ends.item(slot - 1) if slot else 0
-        terms: list[int] = self._terms[start : self._ends.item(slot)].tolist()
-        return terms
-
-    def word_terms(self, slot: int) -> bytes:
-        """The word terms of a slot, four bytes each. Its last term is their count."""
-        start = self._ends.item(slot - 1) if slot else 0
-        return self._terms[start : start + self._terms.item(self._ends.item(slot) - 1)].tobytes()
-
-    def fingerprints(self, slots: list[int]) -> list[int]:
-        """The two terms before each slot's last one, as one number."""
-        terms = self._terms.data
-        ends = self._ends.data
-        return [terms[ends[slot] - 2] << 32 | terms[ends[slot] - 3] for slot in slots]
-
-    def contents(self, slots: list[int]) -> tuple[list[bytes], list[bytes], NDArray[np.int8]]:
-        """The `delta_id`, `word_terms` and vector of each of these slots."""
-        at, terms, ends = np.array(slots, dtype=np.intp), self._terms.data, self._ends.data
-        ids: list[bytes] = self._ids.take(at, axis=0).view(f"V{DELTA_ID_BYTES}").ravel().tolist()
-        spans = [(ends[slot - 1] if slot else 0, terms[ends[slot] - 1]) for slot in slots]
-        words = [terms[start : start + count].tobytes() for start, count in spans]
-        return ids, words, self._vectors.take(at, axis=0)
-
-    def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
-        """Exact inner products with every slot from `first` on; 0 for the slots before."""
-        if first == 0 < self.count:
-            return inner_products(self.vectors, vector)
-        found = np.zeros(self.count, dtype=np.int32)
-        if first < self.count:
-            found[first:] = inner_products(self.vectors[first:], vector)
-        return found
-
-    def dots_among(self, vector: NDArray[np.int8], wanted: NDArray[np.bool_]) -> NDArray[np.int32]:
-        """Exact inner products with the wanted slots; 0 for the others."""
-        found, slots = np.zeros(self.count, dtype=np.int32), np.flatnonzero(wanted)
-        for start in range(0, len(slots), SCAN_ROWS):
-            some = slots[start : start + SCAN_ROWS]
-            found[some] = inner_products(self._vectors[some], vector)
-        return found
 
     def chunks(self) -> Iterator[Chunk]:
         """What `from_bytes` reads back."""
@@ -316,22 +263,6 @@ class Columns:
         columns.live_count = int(np.count_nonzero(columns._live))
         columns.catalogue = Catalogue.from_bytes(reader.rest())
         return columns
-
-    def _slot_of(self, delta_id: bytes) -> int | None:
-        prefixes = self._ids[: self.count].view(np.uint64)[:, 0]
-        slots = np.flatnonzero(prefixes == np.frombuffer(delta_id, dtype=np.uint64)[0]).tolist()
-        return max((slot for slot in slots if self.delta_id(slot) == delta_id), default=None)
-
-    def _reserve(self, count: int, terms_count: int) -> None:
-        if count > len(self._rows):
-            capacity = count + count // 2
-            self._rows = _grown(self._rows, capacity)
-            self._ids = _grown(self._ids, capacity)
-            self._vectors = _grown(self._vectors, capacity)
-            self._live = _grown(self._live, capacity)
-            self._ends = _grown(self._ends, capacity)
-        if terms_count > len(self._terms):
-            self._terms = _grown(self._terms, terms_count + terms_count // 2)
 
 
 class EncodedColumns:
@@ -422,9 +353,9 @@ class Places:
         """Adds a row. Any newer ones move up by one."""
         if self.count == len(self._rows):
             capacity = self.count + self.count // 2
-            self._rows = _grown(self._rows, capacity)
-            self._numbers = _grown(self._numbers, capacity)
-            self._slots = _grown(self._slots, capacity)
+            self._rows = grown(self._rows, capacity)
+            self._numbers = grown(self._numbers, capacity)
+            self._slots = grown(self._slots, capacity)
         at = self.count
         if at and row_id < self._rows.item(at - 1):
             at = int(self._rows[:at].searchsorted(row_id))
@@ -442,6 +373,16 @@ class Places:
             return int(self._numbers[at]), int(self._slots[at])
         return None
 
+    @property
+    def last_row(self) -> int:
+        return self._rows.item(self.count - 1) if self.count else 0
+
+    def run_end(self, row_id: int) -> int:
+        """The last of the consecutive rows that follow this one; itself if the next is missing."""
+        later = self._rows[: self.count]
+        later = later[later.searchsorted(row_id, "right") :]
+        return row_id + bisect_right(range(len(later)), row_id + 1, key=lambda n: later.item(n) - n)
+
     def above(self, row_id: int) -> Iterator[tuple[int, int, int]]:
         """(row id, namespace number, slot) of every row above `row_id`, ascending."""
         start = int(np.searchsorted(self._rows[: self.count], row_id, side="right"))
@@ -449,7 +390,7 @@ class Places:
             yield int(self._rows[at]), int(self._numbers[at]), int(self._slots[at])
 
     @classmethod
-    def of(cls, columns: Sequence[Columns | EncodedColumns]) -> Places:
+    def of(cls, columns: Sequence[BaseColumns | EncodedColumns]) -> Places:
         """The places of rows that lie in several columns."""
         places = cls()
         if not columns:
@@ -463,8 +404,8 @@ class Places:
         slots = np.arange(len(rows)) - (np.cumsum(counts) - counts)[numbers]
         places.count = len(rows)
         places._rows = np.concatenate([rows[order], np.zeros(CAPACITY_MIN, dtype=np.int64)])
-        places._numbers = _grown(numbers[order].astype(np.int32), len(places._rows))
-        places._slots = _grown(slots[order].astype(np.int32), len(places._rows))
+        places._numbers = grown(numbers[order].astype(np.int32), len(places._rows))
+        places._slots = grown(slots[order].astype(np.int32), len(places._rows))
         return places
 
 
@@ -482,16 +423,3 @@ class _Reader:
 
     def rest(self) -> memoryview:
         return self._content[self._offset :]
-
-
-def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.int32]:
-    """simsimd sums 8-bit products in integers, so the result is the same on every CPU."""
-    query = np.ascontiguousarray(vector)[None]
-    found = simsimd.cdist(query, vectors, "dot", out_dtype="int32")  # type: ignore[arg-type]  # the stub lists only floats
-    return np.asarray(found).ravel()
-
-
-def _grown(column: NDArray[Scalar], capacity: int) -> NDArray[Scalar]:
-    grown = np.zeros((capacity, *column.shape[1:]), dtype=column.dtype)
-    grown[: len(column)] = column
-    return grown

@@ -21,6 +21,19 @@ COMPARED_COUNT_MAX: Final = 256
 """With more fields than this, comparing their checksums first is faster."""
 
 
+def clause_mask(
+    clause: Clause, at_path: Callable[[Condition], NDArray[np.bool_]]
+) -> NDArray[np.bool_]:
+    """The slots for which a clause holds. `at_path` tests one path, and ignores negation."""
+    if isinstance(clause, Group):
+        parts = (clause_mask(part, at_path) for part in clause.parts)
+        return reduce(np.logical_or if clause.is_any else np.logical_and, parts)
+    found = at_path(clause)
+    if clause.elements_path:
+        found |= at_path(clause.on_elements)
+    return ~found if clause.is_negated else found
+
+
 class FieldColumns:
     """Metadata fields in slot order. The caller holds the lock."""
 
@@ -46,13 +59,13 @@ class FieldColumns:
 
     def matching(self, clause: Clause, slot_count: int) -> NDArray[np.bool_]:
         """The slots for which the clause holds."""
-        if isinstance(clause, Group):
-            parts = (self.matching(each, slot_count) for each in clause.parts)
-            return reduce(np.logical_or if clause.is_any else np.logical_and, parts)
-        found = self._at_path(clause, slot_count)
-        if clause.elements_path:
-            found |= self._at_path(clause.on_elements, slot_count)
-        return ~found if clause.is_negated else found
+        return clause_mask(clause, lambda condition: self._at_path(condition, slot_count))
+
+    def between(self, first: int, end: int) -> Iterator[tuple[int, bytes]]:
+        """Each field of a range of slots: its slot, and its path followed by its value."""
+        for at in range(bisect_left(self._slots, first), bisect_left(self._slots, end)):
+            path = bytes(self._paths[at * PATH_BYTES : (at + 1) * PATH_BYTES])
+            yield self._slots[at], path + self._values[at]
 
     def _at_path(self, condition: Condition, slot_count: int) -> NDArray[np.bool_]:
         """Compares only the values at the condition's path, and ignores its negation."""
@@ -134,6 +147,9 @@ class KeyTable:
         """The slot and the estimated memory of each key."""
         for slot, (_, key) in self._keys.items():
             yield slot, estimate_bytes((), (key,))
+
+    def key_at(self, slot: int) -> str | None:
+        return self._keys[slot][1] if slot in self._keys else None
 
     def versions_at(self, slot: int) -> Sequence[int]:
         """The versions that share a key with this slot; none if it has no key."""

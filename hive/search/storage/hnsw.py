@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from hive.errors import ConfigError
 from hive.files import sync_file
 from hive.lazy_dataclass import dataclass
-from hive.search.storage.columns import Columns
+from hive.search.segments.columns import AnyColumns
 from hive.search.storage.snapshots import SnapshotBroken
 
 
@@ -27,6 +27,9 @@ class VectorsConfig:
 
     exact_items_max: int = 200_000
     """Items of one namespace that are scanned; above it a graph serves. 0..10^7 items."""
+    graph_after_queries: int = 100_000
+    """Queries after which a segmented namespace gets a graph, which then is not saved. So many
+    scans of the sign bits cost about as much as building it. 0 builds it at once, and saves it."""
     graph_links: int = 16
     """hnswlib's M: links of an item; more costs memory and time, raises recall. 4..64."""
     graph_build_effort: int = 100
@@ -64,7 +67,7 @@ class HnswGraph:
         """Up to which slot it holds what lived when it was added."""
         return max(self._index.get_ids_list(), default=-1) + 1
 
-    def begin(self, columns: Columns) -> None:
+    def begin(self, columns: AnyColumns) -> None:
         """Makes room for these slots; `add` brings them."""
         self._index.init_index(
             max_elements=columns.count + columns.count // 2 + 1,
@@ -73,14 +76,14 @@ class HnswGraph:
         )
         self._index.set_ef(self._config.graph_search_effort)
 
-    def add(self, columns: Columns, slots: NDArray[np.int64]) -> None:
+    def add(self, columns: AnyColumns, slots: NDArray[np.int64]) -> None:
         """Adds live slots that the graph does not hold."""
         if not len(slots):
             return
         highest = int(slots[-1]) + 1
         if highest > self._index.get_max_elements():
             self._index.resize_index(highest + highest // 2)
-        vectors = columns.vectors[slots].astype(np.float32)
+        vectors = columns.vectors_at(slots).astype(np.float32)
         self._index.add_items(vectors, slots, num_threads=self._config.graph_threads)
 
     def forget(self, slot: int) -> None:
@@ -109,7 +112,7 @@ class HnswGraph:
             )
         sync_file(path)
 
-    def load(self, path: Path, columns: Columns) -> None:
+    def load(self, path: Path, columns: AnyColumns) -> None:
         """Reads a checked file; raises `SnapshotBroken`."""
         try:
             self._index.load_index(str(path), max_elements=columns.count + columns.count // 2 + 1)

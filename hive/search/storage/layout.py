@@ -19,11 +19,7 @@ class Rows(Protocol):
     count: int
     catalogue: Catalogue
 
-    @property
-    def ends(self) -> NDArray[np.int64]: ...
-
-    @property
-    def terms(self) -> NDArray[np.uint32]: ...
+    def word_counts(self, first: int = 0) -> NDArray[np.int32]: ...
 
     def times(self, filter: RecallFilter) -> NDArray[np.int64]: ...
 
@@ -41,7 +37,9 @@ class Layout:
     def __init__(
         self, columns: Rows, visible: Mask, filter: RecallFilter, earlier: Layout | None = None
     ) -> None:
-        """Reuses an `earlier` layout. Rows may have been appended since, but none forgotten."""
+        """Reuses an `earlier` layout. Rows may have been appended or `forgotten` since."""
+        self.forgotten: dict[int, int] = {}
+        """The slots that were forgotten after it was built, each with its former thread."""
         self.visible: Mask = visible
         self.count = int(np.count_nonzero(visible))
         self.stamps = columns.catalogue.stamps
@@ -50,8 +48,7 @@ class Layout:
 
         first_added = len(earlier.visible) if earlier else 0
         added = np.arange(first_added, columns.count)
-        last_terms = columns.terms.take(columns.ends[first_added:] - 1)
-        self.lengths: NDArray[np.int32] = last_terms.view(np.int32)
+        self.lengths: NDArray[np.int32] = columns.word_counts(first_added)
         self.previous: Integers = added
         self.next: Integers = added.copy()
         changed = None
@@ -60,13 +57,26 @@ class Layout:
             self.previous = np.append(earlier.previous, added)
             self.next = np.append(earlier.next, added)
             changed = np.append(np.flatnonzero(earlier.visible != visible[:first_added]), added)
-        self._link(columns.catalogue, changed)
+        self._link(columns.catalogue, changed, earlier.forgotten if earlier else {})
         self.total_length = int(self.lengths.sum(where=visible))
         self.has_neighbour: Mask = self.previous != self.next
 
-    def _link(self, catalogue: Catalogue, changed: Integers | None) -> None:
+    def copy_links(self, whole: Layout, slots: Integers) -> None:
+        """For a copy of some ascending slots of a larger layout: links those that it links."""
+        for own, theirs in ((self.previous, whole.previous), (self.next, whole.next)):
+            neighbours = theirs.take(slots)
+            places = slots.searchsorted(neighbours)
+            np.copyto(own, places, where=slots.take(places, mode="clip") == neighbours)
+        self.has_neighbour = whole.has_neighbour.take(slots)
+
+    def _link(
+        self, catalogue: Catalogue, changed: Integers | None, forgotten: dict[int, int]
+    ) -> None:
         """Finds the neighbours in the sources of the `changed` slots, or else in all sources."""
-        order = catalogue.reading_order(changed)
+        order = catalogue.reading_order(changed, forgotten.values())
+        for slot in forgotten:
+            self.previous[slot] = slot
+            self.next[slot] = slot
         if changed is not None:
             self.previous[order] = order
             self.next[order] = order

@@ -1,13 +1,14 @@
 """An in-memory inverted index over the term column of one namespace.
 
 New rows form a small sorted segment, and small segments are merged into larger ones, so a write
-is searchable at once without a commit. Nothing here is saved: it is rebuilt from the column.
+is searchable at once without a commit. `SealedPostings` are the compact form for rows that no
+longer change.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from typing import Final
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -17,6 +18,12 @@ SEGMENT_TERMS_MAX: Final = 1 << 18
 SEGMENT_TERMS_MIN: Final = 1 << 10
 MERGE_RATIO: Final = 8
 FREQUENCY_MAX: Final = 255
+
+Piece = tuple[int, NDArray[np.integer], NDArray[np.uint8]]
+"""The index of a term that was looked up, ascending slots with it, and its frequency in each."""
+Posting = tuple[NDArray[np.int64], NDArray[np.uint8]]
+"""All ascending slots that contain a term, and how often each does."""
+NO_POSTING: Final[Posting] = np.zeros(0, dtype=np.int64), np.zeros(0, dtype=np.uint8)
 
 
 class Segment:
@@ -96,9 +103,54 @@ class Postings:
             if counts[number] >= count_min:
                 yield number, segment.slots[start:stop], segment.frequencies[start:stop]
 
+    def lookups(self, wanted: NDArray[np.uint32]) -> Iterator[tuple[int, Iterator[Piece]]]:
+        """`lookup` in the form that `joined_postings` takes."""
+        yield 0, self.lookup(wanted)
+
     def _should_merge(self, size: int) -> bool:
         limit = min(max(SEGMENT_TERMS_MIN, MERGE_RATIO * size), SEGMENT_TERMS_MAX - size)
         return bool(self._segments) and self._segments[-1].size <= limit
+
+
+class SealedPostings(NamedTuple):
+    """Postings whose slots count from 0, so that they usually fit in 16 bits."""
+
+    terms: NDArray[np.uint32]
+    starts: NDArray[np.integer]
+    slots: NDArray[np.integer]
+    frequencies: NDArray[np.uint8]
+
+    @classmethod
+    def of(cls, terms: NDArray[np.uint32], lengths: NDArray[np.int64]) -> SealedPostings:
+        built = Segment(0, terms, lengths)
+        starts = built.starts.astype(np.min_scalar_type(len(terms)))
+        slots = built.slots.astype(np.min_scalar_type(len(lengths) - 1))
+        return cls(built.terms, starts, slots, built.frequencies)
+
+    def lookup(self, wanted: NDArray[np.uint32]) -> Iterator[Piece]:
+        starts = self.starts.take(self.terms.searchsorted(wanted)).tolist()
+        stops = self.starts.take(self.terms.searchsorted(wanted, "right")).tolist()
+        for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
+            if start < stop:
+                yield number, self.slots[start:stop], self.frequencies[start:stop]
+
+
+def joined_postings(
+    lookups: Iterable[tuple[int, Iterable[Piece]]], count_min: int = 1
+) -> dict[int, Posting]:
+    """Joins the pieces of each term. Each lookup comes with the offset of its slots."""
+    pieces: dict[int, list[Piece]] = {}
+    for offset, hits in lookups:
+        for number, slots, counts in hits:
+            pieces.setdefault(number, []).append((offset, slots, counts))
+    found: dict[int, Posting] = {}
+    for number, own in pieces.items():
+        offsets, parts, frequencies = zip(*own, strict=True)
+        if sum(lengths := list(map(len, parts))) >= count_min:
+            joined = np.array(offsets, dtype=np.int64).repeat(lengths)
+            joined += np.concatenate(parts)
+            found[number] = joined, np.concatenate(frequencies)
+    return found
 
 
 def run_bounds(values: NDArray[np.integer]) -> NDArray[np.intp]:

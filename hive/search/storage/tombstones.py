@@ -41,9 +41,14 @@ class TombstoneLog:
                 _write(file, row_ids)
             sync_directory(self._path.parent)
 
-    def keep_above(self, row_id: int) -> None:
-        """Drops what a snapshot up to `row_id` holds; a later row may still be on its way."""
-        self._rows = {row: None for row in self._rows if row > row_id}
+    def keep_above(self, row_id: int, saved_count: int | None = None) -> None:
+        """Drops what a snapshot up to `row_id` holds; a later row may still be on its way.
+
+        Only the first `saved_count` rows were in the log when the snapshot began.
+        """
+        for row in self.rows()[:saved_count]:
+            if row <= row_id:
+                del self._rows[row]
         if self._path is not None:
             replace_file(self._path, map(_record, self._rows))
 

@@ -1,10 +1,11 @@
-"""One vector index per namespace: an exact scan while small, HNSW when large.
+"""All namespaces of the embedded index, and the manifest of their files.
 
 A snapshot writes new files, replaces the manifest and then deletes the old files, so a crash leaves
-the old set whole. A damaged graph is rebuilt from its columns; damaged columns mean a replay from
-row 0. Graphs grow in the background (about 0.5 ms a row), and rows not yet added are scanned.
+the old set whole. A large namespace is `SegmentedColumns`. If one of its segments is damaged, only
+those rows are indexed again; any other damaged file but a graph means a replay from row 0. Graphs
+grow in the background (about 0.5 ms a row), and rows not yet added are scanned.
 
-A namespace has a file of its own, unless many small ones are saved at once. Those share *packs*,
+A small namespace has a file of its own, unless many are saved at once. Those share *packs*,
 because creating and syncing a file costs far more than their few rows. When one namespace of a pack
 changes, all of them are saved again, so that the old pack and its forgotten rows can be deleted. A
 packed namespace stays encoded in memory until its next use, and a small one that has been idle is
@@ -16,17 +17,14 @@ memory of a temporary object for each namespace.
 
 from __future__ import annotations
 
-import hashlib
 import heapq
 import json
 import os
-from collections import OrderedDict
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
-from functools import partial
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from contextlib import nullcontext
 from itertools import islice
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any
 
 import numpy as np
 from numpy.typing import NDArray
@@ -35,32 +33,35 @@ from hive import system
 from hive.files import sync_directory
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
+from hive.search.segments import merging
+from hive.search.segments.columns import AnyColumns, SegmentedColumns, fullness, prepare
+from hive.search.segments.listing import Loss, open_listing
 from hive.search.storage.columns import Candidates, Columns, EncodedColumns, Places
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
+from hive.search.storage.namespace import Namespace, RecentUses, SavedFiles
 from hive.search.storage.snapshots import (
     SnapshotBroken,
     file_digest,
     read_checked,
     write_checked,
-    write_side_by_side,
 )
+from hive.search.storage.writer import LISTING_SUFFIX, PACK_COUNT_MAX, Lock, Writer
 
 MANIFEST = "manifest"
 FORMAT = 4
 FORMAT_WITH_GAPS = 5
 """Written while rows below the last one are missing, which a reader of format 4 would never add."""
-FORMATS_READ = (FORMAT, FORMAT_WITH_GAPS)
+FORMAT_WITH_SEGMENTS = 6
+"""Like 5, and written if any namespace has segments."""
+FORMATS_READ = (FORMAT, FORMAT_WITH_GAPS, FORMAT_WITH_SEGMENTS)
 """A snapshot in any other format is discarded, and the index is rebuilt from the store."""
 FORGOTTEN_MIN = 1_024
 """Forgotten rows of a namespace that are not worth the trouble of making its columns anew."""
-PACKED_ROWS_MAX = 64
-PACK_COUNT_MIN = 16
-PACK_COUNT_MAX = 256
-"""Namespaces of at most `PACKED_ROWS_MAX` rows in one pack."""
 IDLE_USE_COUNT = 1_024
 """A small namespace is idle after this many queries and new rows that concern only others. Until
 then it is decoded, which takes about 4 kB."""
 ENCODED_PER_USE = 4
+NO_LOCK: Lock = nullcontext()
 Notice = Callable[[str], None]
 
 
@@ -74,101 +75,19 @@ class Near:
     namespace: str
 
 
-class _RecentUses:
-    """The decoded namespaces with the number of their last use, oldest first."""
-
-    def __init__(self) -> None:
-        self.count = 0
-        self.last: OrderedDict[_Namespace, int] = OrderedDict()
-
-    def note(self, held: _Namespace) -> None:
-        self.last[held] = self.count
-        self.last.move_to_end(held)
-
-
-class _Namespace:
-    """Columns, perhaps a graph over them, and the name of their saved files."""
-
-    __slots__ = (
-        "_uses",
-        "end",
-        "graph",
-        "graphed_count",
-        "name",
-        "number",
-        "pack",
-        "saved",
-        "start",
-        "stored",
-    )
-
-    def __init__(self, name: str, stored: Columns | EncodedColumns, uses: _RecentUses) -> None:
-        self.name, self._uses = name, uses
-        if isinstance(stored, Columns):
-            uses.note(self)
-        self.stored = stored
-        """Whatever goes through all namespaces reads this, because `columns` would decode them."""
-        self.number = 0
-        self.graph: HnswGraph | None = None
-        self.graphed_count = 0
-        self.saved: _Saved | None = None
-        self.pack = ""
-        """The pack that has the last saved state, even if that is out of date."""
-        self.start = self.end = 0
-        """Its range of bytes in that pack."""
-
-    def place_in(self, pack: _Saved, start: int, end: int) -> None:
-        self.saved, self.pack, self.start, self.end = pack, pack.columns_file, start, end
-
-    @property
-    def manifest_entry(self) -> tuple[object, ...]:
-        assert self.saved is not None
-        return self.name, *self.saved, *((self.start, self.end) if self.pack else (0, None))
-
-    @property
-    def columns(self) -> Columns:
-        if isinstance(self.stored, EncodedColumns):
-            self.stored = self.stored.decode()
-            self._uses.note(self)
-        return self.stored
-
-    @property
-    def is_small(self) -> bool:
-        return self.graph is None and self.stored.count <= PACKED_ROWS_MAX
-
-    @property
-    def is_graphed(self) -> bool:
-        """Whether the graph holds all that lives."""
-        return self.graph is not None and self.graphed_count == self.stored.count
-
-    def lacks_graph(self, exact_items_max: int) -> bool:
-        """Whether a graph is due, or behind its columns."""
-        is_due = self.graph is not None or self.stored.live_count > exact_items_max
-        return is_due and not self.is_graphed
-
-
-class _Saved(NamedTuple):
-    """The namespaces of a pack share one."""
-
-    columns_file: str
-    columns_digest: str
-    graph_file: str = ""
-    graph_digest: str = ""
-
-
 class _PackReader:
     """Reads each pack once, and keeps it only until all of its bytes have been taken."""
 
     def __init__(self, directory: Path) -> None:
         self._directory = directory
-        self._open: dict[str, tuple[_Saved, memoryview, int]] = {}
+        self._open: dict[str, tuple[SavedFiles, memoryview, int]] = {}
 
-    def take(self, file: str, digest: str, start: int, end: int) -> tuple[_Saved, bytes]:
+    def take(self, file: str, digest: str, start: int, end: int) -> tuple[SavedFiles, bytes]:
         """Returns a copy, because a view of the pack would keep forgotten rows in memory."""
         if file in self._open:
             saved, content, left = self._open.pop(file)
         else:
-            saved, content = _Saved(file, digest), read_checked(self._directory / file, digest)
+            saved, content = SavedFiles(file, digest), read_checked(self._directory / file, digest)
             left = len(content)
         if left > end - start:
             self._open[file] = saved, content, left - (end - start)
@@ -176,16 +95,18 @@ class _PackReader:
 
 
 class VectorIndex:
-    """All namespaces of a node; the caller holds the lock."""
+    """All namespaces of a node. The caller holds the lock, unless a method takes it as `lock`."""
 
     def __init__(self, dimensions: int, config: VectorsConfig) -> None:
         self._dimensions = dimensions
         self._config = config
-        self._namespaces: dict[str, _Namespace] = {}
-        self._numbered: list[_Namespace] = []
+        self._namespaces: dict[str, Namespace] = {}
+        self._numbered: list[Namespace] = []
         self._places = Places()
         self._ungraphed: dict[str, None] = {}
-        self._uses = _RecentUses()
+        self._uses = RecentUses()
+        self._segmented: tuple[Namespace, ...] = ()
+        self._dropped_packs: set[SavedFiles | None] = set()
         self.last_row = 0
         self.complete_row = 0
         """No row up to this one is missing. It is at most `last_row`."""
@@ -195,7 +116,7 @@ class VectorIndex:
         """The namespaces in order of arrival. An emptied one stays until `drop_empty`."""
         return list(self._namespaces)
 
-    def columns(self, namespace: str) -> Columns | None:
+    def columns(self, namespace: str) -> AnyColumns | None:
         """The columns of a namespace, None where nothing ever came."""
         held = self._namespaces.get(namespace)
         if held is None:
@@ -224,9 +145,17 @@ class VectorIndex:
         """Rows in all namespaces, forgotten ones included."""
         return self._places.count
 
-    def stored(self) -> Iterator[Columns | EncodedColumns]:
+    def stored(self) -> Iterator[AnyColumns | EncodedColumns]:
         """The columns of every namespace, without decoding any."""
         return (held.stored for held in self._namespaces.values())
+
+    def graphed(self) -> list[Namespace]:
+        return [held for held in self._numbered if held.graph is not None]
+
+    def segmented(self) -> list[tuple[Namespace, SegmentedColumns]]:
+        """The large namespaces. It needs no lock."""
+        pairs = ((held, held.stored) for held in self._segmented)
+        return [(held, stored) for held, stored in pairs if isinstance(stored, SegmentedColumns)]
 
     def live_count(self, namespaces: Iterable[str]) -> int:
         """Rows that may be found in these namespaces."""
@@ -259,6 +188,11 @@ class VectorIndex:
         """Notes that no earlier row will come."""
         self.complete_row = max(self.complete_row, min(row_id, self.last_row))
 
+    def skip_indexed(self, row_id: int) -> int:
+        """See `SegmentedBackend.skip_indexed`."""
+        self.complete_up_to(end := self._places.run_end(row_id))
+        return end
+
     def insert(
         self,
         namespace: str,
@@ -275,10 +209,20 @@ class VectorIndex:
         self._uses.note(held)
         slot = held.columns.append(row_id, delta_id, vector, terms, attributes)
         self._places.append(row_id, held.number, slot)
-        held.saved = None
+        held.is_changed = True
         self.last_row = max(self.last_row, row_id)
-        if held.lacks_graph(self._config.exact_items_max):
+        self._segment_if_large(held)
+        if held.graph is not None and held.is_shared:
+            held.graph = None
+        if held.lacks_graph(self._config):
             self._ungraphed[namespace] = None
+
+    def _segment_if_large(self, held: Namespace) -> None:
+        stored = held.stored
+        if isinstance(stored, Columns) and fullness(stored.count, stored.term_count) >= 1:
+            held.stored = SegmentedColumns.of(stored)
+            held.is_changed = True
+            self._segmented += (held,)
 
     def grow_graphs(self, count_max: int) -> int:
         """Brings so many rows of one namespace into its graph, which it makes where one is due.
@@ -287,7 +231,7 @@ class VectorIndex:
             name = next(iter(self._ungraphed))
             del self._ungraphed[name]
             held = self._namespaces[name]
-            if held.lacks_graph(self._config.exact_items_max):
+            if held.lacks_graph(self._config):
                 self._ungraphed[name] = None  # the others come first
                 return self._extend(held, count_max)
         return 0
@@ -299,13 +243,12 @@ class VectorIndex:
             return False
         number, slot = place
         held = self._numbered[number]
-        if not held.columns.live[slot]:
+        if not held.decoded.live[slot]:
             return False
-        had_vector = held.columns.vectors[slot].any()
-        held.columns.forget(slot)
-        if held.graph is not None and had_vector and slot < held.graphed_count:
+        if held.graph is not None and slot < held.graphed_count and held.decoded.vector(slot).any():
             held.graph.forget(slot)
-        held.saved = None
+        held.decoded.forget(slot)
+        held.is_changed = True
         return True
 
     def unembedded(self, after_row: int, last_row: int) -> Iterator[tuple[int, bytes]]:
@@ -314,7 +257,7 @@ class VectorIndex:
             if row > last_row:
                 return
             columns = self._numbered[number].columns
-            if columns.live[slot] and not columns.vectors[slot].any():
+            if columns.live[slot] and not columns.vector(slot).any():
                 yield row, columns.delta_id(slot)
 
     def set_vector(self, row_id: int, vector: NDArray[np.int8]) -> None:
@@ -323,14 +266,15 @@ class VectorIndex:
             return
         held, slot = self._numbered[place[0]], place[1]
         if held.columns.live[slot]:
-            held.columns.vectors[slot], held.saved = vector, None
+            held.columns.set_vector(slot, vector)
+            held.is_changed = True
             if held.graph is not None and slot < held.graphed_count:
                 held.graph.add(held.columns, np.array([slot]))
 
     def is_live(self, row_id: int) -> bool:
         """Whether a row is held and not forgotten."""
         place = self._places.find(row_id)
-        return place is not None and bool(self._numbered[place[0]].columns.live[place[1]])
+        return place is not None and bool(self._numbered[place[0]].decoded.live[place[1]])
 
     def find(self, row_id: int) -> Near | None:
         """A live row by its id, with score 0."""
@@ -340,10 +284,24 @@ class VectorIndex:
         held, slot = self._numbered[place[0]], place[1]
         return _near(held.name, held.columns, slot, 0) if held.columns.live[slot] else None
 
-    def locate(self, row_id: int) -> tuple[Columns, int] | None:
+    def locate(self, row_id: int) -> tuple[AnyColumns, int] | None:
         """The columns and slot of a row, forgotten or not."""
         place = self._places.find(row_id)
         return None if place is None else (self._numbered[place[0]].columns, place[1])
+
+    def drop_graph(self, held: Namespace) -> None:
+        """Frees a graph that was built on demand."""
+        assert isinstance(held.stored, SegmentedColumns)
+        held.graph = None
+        held.stored.scan_count = 0
+
+    def note_scan(self, namespace: str) -> None:
+        """Counts a query that a graph could serve."""
+        held = self._namespaces[namespace]
+        if isinstance(held.stored, SegmentedColumns):
+            held.stored.scan_count += 1
+            if held.lacks_graph(self._config):
+                self._ungraphed[namespace] = None
 
     def shortlist(
         self, namespace: str, vector: NDArray[np.int8], count: int
@@ -359,7 +317,7 @@ class VectorIndex:
     def delta_in(self, row_id: int) -> bytes | None:
         """The delta of a row, forgotten or not; None where the row is not held."""
         place = self._places.find(row_id)
-        return None if place is None else self._numbered[place[0]].columns.delta_id(place[1])
+        return None if place is None else self._numbered[place[0]].decoded.delta_id(place[1])
 
     def live_above(self, row_id: int) -> Iterator[tuple[int, str, list[int]]]:
         """(row id, namespace, terms) of every live row above `row_id`, ascending."""
@@ -381,101 +339,158 @@ class VectorIndex:
                 found.extend(self._nearest_in(name, held, vector, count))
         return heapq.nsmallest(count, found, key=_order)
 
-    def snapshot(self, directory: Path, stamp: str) -> None:
-        """Saves what changed; `stamp` names this state (embedder and format)."""
+    # Loading and repairing segments.
+
+    def load_segments(self, names: Collection[str], lock: Lock = NO_LOCK) -> None:
+        """Loads these namespaces, except damaged ones."""
+        for held, columns in self.segmented():
+            if held.name in names:
+                with columns.loading:
+                    if not columns.is_loaded:
+                        prepared = prepare(columns.segments, columns.live.copy())
+                        with lock:
+                            columns.finish_loading(prepared)
+
+    def repair(self) -> list[str]:
+        """See `SegmentedBackend.repair`."""
+        losses = []
+        for held, columns in self.segmented():
+            if columns.is_damaged:
+                losses += [Loss(x.first_row, x.damage) for x in columns.segments if x.damage]
+                intact = [part for part in columns.parts() if not part[0].damage]
+                self._renumber(held, SegmentedColumns(self._dimensions, intact))
+        return self._rewind(losses)
+
+    def _rewind(self, losses: Sequence[Loss]) -> list[str]:
+        if losses:
+            self._reindex()
+            self.last_row = self._places.last_row
+            self.complete_row = min(self.complete_row, self.last_row, min(losses).first_row - 1)
+        return [f"segment discarded, to be rebuilt from the store: {x.reason}" for x in losses]
+
+    # Saving. Only one of these methods and `repair` may run at a time.
+
+    def flush(self, directory: Path | None, lock: Lock = NO_LOCK) -> None:
+        """Merges and writes finished segments. A restart finds them only after a snapshot."""
+        writer = Writer(directory, lock, self._dimensions, self._config, self.last_row)
+        for held, columns in self.segmented():
+            if columns.has_unwritten:
+                if directory is not None:
+                    directory.mkdir(parents=True, exist_ok=True)
+                held.is_changed = True
+                writer.write_segments(held.name, columns)
+
+    def snapshot(
+        self, directory: Path, stamp: str, lock: Lock = NO_LOCK, *, erases: bool = False
+    ) -> None:
+        """Saves what changed; `stamp` names this state (embedder and format).
+
+        With `erases`, no file keeps anything of the rows that were forgotten before the call.
+        """
         directory.mkdir(parents=True, exist_ok=True)
-        self._drop_forgotten()
-        self._save_changed(directory)
+        with lock:
+            namespaces = list(self._numbered)
+            complete_row = self.complete_row
+            writer = Writer(
+                directory, lock, self._dimensions, self._config, self.last_row, erases=erases
+            )
+        self._drop_forgotten(namespaces, writer, lock)
+        with lock:
+            changed = self._changed(namespaces, erases)
+        writer.save(changed)
         sync_directory(directory)
-        write_checked(directory / MANIFEST, self._manifest(stamp))
-        files = {held.saved for held in self._numbered if held.saved is not None}
-        kept = {MANIFEST, *(x.columns_file for x in files), *(x.graph_file for x in files)}
-        for name in sorted(set(os.listdir(directory)) - kept):
-            (directory / name).unlink()
+        manifest = _manifest(namespaces, stamp, complete_row, writer.last_row)
+        write_checked(directory / MANIFEST, manifest)
+        self._delete_unused(directory, namespaces)
         self._release_heap()
 
+    def _changed(self, namespaces: Sequence[Namespace], erases: bool) -> list[Namespace]:
+        for held, columns in self.segmented():
+            held.is_changed |= erases and bool(merging.plan(columns, erases=True))
+        outdated = {held.pack for held in namespaces if held.is_changed} | self._dropped_packs
+        self._dropped_packs = set()
+        for held in namespaces:
+            held.is_changed |= held.pack is not None and held.pack in outdated
+        return [held for held in namespaces if held.is_changed]
+
+    def _delete_unused(self, directory: Path, namespaces: Sequence[Namespace]) -> None:
+        """Also deletes damaged segments, which may have forgotten rows."""
+        files = {held.saved for held in namespaces if held.saved is not None}
+        kept = {MANIFEST, *(x.columns_file for x in files), *(x.graph_file for x in files)}
+        for _, columns in self.segmented():
+            kept.update(x.file.name for x in columns.segments if x.file and not x.damage)
+        for name in sorted(set(os.listdir(directory)) - kept):
+            (directory / name).unlink()
+
     def _release_heap(self) -> None:
-        """Encoding or loading many namespaces leaves free memory between the buffers that stay."""
-        if len(self._numbered) > PACK_COUNT_MAX:
+        """Merges and many namespaces leave free memory between the buffers that stay."""
+        if self._segmented or len(self._numbered) > PACK_COUNT_MAX:
             system.release_free_heap()
-
-    def _manifest(self, stamp: str) -> Iterator[bytes]:
-        """The JSON of `[format, stamp, last row, entries]`, in pieces.
-
-        In `FORMAT_WITH_GAPS`, the third value is `[complete row, last row]`.
-        """
-        head = [FORMAT, stamp, self.last_row]
-        if self.complete_row < self.last_row:
-            head = [FORMAT_WITH_GAPS, stamp, [self.complete_row, self.last_row]]
-        yield json.dumps([*head, []]).encode()[:-2]
-        for at in range(0, len(self._numbered), PACK_COUNT_MAX):
-            entries = [held.manifest_entry for held in self._numbered[at : at + PACK_COUNT_MAX]]
-            yield (b", " if at else b"") + json.dumps(entries).encode()[1:-1]
-        yield b"]]"
-
-    def _save_changed(self, directory: Path) -> None:
-        outdated = {held.pack for held in self._namespaces.values() if held.saved is None} - {""}
-        for held in self._namespaces.values():
-            if held.pack in outdated:
-                held.saved, held.pack = None, ""
-        changed = [held for held in self._numbered if held.saved is None]
-        small = [held for held in changed if held.is_small]
-        if len(small) >= PACK_COUNT_MIN:
-            # In this thread only: packing needs the GIL, and more threads would starve the others.
-            for at in range(0, len(small), PACK_COUNT_MAX):
-                self._save_pack(directory, small[at : at + PACK_COUNT_MAX])
-        alone = [held for held in changed if held.saved is None]
-        write_side_by_side([partial(self._save, directory, held) for held in alone])
 
     def drop_empty(self) -> None:
         """Removes the namespaces without a live row, so that snapshots lack their names."""
         before = self._numbered
         if all(held.stored.live_count for held in before):
             return
-        outdated = {held.pack for held in before if not held.stored.live_count} - {""}
-        self._namespaces, self._numbered = {}, []
+        self._dropped_packs.update(held.pack for held in before if not held.stored.live_count)
+        self._namespaces = {}
+        self._numbered = []
+        self._segmented = tuple(held for held in self._segmented if held.stored.live_count)
         for held in before:
             if held.stored.live_count:
                 self._add(held)
-            if held.pack in outdated:
-                held.saved = None
         self._reindex()
 
     def _reindex(self) -> None:
         """Finds the place of every row again, and the namespaces that lack a graph."""
         self._places = Places.of([held.stored for held in self._numbered])
-        count_max = self._config.exact_items_max
         self._ungraphed = {
-            held.name: None for held in self._numbered if held.lacks_graph(count_max)
+            held.name: None for held in self._numbered if held.lacks_graph(self._config)
         }
 
-    def _drop_forgotten(self) -> None:
+    def _drop_forgotten(self, namespaces: Sequence[Namespace], writer: Writer, lock: Lock) -> None:
         """Compacts the namespaces that have more forgotten rows than live ones."""
         crowded = [
             held
-            for held in self._namespaces.values()
+            for held in namespaces
             if held.stored.count - held.stored.live_count
             > max(FORGOTTEN_MIN, held.stored.live_count)
         ]
-        self._compact(crowded)
+        with lock:
+            self._compact(crowded)
+        for held, columns in self.segmented():
+            if held in crowded:
+                with lock:
+                    columns.seal()
+                    planned = merging.plan_compaction(columns)
+                built = [rewrite for rewrite in planned if writer.build(held.name, rewrite)]
+                with lock:
+                    self._renumber(held, merging.compacted(columns, built))
+                    self._reindex()
 
     def reclaim(self, divisor: int) -> None:
-        """Compacts the namespaces in which more than one term in `divisor` is forgotten."""
+        """Compacts the small namespaces in which more than one term in `divisor` is forgotten."""
         crowded = [
             held
             for held in self._numbered
             if held.stored.count > held.stored.live_count
-            if held.columns.lengths[~held.columns.live].sum() * divisor > held.stored.term_count
+            if isinstance(columns := held.decoded, Columns)
+            if columns.lengths[~columns.live].sum() * divisor > columns.term_count
         ]
         self._compact(crowded)
 
-    def _compact(self, crowded: Sequence[_Namespace]) -> None:
+    def _compact(self, crowded: Sequence[Namespace]) -> None:
         for held in crowded:
-            held.stored = held.columns.without_forgotten()
-            held.graph = None
-            held.saved = None
+            if isinstance(columns := held.decoded, Columns):
+                self._renumber(held, columns.without_forgotten())
         if crowded:
             self._reindex()
+
+    def _renumber(self, held: Namespace, columns: AnyColumns) -> None:
+        """Gives a namespace columns with other slots. The caller must then `_reindex`."""
+        held.stored = columns
+        held.graph = None
+        held.is_changed = True
 
     @classmethod
     def load(
@@ -501,92 +516,84 @@ class VectorIndex:
         if saved_stamp != stamp:
             raise SnapshotBroken(f"made by {saved_stamp}, not {stamp}")
         packs = _PackReader(directory)
+        losses: list[Loss] = []
         for name, file, digest, graph_file, graph_digest, *span in values:
             if span and span[1] is not None:
                 saved, part = packs.take(file, digest, *span)
                 self._admit(name, EncodedColumns(part, self._dimensions)).place_in(saved, *span)
                 continue
-            content = read_checked(directory / file, digest)
-            held = self._admit(name, Columns.from_bytes(content, self._dimensions))
-            held.saved = saved = _Saved(file, digest, graph_file, graph_digest)
-            if graph_file:
-                self._load_graph(directory, held, saved, notice)
+            saved = SavedFiles(file, digest, graph_file, graph_digest)
+            losses += self._read_alone(directory, name, saved, notice)
         self._reindex()
-        has_gaps = saved_format == FORMAT_WITH_GAPS
+        has_gaps = saved_format != FORMAT
         self.complete_row = position[0] if has_gaps else position
         self.last_row = position[1] if has_gaps else position
+        for reason in self._rewind(losses):
+            notice(reason)
 
-    def _admit(self, name: str, stored: Columns | EncodedColumns) -> _Namespace:
-        return self._add(_Namespace(name, stored, self._uses))
+    def _read_alone(
+        self, directory: Path, name: str, saved: SavedFiles, notice: Notice
+    ) -> list[Loss]:
+        content = read_checked(directory / saved.columns_file, saved.columns_digest)
+        losses: list[Loss] = []
+        if saved.columns_file.endswith(LISTING_SUFFIX):
+            columns, losses = open_listing(directory, content, self._dimensions)
+            held = self._admit(name, columns)
+            held.is_changed = bool(losses)
+            self._segmented += (held,)
+        else:
+            held = self._admit(name, Columns.from_bytes(content, self._dimensions))
+            del content
+            self._segment_if_large(held)  # earlier releases saved any namespace in one file
+        held.place_in(saved)
+        if saved.graph_file:
+            if losses or held.is_shared or not held.saves_graph(self._config):
+                held.is_changed = True
+            else:
+                self._load_graph(directory, held, saved, notice)
+        return losses
 
-    def _add(self, held: _Namespace) -> _Namespace:
+    def _admit(self, name: str, stored: AnyColumns | EncodedColumns) -> Namespace:
+        return self._add(Namespace(name, stored, self._uses))
+
+    def _add(self, held: Namespace) -> Namespace:
         held.number = len(self._numbered)
         self._numbered.append(held)
         self._namespaces[held.name] = held
         return held
 
-    def _load_graph(self, directory: Path, held: _Namespace, saved: _Saved, notice: Notice) -> None:
+    def _load_graph(
+        self, directory: Path, held: Namespace, saved: SavedFiles, notice: Notice
+    ) -> None:
         path = directory / saved.graph_file
         graph = HnswGraph(self._dimensions, self._config)
         try:
             if file_digest(path) != saved.graph_digest:
                 raise SnapshotBroken(f"{path.name}: checksum does not match")
-            graph.load(path, held.columns)
+            graph.load(path, held.decoded)
+            if graph.slots_count > held.stored.count:
+                raise SnapshotBroken(f"{path.name}: it has rows that were not saved")
         except SnapshotBroken as error:
             notice(f"HNSW graph rebuilt from the stored vectors: {error}")
-            held.saved = None
+            held.is_changed = True
             return
         held.graph, held.graphed_count = graph, graph.slots_count
 
-    @contextmanager
-    def _new_stem(self, directory: Path, name: str) -> Iterator[str]:
-        """An unused name for the files of a namespace. They are deleted if writing fails."""
-        stem = hashlib.sha256(name.encode()).hexdigest()[:32] + f"-{self.last_row}"
-        while (directory / f"{stem}.columns").exists():
-            stem += "x"
-        try:
-            yield stem
-        except OSError:
-            for path in directory.glob(f"{stem}.*"):
-                path.unlink()
-            raise
-
-    def _save_pack(self, directory: Path, members: Sequence[_Namespace]) -> None:
-        parts = [b"".join(held.stored.chunks()) for held in members]
-        with self._new_stem(directory, members[0].name) as stem:
-            pack = f"{stem}.columns"
-            digest = write_checked(directory / pack, [b"".join(parts)], syncs_name=False)
-        saved, start = _Saved(pack, digest), 0
-        for held, part in zip(members, parts, strict=True):
-            held.place_in(saved, start, start + len(part))
-            held.stored, start = EncodedColumns(part, self._dimensions), held.end
-
-    def _save(self, directory: Path, held: _Namespace) -> None:
-        graph_file = graph_digest = ""
-        with self._new_stem(directory, held.name) as stem:
-            if held.graph is not None:
-                graph_file = f"{stem}.graph"
-                held.graph.save(directory / graph_file)
-                graph_digest = file_digest(directory / graph_file)
-            chunks = held.stored.chunks()
-            digest = write_checked(directory / f"{stem}.columns", chunks, syncs_name=False)
-        held.saved, held.pack = _Saved(f"{stem}.columns", digest, graph_file, graph_digest), ""
-
-    def _extend(self, held: _Namespace, count_max: int) -> int:
+    def _extend(self, held: Namespace, count_max: int) -> int:
         if held.graph is None:
             held.graph, held.graphed_count = HnswGraph(self._dimensions, self._config), 0
             held.graph.begin(held.columns)
         first, end = held.graphed_count, min(held.graphed_count + count_max, held.columns.count)
         fresh = np.flatnonzero(held.columns.live[first:end]) + first
-        fresh = fresh[held.columns.vectors[fresh].any(axis=1)]  # zeros have no nearest neighbours
+        fresh = fresh[held.columns.vectors_at(fresh).any(axis=1)]  # zeros are near to nothing
         held.graph.add(held.columns, fresh)
         held.graphed_count = end
-        if len(fresh):
-            held.saved = None
+        if len(fresh) and held.saves_graph(self._config):
+            held.is_changed = True
         return end - first
 
     def _nearest_in(
-        self, name: str, held: _Namespace, vector: NDArray[np.int8], count: int
+        self, name: str, held: Namespace, vector: NDArray[np.int8], count: int
     ) -> list[Near]:
         """What the graph proposes and the best of what it does not hold, in no order."""
         columns, near, first = held.columns, list[Near](), 0
@@ -594,7 +601,8 @@ class VectorIndex:
             graphed_count = int(np.count_nonzero(columns.live[: held.graphed_count]))
             proposed = held.graph.propose(vector, min(count, graphed_count))
             if proposed is not None:
-                scores = columns.vectors[proposed].astype(np.int32) @ vector.astype(np.int32)
+                proposed.sort()
+                scores = columns.vectors_at(proposed).astype(np.int32) @ vector.astype(np.int32)
                 pairs = zip(proposed, scores, strict=True)
                 near = [_near(name, columns, int(slot), int(score)) for slot, score in pairs]
                 first = held.graphed_count
@@ -602,8 +610,27 @@ class VectorIndex:
             scanned = columns.live.copy()
             scanned[:first] = False
             scores = columns.dots(vector, first)
-            near += best(name, Candidates(columns, scanned), scores, count, score_min=None)
+            near += _best_among(name, columns, scanned, scores, count)
         return near
+
+
+def _manifest(
+    namespaces: Sequence[Namespace], stamp: str, complete_row: int, last_row: int
+) -> Iterator[bytes]:
+    """The JSON of `[format, stamp, [complete row, last row], entries]`, in pieces.
+
+    It has the oldest format that fits, for a rollback. In `FORMAT`, the two rows are one number.
+    """
+    head = [FORMAT, stamp, last_row]
+    if any(isinstance(held.stored, SegmentedColumns) for held in namespaces):
+        head = [FORMAT_WITH_SEGMENTS, stamp, [complete_row, last_row]]
+    elif complete_row < last_row:
+        head = [FORMAT_WITH_GAPS, stamp, [complete_row, last_row]]
+    yield json.dumps([*head, []]).encode()[:-2]
+    for at in range(0, len(namespaces), PACK_COUNT_MAX):
+        entries = [held.manifest_entry for held in namespaces[at : at + PACK_COUNT_MAX]]
+        yield (b", " if at else b"") + json.dumps(entries).encode()[1:-1]
+    yield b"]]"
 
 
 def _manifest_values(text: str) -> Iterator[Any]:
@@ -634,12 +661,22 @@ def best(
     eligible = candidates.visible
     if score_min is not None:
         eligible = eligible & (scores >= score_min)
+    return _best_among(namespace, candidates.columns, eligible, scores, count)
+
+
+def _best_among(
+    namespace: str,
+    columns: AnyColumns,
+    eligible: NDArray[np.bool_],
+    scores: NDArray[np.int32] | NDArray[np.int64],
+    count: int,
+) -> list[Near]:
     slots = np.flatnonzero(eligible)
     if len(slots) > count:
         held = scores[slots]
         threshold = np.partition(held, len(held) - count)[len(held) - count]
         slots = slots[held >= threshold]
-    found = (_near(namespace, candidates.columns, int(s), int(scores[s])) for s in slots)
+    found = (_near(namespace, columns, int(s), int(scores[s])) for s in slots)
     return heapq.nsmallest(count, found, key=_order)
 
 
@@ -648,7 +685,7 @@ def merged(lists: Iterable[list[Near]], count: int) -> list[Near]:
     return heapq.nsmallest(count, (near for each in lists for near in each), key=_order)
 
 
-def _near(namespace: str, columns: Columns, slot: int, score: int) -> Near:
+def _near(namespace: str, columns: AnyColumns, slot: int, score: int) -> Near:
     return Near(score, columns.delta_id(slot), int(columns.rows[slot]), namespace)
 
 

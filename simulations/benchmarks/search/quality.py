@@ -208,7 +208,9 @@ def _is_installed(name: str) -> bool:
 def judged(name: str, documents: Sequence[Docstring]) -> Judged:
     """Indexes the documents, and scores the queries with exact and with approximate search."""
     embedder, config = make_embedder(name, cache_folder())
-    config = replace(config, exact_rows_max=0, vectors=VectorsConfig(exact_items_max=0))
+    config = replace(
+        config, exact_rows_max=0, vectors=VectorsConfig(exact_items_max=0, graph_after_queries=0)
+    )
     queries = known_items(documents)
     with tempfile.TemporaryDirectory() as directory:
         projection = SearchIndex(Path(directory), embedder, config)

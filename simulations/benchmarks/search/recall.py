@@ -28,7 +28,9 @@ from hive.wire.randomness import Stream
 NEAREST = 10
 BIG, RARE = "bench/big", "bench/rare"
 RARE_EVERY = 100
-GRAPHED = SearchIndexConfig(exact_rows_max=10_000, vectors=VectorsConfig(exact_items_max=10_000))
+GRAPHED = SearchIndexConfig(
+    exact_rows_max=10_000, vectors=VectorsConfig(exact_items_max=10_000, graph_after_queries=0)
+)
 """Lower thresholds than a node uses, so that the HNSW path is measured."""
 P95_GOAL_MS = 20.0
 RATIO_GOAL = 0.8

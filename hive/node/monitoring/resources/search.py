@@ -82,11 +82,12 @@ def _size_findings(node: Node) -> list[View]:
     limit_mib = node.settings.search_limit_mib
     remedy = "Raise `search_memory_mib_max` in config.toml and restart the node."
     detail = f"{size_mib:.1f} of {limit_mib} MiB"
+    consequence = f"Searches fail once they alone take {node.settings.search_ceiling_mib} MiB."
     if size_mib <= limit_mib:
         own_mib = node.storage.index_shares.org_bytes[node.own.org] / MIB
         if 100 * own_mib < FILLING_PERCENT * limit_mib:
             return []
-        cause = "This organisation's memories nearly fill the search index. Then searches fail."
+        cause = f"This organisation's memories nearly fill the search index. {consequence}"
         return [warning("search_index_filling", cause, remedy, detail)]
     return [
         {
@@ -94,7 +95,7 @@ def _size_findings(node: Node) -> list[View]:
             "step": -1,
             "severity": "warning",
             "cause": "The search index uses more memory than its limit. This organisation's "
-            "memories are still added, until they alone reach the limit.",
+            f"memories are still added. {consequence}",
             "remedy": remedy,
             "detail": detail,
         }

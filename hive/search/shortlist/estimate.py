@@ -2,15 +2,14 @@
 
 The estimate follows `retrieval`, in units of the best BM25 score. BM25 and the bonuses are computed
 for every match. Similarity is estimated twice: for all rows from the Hamming distance between sign
-bits, and for the best of them from the product of their signs with the query's full vector.
-Words also count for adjacent rows of one source. Other context and the second hop are left to the
-final ranking.
+bits, and for the best of them by `RowSketch.products`. Words also count for adjacent rows of one
+source. The second hop is left to the final ranking.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from math import pi, sqrt
+from math import pi
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -18,7 +17,6 @@ from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import RankingConfig, inverse_document_frequency
 from hive.search.backend import Query
-from hive.search.postgres.sketch import Posting, Sketch, sign_words
 from hive.search.ranking.imputation import SIMILARITY_PERCENT
 from hive.search.ranking.question import Question
 from hive.search.ranking.retrieval import (
@@ -26,6 +24,7 @@ from hive.search.ranking.retrieval import (
     NAME_MENTIONS_MAX,
     NAME_ROWS_MAX,
     SUBJECT_PERCENT,
+    rarity_vector,
 )
 from hive.search.ranking.scoring import (
     B_PERCENT,
@@ -41,8 +40,10 @@ from hive.search.ranking.scoring import (
     most_frequent,
     term_weights,
 )
+from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
-from hive.search.storage.postings import run_bounds
+from hive.search.storage.postings import Posting, run_bounds
+from hive.search.storage.signs import SCAN_ROWS
 
 Scores = NDArray[np.float32]
 
@@ -57,9 +58,8 @@ CLOSE_SHARE: Final = 0.8
 """Of the rows with this share of the best BM25, the newest are fetched."""
 FOLDED_DUPLICATES_COUNT: Final = 4
 """Duplicates fetched of a statement at first, if the query folds them."""
-SCAN_ROWS: Final = 32_768
-"""Rows compared at a time, so that the intermediate arrays stay in the CPU's cache."""
 SAMPLE_STEP: Final = 61
+COMPARED_ORGS_MAX: Final = 8
 
 
 class Choice(NamedTuple):
@@ -73,23 +73,32 @@ class Estimate:
     """One question put to the `allowed` slots of a sketch."""
 
     def __init__(
-        self, sketch: Sketch, allowed: Mask, query: Query, question: Question, config: RankingConfig
+        self,
+        sketch: RowSketch,
+        allowed: Mask,
+        query: Query,
+        question: Question,
+        config: RankingConfig,
     ) -> None:
-        self._sketch, self._query, self._question, self._config = sketch, query, question, config
-        self._allowed, self._size = allowed, len(allowed)
+        self.query = query
+        self.question = question
+        self.config = config
+        self.depth = max(2 * query.count, config.candidates_count)
+        """The statements that a shortlist should have."""
+        self._sketch = sketch
+        self._allowed = allowed
+        self._size = len(allowed)
         self._gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
         self._vector: NDArray[np.int8] | None = None
+        """The vector for the second estimate, if the first is not exact already."""
+        self._lift = 1 + 2 * self._gain
+        """Makes every estimate positive: a similarity can be as low as -pi / 2."""
         self._postings = self._term_postings()
         self._slots_by_term: dict[int, Integers] = {}
         self._few = np.flatnonzero(allowed) if 8 * np.count_nonzero(allowed) < self._size else None
         """The allowed slots, if there are so few that passes over all slots would be wasteful."""
-        self.has_context = config.context_percent > 0 and bool(
-            (sketch.has_neighbour[: self._size] & allowed).any()
-        )
-        self._links: Mask | None = None
-        """Whether each slot continues the one before it, and two spare places."""
-        if self.has_context and not query.is_keyword:
-            self._links = np.append(sketch.has_neighbour[: self._size], [False, False])
+        has_context = config.context_percent > 0 and sketch.has_neighbours(allowed)
+        self._spreads = has_context and not query.is_keyword
         self._base, self.statistics = self._score_words()
         """BM25 and bonuses."""
         has_all = self._containing(len(self._postings))
@@ -100,38 +109,47 @@ class Estimate:
             self._few = np.flatnonzero(self._allowed)
         self._close = self._scale_words()
         if question.has_vector:
-            bare = np.flatnonzero(sketch.signs[0, : self._size] == 0)  # the rows without a vector
+            bare = sketch.without_vectors(self._size)
             self._base[bare] *= 1 + self._gain * SIMILARITY_PERCENT / 100
         self._add_bonuses(has_all)
         self._scores = self._base
-        """The first estimate. It is positive for allowed slots once `_finish` has run."""
+        """The first estimate. It is positive for allowed slots after a comparison."""
+        self.vector = question.vector if question.has_vector else None
+        """See `weighted_vector`."""
+        if question.has_vector and has_context:
+            count = self.statistics.count
+            weights = term_weights(question.words, count, self.statistics.frequencies)
+            self.vector = rarity_vector(question, weights, question.embedder)
 
-    @property
-    def weights(self) -> list[int]:
-        """The inverse document frequency of each term."""
-        count, frequencies = self.statistics.count, self.statistics.frequencies
-        return term_weights(self._question.words, count, frequencies)
-
-    def compare(self, vector: NDArray[np.int8] | None) -> None:
-        """Adds the similarity to the vector, as estimated from the sign bits."""
-        self._vector, signs, slots = vector, self._sketch.signs, self._few
-        if vector is None:
-            scores = self._base.copy()
-        elif slots is None:
-            scores = _by_hamming(signs[:, : self._size], vector, self._gain)
-            scores += self._base
-        else:
-            scores = self._base.copy()
-            # `take` would first copy a slice of `signs`, which is not contiguous.
-            scores[slots] += _by_hamming(signs.take(slots, axis=1), vector, self._gain)
-        self._finish(scores)
+    def compare(self) -> None:
+        """Adds the similarity to `vector`, as estimated from the sign bits."""
+        self._vector = self.vector
+        if self.vector is None:
+            self._finish(self._base.copy())
+            return
+        distances = self._sketch.distances(self.vector, self._size, self._few)
+        # The share of differing bits is the angle, whose cosine is about pi / 2 minus itself.
+        slope = np.float32(-self._gain * pi / len(self.vector))
+        intercept = np.float32(self._gain * pi / 2 + self._lift)
+        if self._few is not None:
+            self._scores = np.zeros(self._size, dtype=np.float32)
+            self._scores[self._few] = distances * slope + intercept + self._base[self._few]
+            return
+        self._scores = np.empty(self._size, dtype=np.float32)
+        for start in range(0, self._size, SCAN_ROWS):
+            span = slice(start, start + SCAN_ROWS)
+            scores = np.multiply(distances[span], slope, out=self._scores[span])
+            scores += intercept
+            scores += self._base[span]
+            if not self._allowed[span].all():
+                scores *= self._allowed[span]
 
     def compare_exactly(self, row_ids: Integers, products: Scores) -> None:
         """Adds known inner products instead, and allows only their rows. Both are in row order."""
         self.keep_only(row_ids)
         slots, scores = self._sketch.slots_of(row_ids), self._base.copy()
         slots = slots[slots < self._size]
-        known = products[row_ids.searchsorted(self._sketch.rows[slots])]
+        known = products[row_ids.searchsorted(self._sketch.rows_at(slots))]
         scores[slots] += np.maximum(known, 0) * np.float32(self._gain / UNIT)
         self._finish(scores)
 
@@ -145,15 +163,23 @@ class Estimate:
         slots = self._sketch.slots_of(row_ids)
         self._allowed[slots], self._scores[slots] = False, 0
 
+    def pass_over(self, slots: Mask) -> None:
+        """Leaves these slots out of `best`, but not out of `linked`."""
+        self._scores[slots] = 0
+
     def best(self, depth: int, *, with_duplicates: bool = False) -> Choice:
         """The best `depth` statements, some of every organisation, and the best by words."""
-        orgs, rows = self._sketch.orgs[: self._size], self._sketch.rows
-        limit = FOLDED_DUPLICATES_COUNT if self._query.folds else self._query.count
+        orgs = self._sketch.orgs[: self._size]
+        rows_at = self._sketch.rows_at
+        limit = FOLDED_DUPLICATES_COUNT if self.query.folds else self.query.count
         limit = depth if with_duplicates else limit
         org_depth = max(OTHER_ORG_COUNT, depth // 8)
-        if not self._query.is_pooled:
-            org_depth = max(org_depth, 2 * self._query.count)
-        is_waiting = np.ones(len(self._sketch.org_numbers), dtype=np.bool_)
+        if not self.query.is_pooled:
+            org_depth = max(org_depth, 2 * self.query.count)
+        wanted = self.query.filter.orgs
+        is_waiting = np.array(
+            [not wanted or org in wanted for org in list(self._sketch.org_numbers)]
+        )
         ranked, truncated, is_complete = self._ranked(self._few, depth, limit, with_duplicates)
         groups = [ranked[:depth]]
         # Each round serves the organisations that have enough rows among the best that are left.
@@ -166,20 +192,20 @@ class Estimate:
                 own, is_waiting[org] = ranked[owners == org], False
                 if len(own) < org_depth and not is_complete:
                     own, more, _ = self._ranked(
-                        np.flatnonzero(orgs == org), org_depth, limit, with_duplicates
+                        np.flatnonzero(orgs == int(org)), org_depth, limit, with_duplicates
                     )
                     truncated += more
                 groups.append(own[:org_depth])
             if is_complete or not is_waiting.any():
                 break
-            left = np.flatnonzero(is_waiting.take(orgs) & self._allowed)
+            left = np.flatnonzero(of_orgs(orgs, is_waiting) & self._allowed)
             ranked, more, is_complete = self._ranked(left, depth, limit, with_duplicates)
             truncated += more
-        if self._question.crosses_languages:
+        if self.question.crosses_languages:
             groups.append(self._by_similarity(depth // 2))
         slots = np.unique(np.concatenate([*groups, self._by_words()]))
         groups += [each for each in truncated if each[0] in slots]
-        return Choice(rows[slots].tolist(), [rows[each].tolist() for each in groups])
+        return Choice(rows_at(slots).tolist(), [rows_at(group).tolist() for group in groups])
 
     def is_common(self, names: list[int], org: bytes) -> list[bool]:
         """Whether each name is in too many rows of the organisation to link any."""
@@ -203,17 +229,19 @@ class Estimate:
         sketch, found = self._sketch, []
         for slots in self._rows_with(list(dict.fromkeys(terms))):
             if len(slots) <= NAME_ROWS_MAX:
-                found += sketch.rows.take(slots).tolist()
+                found += sketch.rows_at(slots).tolist()
                 continue
             owners = sketch.orgs.take(slots)
             for org in np.flatnonzero(np.bincount(owners)):
                 own = slots[owners == org][: NAME_MENTIONS_MAX + 1]
                 if len(own) > NAME_ROWS_MAX:
-                    firsts = np.sort(np.unique(sketch.fingerprints[own], return_index=True)[1])
+                    prints = sketch.fingerprints.take(own)
+                    firsts = np.sort(np.unique(prints, return_index=True)[1])
                     own = own[: firsts[NAME_ROWS_MAX] + 1] if len(firsts) > NAME_ROWS_MAX else own
-                found += sketch.rows[own].tolist()
-            if sketch.fingerprints[slots[0]] == sketch.fingerprints[slots[-1]]:
-                found.append(int(sketch.rows[slots[-1]]))  # the latest duplicate
+                found += sketch.rows_at(own).tolist()
+            first, last = sketch.fingerprints.take(slots[[0, -1]])
+            if first == last:
+                found += sketch.rows_at(slots[-1:]).tolist()  # the latest duplicate
         return found
 
     def _rows_with(self, terms: list[int]) -> list[Integers]:
@@ -229,7 +257,7 @@ class Estimate:
 
     def _term_postings(self) -> list[Posting]:
         """The postings of each term of the question, joined with those of its variants."""
-        words = self._question.words
+        words = self.question.words
         variants, count = words.variants(), len(words.terms)
         found = self._sketch.postings([*words.terms, *(term for _, term in variants)], self._size)
         for (number, _), more in zip(variants, found[count:], strict=True):
@@ -245,21 +273,16 @@ class Estimate:
         pool = pool[self._allowed[pool]]
         if self._vector is None or not len(pool):
             return pool[_top(similarities[pool], count)]
-        return pool[_top(self._sign_products(pool, self._vector), count)]
-
-    def _sign_products(self, slots: Integers, vector: NDArray[np.int8]) -> Scores:
-        packed = np.ascontiguousarray(self._sketch.signs.take(slots, axis=1).T).view(np.uint8)
-        bits = np.unpackbits(packed, axis=1, count=len(vector))
-        products: Scores = 2 * (bits.astype(np.float32) @ vector.astype(np.float32)) - vector.sum()
-        return products
+        return pool[_top(self._sketch.products(pool, self._vector), count)]
 
     def _score_words(self) -> tuple[Scores, Statistics]:
-        allowed, lengths = self._allowed, self._sketch.lengths[: self._size]
+        allowed = self._allowed
+        lengths = self._sketch.lengths
         count = int(np.count_nonzero(allowed))
-        counted = lengths if self._few is None else lengths.take(self._few)
-        if count < len(counted):
-            counted = counted * allowed
-        total_length = max(1, int(counted.sum()))
+        if self._few is None:
+            total_length = max(1, self._sketch.total_length(allowed))
+        else:
+            total_length = max(1, int(lengths.take(self._few).sum()))
         k1, b = K1 / OCCURRENCE, B_PERCENT / 100
         common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
         scores, frequencies = np.zeros(self._size, dtype=np.float32), []
@@ -267,39 +290,44 @@ class Estimate:
             if count < self._size and not (is_allowed := allowed.take(slots)).all():
                 slots, occurrences = slots[is_allowed], occurrences[is_allowed]
             frequencies.append(len(slots))
-            ratios = lengths.take(slots)
+            ratios = lengths.take(slots).astype(np.float32, copy=False)
             ratios *= k1 * b * count / total_length
             ratios += k1 * (1 - b)
             np.divide(occurrences, ratios, out=ratios)
-            if self._links is not None and len(slots) <= common_min:
-                slots, ratios = self._spread(self._links, slots, ratios)
+            if self._spreads and len(slots) <= common_min:
+                slots, ratios = self._spread(slots, ratios)
             ratios /= ratios + 1
             rarity = inverse_document_frequency(count, frequencies[-1])
-            ratios *= self._question.words.weight(number, rarity)
+            ratios *= self.question.words.weight(number, rarity)
             np.add.at(scores, slots, ratios)
         return scores, Statistics(count, total_length, frequencies)
 
-    def _spread(self, links: Mask, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
+    def _spread(self, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
         """Gives adjacent slots of one source the shares of a term that `Corpus` gives them.
 
         A slot can occur twice in the result, but only once with more than zero.
         """
-        is_turn = links.take(slots) | links[1:].take(slots)
+        earlier = self._sketch.previous(slots)
+        later = self._sketch.next(slots, self._size)
+        is_turn = earlier != later
         turns, own = slots[is_turn], ratios[is_turn]
         if not len(turns):
             return slots, ratios
-        has_previous, has_next = links[turns], links[turns + 1]
-        targets, amounts = [turns], [own]
-        for step, share, is_linked in (
-            (1, 1, has_next),
-            (-1, 2 / 3, has_previous),
-            (2, 1 / 2, has_next & links[turns + 2]),
-            (-2, 1 / 2, has_previous & links[turns - 1]),
+        earlier = earlier[is_turn]
+        later = later[is_turn]
+        targets = [turns]
+        amounts = [own]
+        for share, nearer, further in (
+            (1, turns, later),
+            (2 / 3, turns, earlier),
+            (1 / 2, later, self._sketch.next(later, self._size)),
+            (1 / 2, earlier, self._sketch.previous(earlier)),
         ):
-            targets.append(turns[is_linked] + step)
-            amounts.append(own[is_linked] * (share * self._config.context_percent / 100))
+            is_linked = nearer != further
+            targets.append(further[is_linked])
+            amounts.append(own[is_linked] * (share * self.config.context_percent / 100))
         reached = np.concatenate(targets)
-        order = reached.argsort(kind="stable")  # it merges the five ascending runs
+        order = reached.argsort(kind="stable")  # it merges five nearly ascending runs
         starts = run_bounds(reached := reached.take(order))[:-1]
         reached, sums = reached[starts], np.add.reduceat(np.concatenate(amounts)[order], starts)
         sums *= self._allowed.take(reached)
@@ -311,7 +339,7 @@ class Estimate:
         best = float(self._base.max(initial=0))
         close = np.flatnonzero(self._base >= CLOSE_SHARE * best) if best else np.zeros(0, np.int64)
         found = close, self._base[close]
-        self._base *= bool(self._config.words_weight) / (best or 1)
+        self._base *= bool(self.config.words_weight) / (best or 1)
         return found
 
     def _by_words(self) -> Integers:
@@ -319,7 +347,7 @@ class Estimate:
         slots, scores = self._close
         is_allowed = self._allowed[slots]
         slots, scores = slots[is_allowed], scores[is_allowed]
-        newest = _top(self._sketch.created[slots], NEWEST_COUNT)
+        newest = _top(self._sketch.created.take(slots), NEWEST_COUNT)
         return np.concatenate((slots[_top(scores, BY_WORDS_COUNT)], slots[newest]))
 
     def _containing(self, term_count: int) -> Integers:
@@ -331,21 +359,19 @@ class Estimate:
         return found
 
     def _add_bonuses(self, has_all: Integers) -> None:
-        base, question, tier = self._base, self._question, 1 + self._gain
-        base[has_all] += self._config.all_terms_percent / 100 + tier * question.words.is_literal
+        base, question, tier = self._base, self.question, 1 + self._gain
+        base[has_all] += self.config.all_terms_percent / 100 + tier * question.words.is_literal
         base[self._containing(question.words.identifier_count)] += tier / 2
-        if self._query.is_keyword:
+        if self.query.is_keyword:
             return
         if subjects := self._rows_with([term | 1 for term in question.subjects]):
             base[np.concatenate(subjects)] += SUBJECT_PERCENT / 100
         if question.periods:
-            created = self._sketch.created[: self._size]
-            within = [(first <= created) & (created <= last) for _, first, last in question.periods]
             factor = 4 if question.asks_only_when and not question.words.identifier_count else 1
-            base[np.logical_or.reduce(within)] += factor * DATE_PERCENT / 100
+            base[self._sketch.dated(question.periods, self._size)] += factor * DATE_PERCENT / 100
 
     def _finish(self, scores: Scores) -> None:
-        scores += 1 + 2 * self._gain  # an estimated similarity can be as low as -pi / 2
+        scores += self._lift
         scores *= self._allowed
         self._scores = scores
 
@@ -362,7 +388,7 @@ class Estimate:
             pool = _top(scores, pool_count)
             pool = pool[scores[pool] > 0]
             pool = self._sorted(pool if among is None else among[pool])
-            keys = sketch.orgs[pool].astype(np.int64) << 32 | sketch.fingerprints[pool]
+            keys = sketch.orgs[pool].astype(np.int64) << 32 | sketch.fingerprints.take(pool)
             order = keys.argsort(kind="stable")
             turns = np.empty_like(order)
             turns[order] = np.arange(len(pool)) - keys[order].searchsorted(keys[order])
@@ -376,36 +402,28 @@ class Estimate:
         """The slots in descending order of the second estimate."""
         scores, vector = self._scores[slots], self._vector
         if vector is not None and len(slots):
-            products = self._sign_products(slots, vector)
-            # The mean magnitude of a normally distributed component of an embedding.
-            component = sqrt(2 / pi * UNIT / len(vector))
-            scores = self._base[slots] + products * (component * self._gain / UNIT)
-        if (links := self._links) is not None:  # short turns of a conversation lose a little
-            missing = np.maximum(FULL_LENGTH - self._sketch.lengths[slots], 0)
-            missing *= links[slots] | links[slots + 1]
+            products = self._sketch.products(slots, vector)
+            scores = self._base[slots] + products * (self._gain / UNIT)
+        if self._spreads:  # short turns of a conversation lose a little
+            missing = np.maximum(FULL_LENGTH - self._sketch.lengths.take(slots), 0)
+            missing *= self._sketch.previous(slots) != self._sketch.next(slots, self._size)
             scores -= missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
         return slots[np.argsort(-scores, kind="stable")]
 
 
-def mask_of(sketch: Sketch, row_ids: Sequence[int] | Integers, size: int) -> Mask:
+def mask_of(sketch: RowSketch, row_ids: Sequence[int] | Integers, size: int) -> Mask:
     """The first `size` slots, true for these rows."""
     mask, slots = np.zeros(size, dtype=np.bool_), sketch.slots_of(row_ids)
     mask[slots[slots < size]] = True
     return mask
 
 
-def _by_hamming(signs: NDArray[np.uint64], vector: NDArray[np.int8], gain: float) -> Scores:
-    """`gain` times the cosine of each column's vector. The share of differing bits is the angle."""
-    wanted = sign_words(np.packbits(vector > 0)[None])
-    found = np.empty(signs.shape[1], dtype=np.float32)
-    for start in range(0, len(found), SCAN_ROWS):
-        part = found[start : start + SCAN_ROWS]
-        differing = np.zeros(len(part), dtype=np.uint16)
-        for words, word in zip(signs[:, start : start + SCAN_ROWS], wanted, strict=True):
-            differing += np.bitwise_count(words ^ word)
-        np.multiply(differing, np.float32(-gain * pi / len(vector)), out=part)
-        part += gain * pi / 2
-    return found
+def of_orgs(orgs: NDArray[np.integer], is_wanted: Mask) -> Mask:
+    """`is_wanted[orgs]`. For a few organisations, comparing is ten times faster."""
+    numbers = np.flatnonzero(is_wanted)
+    if len(numbers) > COMPARED_ORGS_MAX:
+        return is_wanted.take(orgs)
+    return np.isin(orgs, numbers.astype(orgs.dtype), kind="sort")
 
 
 def _top(values: Scores | Integers, count: int) -> Integers:

@@ -1,0 +1,1 @@
+"""Large namespaces of the embedded index, in files that are mapped into memory."""

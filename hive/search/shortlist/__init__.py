@@ -1,0 +1,1 @@
+"""Scores only the promising rows of a large search. Both backends use it."""

@@ -1,0 +1,282 @@
+"""The embedded index's sketch and shortlist.
+
+Unlike the sketch of Postgres, this one knows versions, validity, neighbours and whole vectors. So
+the word statistics are exact, and so is the similarity in the second estimate.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import cached_property
+from itertools import accumulate
+from typing import Any, Final
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.ranking import Candidate, RankingConfig
+from hive.search.backend import Query
+from hive.search.ranking.question import Question
+from hive.search.ranking.scoring import Part, inverted_indexes
+from hive.search.segments.columns import AnyColumns, SegmentedColumns, excerpt, split
+from hive.search.segments.segment import renumbered
+from hive.search.shortlist.estimate import Estimate, of_orgs
+from hive.search.shortlist.ranking import rank_shortlist
+from hive.search.storage.catalogue import FOREVER, Integers, Mask
+from hive.search.storage.contents import inner_products
+from hive.search.storage.layout import Layout, layout_key
+from hive.search.storage.postings import NO_POSTING, Posting, joined_postings
+from hive.search.storage.signs import Signs, hamming_distances, signs_of
+from hive.search.text.dates import Period
+
+GRAPH_COUNT: Final = 512
+"""The nearest rows that an HNSW graph proposes."""
+
+Propose = Callable[[str, NDArray[np.int8], int], Mask | None]
+"""`VectorIndex.shortlist`."""
+
+
+class _JoinedColumn:
+    """Arrays laid end to end, without a copy of the first, which is the largest."""
+
+    def __init__(self, arrays: Sequence[NDArray[Any]]) -> None:
+        self.first = arrays[0]
+        self.rest = np.concatenate([self.first[:0], *arrays[1:]])
+
+    def take(self, slots: Integers) -> NDArray[Any]:
+        found = self.first.take(slots, mode="clip")
+        if len(self.rest) and len(later := (slots >= len(self.first)).nonzero()[0]):
+            found[later] = self.rest.take(slots[later] - len(self.first))
+        return found
+
+
+class ScopeSketch:
+    """The `RowSketch` of some namespaces under one filter. It is valid until the index changes."""
+
+    def __init__(
+        self,
+        namespaces: Sequence[tuple[str, AnyColumns]],
+        filter: RecallFilter,
+        config: RankingConfig,
+        propose: Propose,
+    ) -> None:
+        key = layout_key(filter)
+        self.parts = [_part(name, columns, filter, key) for name, columns in namespaces]
+        self.parts.sort(key=lambda x: (not _is_segmented(x), -x.columns.count))
+        self.offsets = [0, *accumulate(part.columns.count for part in self.parts[:-1])]
+        self._config = config
+        self._propose = propose
+        self._visible = np.concatenate([part.visible for part in self.parts])
+        self._indexes = inverted_indexes(self.parts, self.offsets)
+        self._compared: tuple[bytes, NDArray[np.uint16]] | None = None
+        """The last vector and its distances, because flood protection repeats a query."""
+        columns = [part.columns for part in self.parts]
+        self.org_numbers: dict[bytes, int] = {}
+        self.orgs = np.concatenate([_owners(own, self.org_numbers) for own in columns])
+        self.lengths = _JoinedColumn([own.word_counts() for own in columns])
+        self.fingerprints = _JoinedColumn([own.short_fingerprints() for own in columns])
+        self.created = _JoinedColumn([own.catalogue.created for own in columns])
+        self._threaded = [
+            (offset, part.layout)
+            for offset, part in zip(self.offsets, self.parts, strict=True)
+            if part.layout and part.layout.has_neighbour.any()
+        ]
+
+    def candidates(self, query: Query, question: Question, similarity_min: int) -> list[Candidate]:
+        """The query's filter is that of the sketch, perhaps with `orgs` added."""
+        allowed = self._visible.copy()
+        if query.filter.orgs:
+            is_wanted = np.array([org in query.filter.orgs for org in self.org_numbers])
+            allowed &= of_orgs(self.orgs, is_wanted)
+        estimate = Estimate(self, allowed, query, question, self._config)
+        estimate.compare()
+        rows = estimate.best(estimate.depth).rows
+        # Ended memories are ranked apart, so they must not take the places of current ones.
+        if self._has_ended(np.array(rows, dtype=np.int64), question.at_ms):
+            estimate.pass_over(self._validity[1] <= question.at_ms)
+            rows += estimate.best(estimate.depth).rows
+        return rank_shortlist(estimate, rows, _Excerpts(self), similarity_min)
+
+    def _has_ended(self, slots: Integers, at_ms: int) -> bool:
+        placed = ((self.parts[number], own) for number, own in split(slots, self.offsets))
+        return any(part.columns.times(part.filter, own)[2].min() <= at_ms for part, own in placed)
+
+    @cached_property
+    def _validity(self) -> Integers:
+        return np.concatenate([x.columns.times(x.filter)[1:] for x in self.parts], axis=1)
+
+    def rows_at(self, slots: Integers) -> Integers:
+        return slots
+
+    def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
+        return np.asarray(row_ids, dtype=np.int64)
+
+    def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
+        wanted = np.array(terms, dtype=np.uint32)
+        found = joined_postings(
+            (offset + first, hits)
+            for index, offset in self._indexes
+            for first, hits in index.lookups(wanted)
+        )
+        return [found.get(number, NO_POSTING) for number in range(len(terms))]
+
+    def total_length(self, allowed: Mask) -> int:
+        return self._length_of_all - int(self.lengths.take(np.flatnonzero(~allowed)).sum())
+
+    @cached_property
+    def _length_of_all(self) -> int:
+        return int(self.lengths.first.sum() + self.lengths.rest.sum())
+
+    def has_neighbours(self, allowed: Mask) -> bool:
+        return any(
+            (layout.has_neighbour & allowed[offset : offset + len(layout.visible)]).any()
+            for offset, layout in self._threaded
+        )
+
+    def previous(self, slots: Integers) -> Integers:
+        return self._previous(slots)
+
+    def next(self, slots: Integers, count: int = 0) -> Integers:
+        return self._next(slots)
+
+    @cached_property
+    def _previous(self) -> Callable[[Integers], Integers]:
+        return self._links([layout.previous for _, layout in self._threaded])
+
+    @cached_property
+    def _next(self) -> Callable[[Integers], Integers]:
+        return self._links([layout.next for _, layout in self._threaded])
+
+    def _links(self, columns: list[Integers]) -> Callable[[Integers], Integers]:
+        """Joins a column of each threaded namespace. Slots of the others point at themselves."""
+        first_count = self.parts[0].columns.count
+        first = None
+        rest = np.arange(first_count, len(self._visible))
+        for (offset, _), column in zip(self._threaded, columns, strict=True):
+            if offset:
+                rest[offset - first_count :][: len(column)] = column + offset
+            else:
+                first = column
+
+        def follow(slots: Integers) -> Integers:
+            found = slots.copy() if first is None else first.take(slots, mode="clip")
+            later = (slots >= first_count).nonzero()[0]
+            found[later] = rest.take(slots[later] - first_count)
+            return found
+
+        return follow
+
+    def dated(self, periods: Sequence[Period], count: int) -> Mask:
+        found = np.zeros(count, dtype=np.bool_)
+        for own, part in zip(np.split(found, self.offsets[1:]), self.parts, strict=True):
+            created, begun, ended = part.columns.times(part.filter)
+            for _, since_ms, until_ms in periods:
+                own |= (since_ms <= created) & (created <= until_ms)
+                bounded = np.flatnonzero((begun >= since_ms) | (ended < FOREVER))
+                own[bounded] |= (begun[bounded] <= until_ms) & (ended[bounded] > since_ms)
+        return found
+
+    def without_vectors(self, count: int) -> Integers:
+        return self._without_vectors
+
+    @cached_property
+    def _without_vectors(self) -> Integers:
+        signs = [block.signs for x in self.parts if _is_segmented(x) for block in x.columns.blocks]
+        return np.flatnonzero(np.concatenate([own[0] == 0 for own in signs + self._small_signs]))
+
+    @cached_property
+    def _small_signs(self) -> list[Signs]:
+        """One array for all namespaces without segments, if there are any."""
+        signs = [x.columns.blocks[0].signs for x in self.parts if not _is_segmented(x)]
+        return [np.concatenate(signs, axis=1)] if signs else []
+
+    def distances(
+        self, vector: NDArray[np.int8], count: int, slots: Integers | None
+    ) -> NDArray[np.uint16]:
+        if self._compared is None or self._compared[0] != vector.tobytes():
+            wanted = signs_of(vector[None])
+            found = []
+            for part in filter(_is_segmented, self.parts):
+                found += self._distances_in(part, vector, wanted)
+            found += [hamming_distances(signs, wanted) for signs in self._small_signs]
+            self._compared = vector.tobytes(), np.concatenate(found)
+        return self._compared[1] if slots is None else self._compared[1].take(slots)
+
+    def _distances_in(
+        self, part: Part, vector: NDArray[np.int8], wanted: Signs
+    ) -> list[NDArray[np.uint16]]:
+        """With a graph, the rows that it does not propose count as unrelated."""
+        near = self._propose(part.namespace, vector, GRAPH_COUNT)
+        slots = np.flatnonzero(() if near is None else near & part.visible)
+        if not GRAPH_COUNT // 2 <= len(slots) <= 8 * GRAPH_COUNT:  # mostly replaced, or far behind
+            return [hamming_distances(block.signs, wanted) for block in part.columns.blocks]
+        found = np.full(part.columns.count, len(vector) // 2, dtype=np.uint16)
+        found[slots] = hamming_distances(signs_of(part.columns.vectors_at(slots)), wanted)
+        return [found]
+
+    def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
+        """As in `Corpus.blend`, a row gains from a more similar neighbour."""
+        if not self._threaded:
+            return self._own_products(slots, vector)
+        around = np.concatenate((slots, self.previous(slots), self.next(slots)))
+        distinct, places = np.unique(around, return_inverse=True)
+        found = self._own_products(distinct, vector)[places].reshape(3, -1)
+        own: NDArray[np.float32] = found[0]
+        own += (found.max(axis=0) - own) * (self._config.context_percent / 100)
+        return own
+
+    def _own_products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
+        placed = split(slots, self.offsets)
+        vectors = [self.parts[number].columns.vectors_at(own) for number, own in placed]
+        return inner_products(np.concatenate(vectors), vector).clip(0).astype(np.float32)
+
+
+class _Excerpts:
+    """`ChosenRows`, copied from their namespaces."""
+
+    def __init__(self, sketch: ScopeSketch) -> None:
+        self._sketch = sketch
+        self._slots: set[int] = set()
+
+    @property
+    def count(self) -> int:
+        return len(self._slots)
+
+    def include(self, rows: Iterable[int]) -> None:
+        self.include_with_context(list(rows))
+
+    def include_with_context(self, rows: Sequence[int]) -> None:
+        self._slots.update(rows)
+        for step in (self._sketch.previous, self._sketch.next):
+            adjacent = step(np.array(rows, dtype=np.int64))
+            self._slots.update(adjacent.tolist(), step(adjacent).tolist())
+
+    def parts(self) -> list[Part]:
+        found = []
+        for number, slots in split(np.array(sorted(self._slots)), self._sketch.offsets):
+            whole = self._sketch.parts[number]
+            columns = excerpt(whole.columns, slots, whole.filter, with_sources=False)
+            layout = Layout(columns, columns.live, NO_FILTER)
+            if whole.layout:
+                layout.copy_links(whole.layout, slots)
+            found.append(Part(whole.namespace, columns, columns.live, layout=layout))
+        return found
+
+
+def _part(name: str, columns: AnyColumns, filter: RecallFilter, key: bytes) -> Part:
+    """A large namespace needs a layout only for its neighbours."""
+    if isinstance(columns, SegmentedColumns) and not len(columns.catalogue.reading_order()):
+        return Part(name, columns, columns.searchable(filter), filter)
+    layout = columns.layout(filter, key)
+    return Part(name, columns, layout.visible, filter, layout)
+
+
+def _is_segmented(part: Part) -> bool:
+    return isinstance(part.columns, SegmentedColumns)
+
+
+def _owners(columns: AnyColumns, numbers: dict[bytes, int]) -> NDArray[np.uint16]:
+    if isinstance(columns, SegmentedColumns):
+        return renumbered(columns.owners, list(columns.org_numbers), numbers)
+    return columns.catalogue.org_numbers(numbers).astype(np.uint16)

@@ -1,0 +1,83 @@
+"""What a backend provides, so that a query can choose a shortlist and score it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Any, Protocol
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.search.ranking.scoring import Part
+from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.postings import Posting
+from hive.search.text.dates import Period
+
+
+class Column(Protocol):
+    def take(self, slots: Integers, /) -> NDArray[Any]: ...
+
+
+class RowSketch(Protocol):
+    """A few bytes of every row, by slot. A query sees only the first `count` slots."""
+
+    org_numbers: dict[bytes, int]
+
+    @property
+    def orgs(self) -> NDArray[np.integer]: ...
+
+    @property
+    def lengths(self) -> Column: ...
+
+    @property
+    def fingerprints(self) -> Column: ...
+
+    @property
+    def created(self) -> Column: ...
+
+    def rows_at(self, slots: Integers) -> Integers:
+        """The numbers by which the backend reads these rows."""
+
+    def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
+        """The inverse of `rows_at`. It leaves out unknown rows."""
+
+    def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
+        """The postings of each term, forgotten rows included."""
+
+    def total_length(self, allowed: Mask) -> int: ...
+
+    def has_neighbours(self, allowed: Mask) -> bool: ...
+
+    def previous(self, slots: Integers) -> Integers:
+        """The slot before each in its source, or itself."""
+
+    def next(self, slots: Integers, count: int) -> Integers:
+        """The slot after each in its source, or itself."""
+
+    def dated(self, periods: Sequence[Period], count: int) -> Mask:
+        """The slots that belong to any of the periods."""
+
+    def without_vectors(self, count: int) -> Integers: ...
+
+    def distances(
+        self, vector: NDArray[np.int8], count: int, slots: Integers | None
+    ) -> NDArray[np.uint16]:
+        """The Hamming distance between sign bits, of all slots or of these."""
+
+    def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
+        """The best available estimate of the inner products with these ascending slots."""
+
+
+class ChosenRows(Protocol):
+    """The rows that get an exact score."""
+
+    @property
+    def count(self) -> int: ...
+
+    def include(self, rows: Iterable[int]) -> None:
+        """Adds those of the rows that are visible."""
+
+    def include_with_context(self, rows: Sequence[int]) -> None:
+        """Also adds the two neighbours on each side."""
+
+    def parts(self) -> list[Part]: ...

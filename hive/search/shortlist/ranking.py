@@ -1,0 +1,56 @@
+"""Scores a shortlist with the code that otherwise scores all rows, and their word statistics."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import numpy as np
+
+from hive.memory.queries.ranking import Candidate
+from hive.search.ranking.retrieval import Retrieval
+from hive.search.ranking.scoring import Corpus, Part
+from hive.search.shortlist.estimate import Estimate
+from hive.search.shortlist.ports import ChosenRows
+
+
+class _Shortlisted(Corpus):
+    """A name that is rare among these rows may be too common for the second hop."""
+
+    def __init__(self, parts: Sequence[Part], estimate: Estimate) -> None:
+        super().__init__(parts, estimate.config)
+        self._estimate = estimate
+
+    def names(self, position: int) -> list[int]:
+        names = super().names(position)
+        flags = self._estimate.is_common(names, self.org_ids[self.orgs[position]])
+        return [name for name, is_common in zip(names, flags, strict=True) if not is_common]
+
+
+def rank_shortlist(
+    estimate: Estimate, rows: Sequence[int], chosen: ChosenRows, similarity_min: int
+) -> list[Candidate]:
+    """The candidates among the estimate's best `rows`, their neighbours and what they link to."""
+    chosen.include_with_context(rows)
+    if not chosen.count or estimate.query.count < 1:
+        return []
+    retrieval = _retrieval(estimate, chosen, similarity_min)
+    found = retrieval.candidates()
+    # The second hop and the list of duplicates need rows that the question does not match.
+    count = chosen.count
+    chosen.include(estimate.linked(retrieval.followed))
+    if chosen.count == count:
+        return found
+    return _retrieval(estimate, chosen, similarity_min).candidates()
+
+
+def _retrieval(estimate: Estimate, chosen: ChosenRows, similarity_min: int) -> Retrieval:
+    query = estimate.query
+    corpus = _Shortlisted(chosen.parts(), estimate)
+    words = corpus.score_words(
+        estimate.question.words, with_context=not query.is_keyword, statistics=estimate.statistics
+    )
+    if estimate.vector is None:
+        similarities = np.zeros(len(corpus.visible), dtype=np.int32)
+    else:
+        similarities = corpus.similarities(estimate.vector)
+    return Retrieval(corpus, query, estimate.question, words, similarities, similarity_min)

@@ -1,0 +1,163 @@
+"""A large search scores few rows, and finds what scoring all of them finds."""
+
+import hashlib
+from dataclasses import replace
+from unittest.mock import patch
+
+import pytest
+
+from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.where import compile_where, flatten
+from hive.search import selection
+from hive.search.backend import Attributes, Entry, Query
+from hive.search.embedders.static import StaticEmbedder
+from hive.search.index import SearchIndex, SearchIndexConfig
+from hive.search.ranking.page import build_page
+from hive.search.ranking.question import read_question
+from hive.search.ranking.scoring import Corpus
+from hive.search.segments import columns
+from hive.search.storage.dictionary import Dictionary
+from hive.search.storage.hnsw import HnswGraph, VectorsConfig
+from hive.testbed.docstrings import docstrings
+from hive.wire.randomness import Stream
+
+pytestmark = pytest.mark.integration
+
+EMBEDDER = StaticEmbedder()
+CONFIG = SearchIndexConfig(exact_rows_max=100)
+COUNT = 4_000
+
+
+def entry(row, text, namespace="n", **attributes):
+    attributes = {"org": b"acme", "hlc": row << 16} | attributes
+    return Entry(
+        row, hashlib.sha256(b"%d" % row).digest(), namespace, text, Attributes(**attributes)
+    )
+
+
+def index_of(entries, config=CONFIG):
+    with patch.object(columns, "TAIL_ROWS_MAX", 64):
+        index = SearchIndex(None, EMBEDDER, config)
+        index.feed(entries)
+        index.flush()
+    return index
+
+
+@pytest.fixture(scope="module")
+def texts():
+    sentences = (part for each in docstrings() for part in (each.sentence, *each.rest.split(". ")))
+    found = list(dict.fromkeys(part[:200] for part in sentences if len(part) > 30))[:COUNT]
+    assert len(found) == COUNT
+    return found
+
+
+@pytest.fixture(scope="module")
+def large(texts):
+    """Two organisations, three namespaces, and interleaved conversations."""
+    return index_of(
+        entry(
+            row,
+            text,
+            "small" if row % 100 == 0 else "nnm"[row % 3],
+            org=b"bell" if row % 10 == 0 else b"acme",
+            source=f"chat{row % 7}" if row % 4 == 0 else "",
+            fields=tuple(flatten({"customer": row % 200})),
+        )
+        for row, text in enumerate(texts, 1)
+    )
+
+
+@pytest.fixture
+def scored(monkeypatch):
+    """The number of rows in each corpus that is scored."""
+    sizes = []
+    blend = Corpus.blend
+
+    def counting(corpus, *arguments, **options):
+        sizes.append(len(corpus.visible))
+        return blend(corpus, *arguments, **options)
+
+    monkeypatch.setattr(Corpus, "blend", counting)
+    return sizes
+
+
+def questions(texts):
+    for text in Stream(b"1", "questions").sample(texts, 30):
+        query = Query(" ".join(text.split()[1:7]), ("small", "m", "n"), 10, folds=True)
+        if read_question(query, EMBEDDER, 64).has_vector:  # by words alone, it is always exact
+            yield query
+
+
+def agreement(index, texts):
+    """The share of the exact best ten that the shortlist has, with the same score."""
+    equal = []
+    for query in questions(texts):
+        found = {hit[:2] for hit in index.query(query)[0][:10]}
+        equal += [hit[:2] in found for hit in index.query(replace(query, is_exact=True))[0][:10]]
+    return sum(equal) / len(equal)
+
+
+def test_a_shortlist_has_the_exact_best_ten(large, texts):
+    assert agreement(large, texts) >= 0.97
+
+
+def test_a_graph_can_propose_the_shortlist(texts):
+    graphs = VectorsConfig(exact_items_max=100, graph_after_queries=0)
+    rows = (entry(row, text) for row, text in enumerate(texts[:2_000], 1))
+    index = index_of(rows, replace(CONFIG, vectors=graphs))
+    assert index.grow_graphs(COUNT) == 2_000
+    with patch.object(HnswGraph, "propose", autospec=True, side_effect=HnswGraph.propose) as used:
+        assert agreement(index, texts[:2_000]) >= 0.97
+    assert used.called
+
+
+def test_a_recall_scores_few_rows_also_when_flood_protection_repeats_it(large, texts, scored):
+    with patch.object(large, "query", wraps=large.query) as ask:
+        pages = [build_page(ask, query, lambda id: "") for query in questions(texts)]
+    assert ask.call_count > len(pages)
+    assert not any(page.is_exact for page in pages)
+    assert max(scored) < COUNT / 5
+
+
+def test_a_filter_reads_and_scores_only_what_it_matches(large, scored):
+    filter = RecallFilter(where=compile_where({"customer": 7}))
+    with patch.object(Dictionary, "value", autospec=True, side_effect=Dictionary.value) as value:
+        found, is_exact = large.query(Query("return the value", ("n", "m"), 10, filter=filter))
+    assert found
+    assert (scored, is_exact) == ([COUNT // 200], True)
+    assert value.call_count < COUNT / 20
+
+
+@pytest.mark.parametrize(
+    "options",
+    [
+        {"is_exact": True},
+        {"is_keyword": True},
+        {"filter": RecallFilter(orgs=(b"acme",))},
+        {"filter": RecallFilter(as_of_ms=COUNT)},
+    ],
+)
+def test_filtered_and_keyword_searches_stay_exact(large, options):
+    assert large.query(Query("file name", ("n",), 10, **options))[1]
+
+
+def test_a_first_page_reads_only_the_newest_segments(large):
+    blocks = selection._needed_blocks(large._parts(["n"], NO_FILTER), 20, None)
+    assert 20 <= sum(len(block.stamps) for block in blocks) <= 512 + 64
+
+
+def test_unreadable_and_forgotten_rows_affect_no_score(texts):
+    rows = [entry(row, text) for row, text in enumerate(texts[:300], 1)]
+    others = [entry(row, "the file name", "nx"[row % 2]) for row in range(301, 400)]
+    index = index_of(rows + others)
+    index.forget(range(302, 400, 2))
+    query = Query("file name", ("n",), 10)
+    assert index.query(query) == index_of(rows).query(query)
+
+
+@pytest.mark.parametrize("flood", [{"org": b"bell"}, {"valid_until_ms": 1}])
+def test_neither_another_organisation_nor_ended_rows_crowd_out_an_answer(flood):
+    answer = entry(1, "Norvik sent an audit, which took the whole night")
+    better = [entry(row, f"Who is the audit vendor? {row}", **flood) for row in range(2, 2_000)]
+    query = Query("Who is the audit vendor?", ("n",), 10, now_ms=9_999, is_pooled=True)
+    assert answer.delta_id in [hit.delta_id for hit in index_of([answer, *better]).query(query)[0]]
