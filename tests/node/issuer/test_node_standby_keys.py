@@ -6,15 +6,24 @@ from unittest.mock import patch
 
 import pytest
 
-from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
+from hive.errors import (
+    ConfigError,
+    HiveError,
+    MalformedFrame,
+    NotPermitted,
+    StateError,
+    TransportError,
+)
 from hive.federation.invites import parse_invite
 from hive.node import config
 from hive.node.identity.records import FreshKeys, new_identity_request, node_renewal
+from hive.node.issuer import enrolment
 from hive.node.issuer.handover import seal_handover
 from hive.node.issuer.messages import EnrolmentReply
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby
 from simulations.nodes import operators
+from tests.hosts.team import Clone
 
 pytestmark = pytest.mark.integration
 
@@ -182,3 +191,63 @@ def test_a_first_node_that_was_reverted_to_before_its_invite_rejoins_its_standby
         assert (
             standbys_seen_by(world, FIRST) == standbys_seen_by(world, STANDBY) == [FIRST, STANDBY]
         )
+
+
+def test_an_interrupted_join_continues_and_the_standby_keeps_to_its_region(in_acme):
+    @in_acme
+    async def scenario(world):
+        await world.remove(WRITER)
+        await world.stop(FIRST)
+        config.amend(world.machines[FIRST].home.config_file, residency=("acme/eu=local",))
+        await world.restart(FIRST)
+        await world.advance(12)
+        await world.call(FIRST, "remember", text="Bruno lives in Bonn", namespace="acme/eu")
+        await world.call(FIRST, "remember", text="Pump seven leaks")
+        made = await world.call(FIRST, "invite", name=STANDBY, standby=True, region="us")
+        machine = world.add(STANDBY)
+        with (
+            patch.object(enrolment, "fetch_keys", side_effect=TransportError("cut")),
+            pytest.raises(TransportError),
+        ):
+            await operators.join_node(machine, made["invite"])
+        await world.crash(FIRST)
+        await world.restart(FIRST)
+        await operators.join_node(machine, made["invite"])
+        await world.advance(20)
+        assert world.files_containing(STANDBY, "Pump seven leaks")
+        assert not world.files_containing(STANDBY, "Bruno lives")
+        with pytest.raises(HiveError, match=r"region|residency"):
+            await world.call(STANDBY, "remember", text="Clara", namespace="acme/eu")
+
+
+def test_a_long_expired_writer_is_promoted_but_not_one_that_missed_its_revocation(in_acme):
+    @in_acme
+    async def scenario(world):
+        await operators.enrol_node(world.machines[FIRST], world.add(STANDBY))
+        await world.settle()
+        for name in (WRITER, STANDBY):
+            await world.stop(name)
+        await world.revoke_node(WRITER)
+        await world.jump(40)
+        await world.advance(12)
+        made = await world.call(FIRST, "invite", name=STANDBY, standby=True)
+        arguments = {"invite": made["invite"]}
+        with pytest.raises(NotPermitted, match="refused: this node was revoked"):
+            await world.machines[WRITER].call_stopped("issuer_standby", None, arguments)
+        await world.machines[STANDBY].call_stopped("issuer_standby", None, arguments)
+        await world.restart(STANDBY)
+        assert standbys_seen_by(world, FIRST) == [FIRST, STANDBY]
+
+
+def test_a_restored_node_hands_over_no_key_until_it_knows_its_revocations(in_acme):
+    @in_acme
+    async def scenario(world):
+        standby = await add_standby(world)
+        letter = standby.identity.standby_keys.request().letter
+        first = Clone(world, FIRST)
+        await first.back_up()
+        world.partition(FIRST)
+        await first.restore(lost_disk=True)
+        assert not await sealed_keys(world.node(FIRST), letter)
+        await first.call("confirm_revocations")
+        assert await sealed_keys(world.node(FIRST), letter)
