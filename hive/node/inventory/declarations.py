@@ -223,6 +223,7 @@ INVENTORY: Final = (
         meta=(
             "\0schema",
             "\0counters",
+            "\0id-buffers*",
             "boot",
             "confirmed-time",
             "cursor-secret",

@@ -14,7 +14,6 @@ from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
-from hive.protocol.reconciliation.digests import replica_digest
 from hive.transport.addresses import format_address
 from hive.trust.records import (
     NodeRecord,
@@ -25,8 +24,8 @@ DAY_MS: Final = 86_400_000
 
 
 def held(node: Node) -> Digest:
-    """One digest over all stored namespaces; reads the whole time index."""
-    return replica_digest(node.store, node.store.namespaces())
+    """One digest over all stored namespaces."""
+    return node.store.replica_digest(node.store.namespaces())
 
 
 def shared(node: Node, held: Digest) -> Digest:
@@ -37,7 +36,7 @@ def shared(node: Node, held: Digest) -> Digest:
         for name in stored
         if node.access.holders.is_shared(name) and node.access.is_unrestricted(name)
     )
-    return held if names == stored else replica_digest(node.store, names)
+    return held if names == stored else node.store.replica_digest(names)
 
 
 def status(node: Node, held: Digest) -> View:

@@ -6,6 +6,8 @@ Each batch keeps its own outcome, and nothing is acknowledged before it is synce
 
 A lone client never waits, and a holder waits only while it has frames to process. The limits for
 concurrent writers are in `scheduling`. If the commit fails, each batch is retried alone.
+
+A commit rewrites about 20 tree pages whatever its size, so bulk batches form larger groups.
 """
 
 from __future__ import annotations
@@ -22,7 +24,12 @@ from hive.wire.clock import MILLISECOND_US
 HOLD_US_MAX: Final = 40 * MILLISECOND_US
 """The longest wait of a group, unless many clients are writing."""
 GROUP_SIZE_MAX: Final = 64
-"""A group is committed once it has this many deltas or batches."""
+"""A group is committed once it has this many deltas or batches, apart from bulk batches."""
+BULK_BATCH_SIZE: Final = 48
+"""A batch of this many deltas is part of a bulk write or a catch-up. Gossip forms smaller ones."""
+BULK_GROUP_SIZE_MAX: Final = 1_024
+BULK_HOLD_US_MAX: Final = 250 * MILLISECOND_US
+"""The longest wait of a group that has only bulk batches."""
 
 
 class WritableStore(StoreReader, Protocol):
@@ -41,7 +48,10 @@ class WritableStore(StoreReader, Protocol):
 class _Group:
     def __init__(self, now_us: int) -> None:
         self.opened_at_us = self.grown_at_us = now_us
-        self.size = self.batch_count = 0
+        self.batch_count = 0
+        self.size = 0
+        """The deltas of all but the bulk batches."""
+        self.bulk_size = 0
         self.outcomes: list[HiveError | None] = []
 
 
@@ -63,7 +73,10 @@ class GroupCommit:
         group = self._open
         self.pending_count += 1
         group.batch_count += 1
-        group.size += delta_count(writes) or 1
+        if (count := delta_count(writes)) >= BULK_BATCH_SIZE:
+            group.bulk_size += count
+        else:
+            group.size += count or 1
         group.grown_at_us = now_us
 
         def finished(error: HiveError | None) -> None:
@@ -73,7 +86,7 @@ class GroupCommit:
                 self._wake()
 
         self._store.submit(writes, finished)
-        if group.size >= GROUP_SIZE_MAX:
+        if group.size >= GROUP_SIZE_MAX or group.bulk_size >= BULK_GROUP_SIZE_MAX:
             self.release()
 
     def release_if_due(
@@ -82,11 +95,11 @@ class GroupCommit:
         """Commits the open group, or returns the time at which to ask again.
 
         Without a backlog of events, the group waits `quiet_us` for its next batch. It never
-        waits longer than `hold_us` in all.
+        waits longer than `hold_us` in all, unless it has only bulk batches.
         """
         if (group := self._open) is None:
             return None
-        due_us = group.opened_at_us + hold_us
+        due_us = group.opened_at_us + (hold_us if group.size else max(hold_us, BULK_HOLD_US_MAX))
         if not has_backlog:
             due_us = min(due_us, group.grown_at_us + quiet_us)
         if due_us > now_us:
@@ -99,6 +112,11 @@ class GroupCommit:
         if self._open is not None:
             self._open = None
             self._store.release()
+
+    @property
+    def held_bulk_count(self) -> int:
+        """The deltas in the open group if it has only bulk batches, else 0."""
+        return self._open.bulk_size if self._open and not self._open.size else 0
 
     @property
     def finished_count(self) -> int:

@@ -12,7 +12,6 @@ from typing import Final, TypeAlias
 
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import State
-from hive.memory.deltas.run import Run
 from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.commands import Declined, ReadsRecorded
 from hive.protocol.component import ANY_VERSION, Component
@@ -40,7 +39,7 @@ from hive.protocol.ports import (
     Write,
     binding_forgets,
 )
-from hive.protocol.reconciliation.digests import leaf_of
+from hive.protocol.reconciliation.digests import ChangedLeaves
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.rule_table import REGIONS_META
@@ -137,22 +136,22 @@ class WriteQueue(Component):
         return Store(token, brought + writes)
 
     def _changed_by(self, writes: Sequence[Write]) -> tuple[Change, ...]:
-        """The changes to report to reconciliation, one for each leaf of its digest tree."""
+        """The changes to report to reconciliation: the earliest in each leaf of its tree."""
         changes: dict[Change, None] = {}
-        leaves: dict[tuple[str, int], Hlc] = {}
+        leaves = ChangedLeaves()
         forked: dict[Digest, str] = {}
         for write in writes:
             match write:
                 case PutDelta():
                     header = write.delta.header
-                    leaves[header.namespace, leaf_of(header.hlc)] = header.stamp
+                    leaves.add(header.namespace, header.hlc)
                 case PutRun():
-                    leaves |= _leaves_of(write.run)
+                    leaves.add_ascending(write.run.first.namespace, write.run.stamps)
                 case PutForget():
                     target = self.core.pending.delta(write.forget.target)
                     if target is not None:
                         header = target.header
-                        leaves[header.namespace, leaf_of(header.hlc)] = header.stamp
+                        leaves.add(header.namespace, header.hlc)
                 case VoidDelta():
                     changes[write.delta.header.namespace, None] = None
                 case PutFork():
@@ -160,21 +159,16 @@ class WriteQueue(Component):
                     forked[write.chain] = name
                     changes[name, None] = None
                 case Truncate(chain=chain) if self.core.pending.cuts.is_closed(chain):
-                    leaves |= self._leaves_above(write)
+                    first = write.last_sequence + 1
+                    for held in self.core.reader.chain_slice(chain, first, TRUNCATION_BATCH_COUNT):
+                        leaves.add(held.delta.header.namespace, held.delta.header.hlc)
                 case Truncate(chain=chain):
                     names = (forked[chain],) if chain in forked else self._truncated_in(chain)
                     changes |= {(name, None): None for name in names}
                 case _:
                     pass
-        changes |= {(namespace, stamp): None for (namespace, _), stamp in leaves.items()}
+        changes |= dict.fromkeys(leaves)
         return tuple(changes)
-
-    def _leaves_above(self, bit: Truncate) -> dict[tuple[str, int], Hlc]:
-        page = self.core.reader.chain_slice(
-            bit.chain, bit.last_sequence + 1, TRUNCATION_BATCH_COUNT
-        )
-        headers = [held.delta.header for held in page]
-        return {(header.namespace, leaf_of(header.hlc)): header.stamp for header in headers}
 
     def _truncated_in(self, chain: Digest) -> tuple[str, ...]:
         """The namespace of a log being truncated, or all namespaces if its head is gone."""
@@ -446,15 +440,6 @@ def _must_retry(write: Write) -> bool:
     if isinstance(write, PutMeta):
         return write.name in (REGIONS_META, CUTS_META) or write.name.startswith(WITHDRAWAL_META)
     return isinstance(write, PutRecord | PutFork)
-
-
-def _leaves_of(run: Run) -> dict[tuple[str, int], Hlc]:
-    """The digest tree leaves that a run touches, usually one, each with a timestamp in it."""
-    namespace, stamps = run.first.namespace, run.stamps
-    last = leaf_of(run.last_stamp)
-    if leaf_of(stamps[0]) == last:
-        return {(namespace, last): run.last_stamp}
-    return {(namespace, leaf_of(hlc)): Hlc(hlc) for hlc in stamps}
 
 
 def _is_independent_of_store(effect: Effect) -> bool:

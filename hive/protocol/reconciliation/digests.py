@@ -5,7 +5,8 @@ A top bucket spans 2^30 ms of hybrid time (12.4 days), a middle one 2^25 ms (9.3
 upper digest covers its children. All replicas share that order, because the id hashes the
 timestamp. Whether a body is present does not affect the digest. Digests and counts are cached and
 recomputed only for buckets that changed. A large leaf is split further into *fine* buckets of 2^15
-ms (33 s), which are hashed on demand and not cached.
+ms (33 s), which are hashed on demand and not cached. It also keeps the hash state after each page,
+so that a new delta costs one page, however many deltas the leaf has.
 
 A *line* is one entry of the store's time index (timestamp, id, state), and the unit of work.
 """
@@ -13,8 +14,8 @@ A *line* is one entry of the store's time index (timestamp, id, state), and the 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Iterator
-from typing import Final
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head
@@ -57,6 +58,36 @@ class Bucket:
 
 NOTHING: Final = Bucket(0, Digest(b""))
 Buckets = dict[int, Bucket]
+
+
+class _Checkpoint(NamedTuple):
+    """The hash state of a bucket after all its lines up to and including a timestamp."""
+
+    stamp: int
+    line_count: int
+    hasher: hashlib._Hash
+
+
+class ChangedLeaves:
+    """The earliest changed timestamp in each leaf. Iterating gives (namespace, timestamp)."""
+
+    def __init__(self) -> None:
+        self._earliest: dict[tuple[str, int], int] = {}
+
+    def __len__(self) -> int:
+        return len(self._earliest)
+
+    def __iter__(self) -> Iterator[tuple[str, Hlc]]:
+        return ((namespace, Hlc(stamp)) for (namespace, _), stamp in self._earliest.items())
+
+    def add(self, namespace: str, stamp: int) -> None:
+        key = namespace, leaf_of(stamp)
+        self._earliest[key] = min(stamp, self._earliest.get(key, stamp))
+
+    def add_ascending(self, namespace: str, stamps: Sequence[int]) -> None:
+        is_one_leaf = leaf_of(stamps[0]) == leaf_of(stamps[-1])
+        for stamp in stamps[:1] if is_one_leaf else stamps:
+            self.add(namespace, stamp)
 
 
 def bucket_of(stamp: int, level: int) -> int:
@@ -128,19 +159,41 @@ def _stamp_at(lines: bytes, start: int) -> int:
 
 
 def scan(
-    reader: StoreReader, namespace: str, first: Hlc, last: Hlc, level: int, slice: Slice
+    reader: StoreReader,
+    namespace: str,
+    first: Hlc,
+    last: Hlc,
+    level: int,
+    slice: Slice,
+    checkpoints: dict[int, list[_Checkpoint]] | None = None,
 ) -> Work[Buckets]:
-    """Hashes the buckets at `level` between two timestamps from the time index."""
+    """Hashes the buckets at `level` between two timestamps from the time index.
+
+    It resumes at the last of the first bucket's `checkpoints`, and adds new ones.
+    """
     found: Buckets = {}
     current, count, hasher = -1, 0, hashlib.sha256()
+    saved_count = 0
+    if checkpoints and (saved := checkpoints.get(bucket_of(first, level))):
+        current = bucket_of(first, level)
+        count = saved_count = saved[-1].line_count
+        hasher = saved[-1].hasher.copy()
+        first = Hlc(saved[-1].stamp + 1)
     for lines in lines_between(reader, namespace, first, last):
         for number, run in runs_of(lines, level):
             if number != current:
                 if count:
                     found[current] = Bucket(count, Digest(hasher.digest()))
                 current, count, hasher = number, 0, hashlib.sha256(b"hive/time-leaf\0")
+                saved_count = 0
             hasher.update(pairs_of(run))
             count += len(run) // LINE_BYTES
+            if checkpoints is not None and count - saved_count >= PAGE // 2:
+                checkpoint = _Checkpoint(
+                    _stamp_at(run, len(run) - LINE_BYTES), count, hasher.copy()
+                )
+                checkpoints.setdefault(number, []).append(checkpoint)
+                saved_count = count
         slice.spend(len(lines) // LINE_BYTES)
         if slice.is_spent:
             yield
@@ -173,7 +226,9 @@ class TimeTree:
         self._namespace = namespace
         self._is_scanned = False
         self._is_busy = False
-        self._dirty: dict[int, None] = {}
+        self._dirty: dict[int, int] = {}
+        """The earliest changed timestamp of each changed leaf."""
+        self._checkpoints: dict[int, list[_Checkpoint]] = {}
         self._levels: tuple[Buckets, Buckets, Buckets] = ({}, {}, {})
         self._children: tuple[dict[int, dict[int, None]], ...] = ({}, {})
         self.counted = 0
@@ -191,11 +246,12 @@ class TimeTree:
         return len(self._levels[LEAF])
 
     def touch(self, stamp: Hlc | None) -> None:
-        """Marks the leaf that contains `stamp` as changed, or with None the whole tree."""
+        """Marks a leaf as changed from `stamp` on, or with None the whole tree."""
         if stamp is None:
             self._is_scanned = False
         elif self._is_scanned:
-            self._dirty[leaf_of(stamp)] = None
+            leaf = leaf_of(stamp)
+            self._dirty[leaf] = min(stamp, self._dirty.get(leaf, stamp))
 
     def level(self, level: int) -> Buckets:
         """All non-empty buckets of a cached level."""
@@ -224,17 +280,26 @@ class TimeTree:
             self._is_scanned = self._is_scanned and is_whole
 
     def _rehash(self, reader: StoreReader, slice: Slice) -> Work[None]:
-        leaves, self._dirty = list(self._dirty), {}
-        for leaf in leaves:
-            found = yield from scan(reader, self._namespace, *span_of(leaf, LEAF), LEAF, slice)
+        leaves = self._dirty
+        self._dirty = {}
+        for leaf, stamp in leaves.items():
+            saved = self._checkpoints.get(leaf)
+            while saved and saved[-1].stamp >= stamp:
+                saved.pop()
+            found = yield from scan(
+                reader, self._namespace, *span_of(leaf, LEAF), LEAF, slice, self._checkpoints
+            )
             self._put(LEAF, leaf, found.get(leaf, NOTHING))
             slice.spend(8)
         self._update_parents(leaves)
 
     def _scan(self, reader: StoreReader, slice: Slice) -> Work[None]:
         self._is_scanned, self._dirty = True, {}
+        self._checkpoints = {}
         slice.spend(_SCAN_COST)
-        found = yield from scan(reader, self._namespace, Hlc(0), Hlc(HLC_MAX), LEAF, slice)
+        found = yield from scan(
+            reader, self._namespace, Hlc(0), Hlc(HLC_MAX), LEAF, slice, self._checkpoints
+        )
         self._levels, self._children = ({}, {}, {}), ({}, {})
         for leaf, bucket in found.items():
             self._put(LEAF, leaf, bucket)
@@ -304,7 +369,7 @@ class Digests:
         self.slice = Slice()
 
     def changed(self, namespace: str, stamp: Hlc | None) -> None:
-        """Invalidates a namespace's digests at `stamp`, or with None everywhere."""
+        """Invalidates a namespace's leaf from `stamp` on, or with None everywhere."""
         self._heads.pop(namespace, None)
         self._roots.pop(namespace, None)
         if (tree := self._trees.get(namespace)) is not None:
@@ -372,6 +437,18 @@ class Digests:
         """Like `root`, but refreshes first without yielding. For tools and tests."""
         return finish(self.refresh(namespace), self.slice).root
 
+    def replica(self, namespaces: Iterable[str]) -> Digest:
+        """One digest over the (id, state) pairs, equal exactly if the replicas are (P9).
+
+        An empty namespace counts as absent. It refreshes without yielding.
+        """
+        roots = []
+        for namespace in sorted(set(namespaces)):
+            finish(self.refresh_root(namespace), self.slice)
+            if (root := self.root(namespace)) != _root_of_lines(namespace, b""):
+                roots.append(root)
+        return digest("hive/replica", b"".join(roots))
+
     def _drop_leaves(self, refreshed: TimeTree) -> None:
         """Evicts the least recently used trees until the leaves fit, but keeps the newest tree."""
         self._leaf_count += refreshed.leaf_count - refreshed.counted
@@ -384,14 +461,5 @@ class Digests:
 
 
 def replica_digest(reader: StoreReader, namespaces: Iterable[str]) -> Digest:
-    """One digest over the namespaces' (id, state) pairs, equal exactly if the replicas are (P9).
-
-    An empty namespace counts as absent. This scans the store, so use it only for status and tests.
-    """
-    roots, slice = list[Digest](), Slice()
-    for namespace in sorted(set(namespaces)):
-        tree = TimeTree(namespace)
-        finish(tree.refresh(reader, slice), slice)
-        if tree.leaf_count:
-            roots.append(tree.root)
-    return digest("hive/replica", b"".join(roots))
+    """`Digests.replica` without a cache. It reads the whole time index."""
+    return Digests(reader, 1).replica(namespaces)

@@ -48,6 +48,7 @@ from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.purge import drop_logs, drop_traces
+from hive.store.lmdb.id_index import entry_counts
 from hive.store.lmdb.integrity import mark_directory, require_sound_file, require_sound_pages
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import load_counters
@@ -208,7 +209,7 @@ def verify_backup(backup: Path, *, allow_damage: bool = False) -> Contents:
             raise DamagedEntries(f"{backup} does not verify: {shown}", hint=DAMAGED_HINT)
         with reader.view() as (txn, tables):
             counters = load_counters(txn, tables)
-            delta_count = txn.stat(tables.ids)["entries"]
+            delta_count = entry_counts(txn, tables)["ids"]
             chain_count = txn.stat(tables.chains)["entries"]
     size = (backup / DATA_FILE).stat().st_size
     return Contents(delta_count, chain_count, counters.row, counters.newest_hlc, size, damage)

@@ -7,13 +7,14 @@ orphaned.
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from itertools import islice
 from pathlib import Path
 from typing import Any, Final
 
 import lmdb
 
+from hive.store.lmdb import id_index
 from hive.store.lmdb.entries import references_in
 from hive.store.lmdb.schema import TABLE_COUNT_MAX, TABLE_NAMES, Tables, Transaction, number_key
 
@@ -49,9 +50,14 @@ def copy_entries(
         into = Tables(*(env.open_db(name.encode()) for name in TABLE_NAMES))
         copy = _Copy(env, checkpoint)
         for name in TABLE_NAMES:
-            mark = b"\1" if marks_erased and name == "erased" else b""
-            copy.take(source, getattr(tables, name), getattr(into, name), mark)
+            with source.cursor(db=getattr(tables, name)) as cursor:
+                entries = id_index.entries_under(source, tables) if name == "ids" else iter(cursor)
+                if marks_erased and name == "erased":
+                    entries = ((key, b"\1") for key, _ in cursor)
+                copy.take(entries, getattr(into, name))
         copy.commit()
+        with env.begin(write=True) as txn:
+            id_index.drop_buffers(txn, into)
         env.sync(True)
     finally:
         env.close()
@@ -66,17 +72,15 @@ class _Copy:
         self._txn: Transaction = None
         self._bytes = 0
 
-    def take(self, source: Transaction, table: object, into: object, mark: bytes) -> None:
-        with source.cursor(db=table) as cursor:
-            entries = ((key, mark) for key, _ in cursor) if mark else iter(cursor)
-            while some := list(islice(entries, ENTRIES_AT_ONCE)):
-                self._checkpoint()
-                self._txn = self._txn or self._env.begin(write=True)
-                with self._txn.cursor(db=into) as end:
-                    end.putmulti(some, append=True)
-                self._bytes += sum([len(key) + len(value) for key, value in some])
-                if self._bytes > COMMIT_BYTES:
-                    self.commit()
+    def take(self, entries: Iterator[tuple[bytes, bytes]], into: object) -> None:
+        while some := list(islice(entries, ENTRIES_AT_ONCE)):
+            self._checkpoint()
+            self._txn = self._txn or self._env.begin(write=True)
+            with self._txn.cursor(db=into) as end:
+                end.putmulti(some, append=True)
+            self._bytes += sum([len(key) + len(value) for key, value in some])
+            if self._bytes > COMMIT_BYTES:
+                self.commit()
 
     def commit(self) -> None:
         if self._txn is not None:

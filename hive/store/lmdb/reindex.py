@@ -16,6 +16,7 @@ from typing import Final, NamedTuple
 from hive.errors import REBUILD_HINT, MalformedFrame, RebuildNeeded, StoreError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Head, State
+from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import deltas_in, is_block, pack_position, row_at
 from hive.store.lmdb.entries import EntryReader, identity_in
 from hive.store.lmdb.record_index import PREFIX
@@ -69,7 +70,7 @@ class _Entry(NamedTuple):
 
 def looks_consistent(txn: Transaction, tables: Tables) -> bool:
     """The checks that need no walk through the log: table sizes, and the indexes of heads."""
-    sizes = {name: txn.stat(getattr(tables, name))["entries"] for name in Tables.__slots__}
+    sizes = id_index.entry_counts(txn, tables)
     pairs = [("ids", "times"), ("log", "positions"), ("records", "record_ids")]
     if any(
         sizes[a] != sizes[b] for a, b in (*pairs, ("chains", "by_space"), ("chains", "by_author"))
@@ -130,6 +131,7 @@ class Reindex:
 
     def apply(self) -> None:
         """Writes the fixes. The transaction must be writable."""
+        id_index.merge_buffers(self._txn, self._tables)
         for (name, key), value in self._fixes.items():
             if value is None:
                 self._txn.delete(key, db=getattr(self._tables, name))
@@ -140,6 +142,8 @@ class Reindex:
     def _get(self, table: str, key: bytes) -> bytes | None:
         if (table, key) in self._fixes:
             return self._fixes[table, key]
+        if table == "ids":
+            return id_index.row_of(self._txn, self._tables, key)
         value: bytes | None = self._txn.get(key, db=getattr(self._tables, table))
         return value
 
@@ -148,8 +152,9 @@ class Reindex:
             self._fixes[table, key] = value
 
     def _all(self, table: str) -> Iterator[tuple[bytes, bytes]]:
-        with self._txn.cursor(db=getattr(self._tables, table)) as cursor:
-            yield from cursor
+        if table == "ids":
+            return id_index.entries_under(self._txn, self._tables)
+        return under(self._txn, getattr(self._tables, table), b"")
 
     def _at_least(self, **numbers: int) -> None:
         for name, number in numbers.items():
@@ -255,7 +260,7 @@ class Reindex:
     def _drop_strays(self) -> None:
         """Removes index entries that belong to no delta."""
         damaged_rows: dict[bytes, None] = {}
-        listed_count = self._txn.stat(self._tables.ids)["entries"]
+        listed_count = id_index.entry_counts(self._txn, self._tables)["ids"]
         if listed_count != self._intact_count or any(table == "ids" for table, _ in self._fixes):
             for id, _ in self._all("ids"):
                 row = self._get("ids", id) or b""

@@ -9,6 +9,7 @@ from hive.errors import StoreDamaged
 from hive.memory.deltas.delta import Delta, commitment_of
 from hive.memory.deltas.log import Head, Held, State
 from hive.store.errors import DAMAGED_HINT
+from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import deltas_in, row_at
 from hive.store.lmdb.entries import EntryReader, pack_alone
 from hive.store.lmdb.reindex import UNREADABLE
@@ -30,13 +31,15 @@ def take_out(
     """Removes the old entry of `delta`. None, and no change, if the log does not contain it."""
     number, head = chain
     sequence = delta.header.sequence
-    row = txn.get(delta.id, db=tables.ids)
+    row = id_index.row_of(txn, tables, delta.id)
     if sequence > head.sequence or (row is None and not _is_linked(txn, tables, chain, delta)):
         return None
     _split_block(txn, tables, number, sequence)
     row = row or row_at(txn, tables, number, sequence)
     old = _read(txn, tables, row)
-    is_other = old and old.delta.id != delta.id and txn.get(old.delta.id, db=tables.ids) == row
+    is_other = (
+        old and old.delta.id != delta.id and id_index.row_of(txn, tables, old.delta.id) == row
+    )
     if row is None or is_other:
         return Remains()
     body, entry = txn.pop(row, db=tables.bodies) or b"", txn.pop(row, db=tables.log) or b""
@@ -51,14 +54,19 @@ def take_out(
 
 
 def require_true_head(
-    txn: Transaction, tables: Tables, by_author: bytes, chain: tuple[int, Head] | None
+    txn: Transaction,
+    tables: Tables,
+    by_author: bytes,
+    chain: tuple[int, Head] | None,
+    ids: id_index.IdWriter,
 ) -> None:
     """Raises `StoreError` if the stored head, or its absence, contradicts the other tables."""
     if chain is None:
         is_true = txn.get(by_author, db=tables.by_author) is None
     else:
         number, head = chain
-        row, listed = row_at(txn, tables, number, head.sequence), txn.get(head.delta, db=tables.ids)
+        row = row_at(txn, tables, number, head.sequence)
+        listed = ids.get(head.delta)
         is_last = row_at(txn, tables, number, head.sequence + 1) is None
         is_true = is_last and (listed == row if listed else _read(txn, tables, row) is None)
     if not is_true:

@@ -7,6 +7,7 @@ from itertools import islice
 from typing import Final
 
 from hive.memory.deltas.log import Held
+from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_block, place_of, run_in
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.reader import LmdbReader
@@ -58,7 +59,7 @@ def _in_single_entries(
 def rows_of(reader: LmdbReader, ids: Iterable[DeltaId]) -> list[int]:
     """The rows of those ids that are stored."""
     with reader.view() as (txn, tables):
-        return [number_of(key) for id in ids if (key := txn.get(id, db=tables.ids))]
+        return [number_of(key) for id in ids if (key := id_index.row_of(txn, tables, id))]
 
 
 def entries_at(reader: LmdbReader, rows: Iterable[int]) -> list[Held]:
@@ -76,4 +77,4 @@ def without_body(reader: LmdbReader, ids: Iterable[DeltaId]) -> set[DeltaId]:
             # An erasure splits a block, so a delta in one has its body.
             return bool(txn.get(row, db=tables.bodies) or place_of(txn, tables, row))
 
-        return {id for id in ids if not has_body(txn.get(id, db=tables.ids))}
+        return {id for id in ids if not has_body(id_index.row_of(txn, tables, id))}

@@ -8,7 +8,7 @@ their own table, so erasing one leaves its header in place.
     log         row -> state, header, proof, reference to receipt (see `entries`), or
                 a block of several rows (see `blocks`)
     bodies      row -> body
-    ids         delta id -> row
+    ids         delta id -> row; read it through `id_index`
     chains      chain digest -> number, head
     positions   chain number, sequence -> row; for a block also how many positions follow
     spaces      namespace -> number
@@ -30,9 +30,9 @@ their own table, so erasing one leaves its header in place.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import fields
+from dataclasses import field, fields
 from struct import Struct
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import lmdb
 
@@ -45,7 +45,12 @@ from hive.store.errors import DAMAGED_HINT
 from hive.wire.clock import Hlc
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, Inception
 
+if TYPE_CHECKING:
+    from hive.store.lmdb.id_index import BufferCache
+
 SCHEMA_VERSION: Final = 2
+SCHEMA_VERSION_BUFFERED: Final = 3
+"""The version while some ids are only in the buffers of `id_index`."""
 TABLE_COUNT_MAX: Final = 32
 
 Transaction = Any
@@ -91,9 +96,11 @@ class Tables:
     receipts: Any
     receipt_ids: Any
     groves: Any
+    id_caches: dict[bytes, BufferCache] = field(default_factory=dict, compare=False)
+    """This file's id buffers in memory, by their first row."""
 
 
-TABLE_NAMES: Final = tuple(field.name for field in fields(Tables))
+TABLE_NAMES: Final = tuple(table.name for table in fields(Tables) if table.name != "id_caches")
 
 
 @dataclass(slots=True)
@@ -128,7 +135,7 @@ def open_tables(env: Any, *, is_writable: bool) -> Tables:
     with env.begin(write=True) as txn:
         tables = Tables(*(env.open_db(name.encode(), txn=txn) for name in TABLE_NAMES))
         if is_empty:
-            txn.put(_SCHEMA_NAME, number_key(SCHEMA_VERSION), db=tables.meta)
+            save_schema_version(txn, tables, SCHEMA_VERSION)
             save_counters(txn, tables, Counters())
         else:
             _migrate(txn, tables)
@@ -145,10 +152,10 @@ def _require_known_schema(env: Any) -> None:
     if value is None or len(value) != _NUMBER.size:
         raise StoreDamaged("the file is not a hive store: no schema version", hint=DAMAGED_HINT)
     (version,) = _NUMBER.unpack(value)
-    if version > SCHEMA_VERSION:
+    if version > SCHEMA_VERSION_BUFFERED:
         raise StoreError(
             f"the store has schema {version}, but this version of hive supports up to "
-            f"{SCHEMA_VERSION}",
+            f"{SCHEMA_VERSION_BUFFERED}",
             hint="open it with the newer hive that wrote it, or upgrade this one",
         )
 
@@ -157,7 +164,12 @@ def _migrate(txn: Transaction, tables: Tables) -> None:
     (version,) = _NUMBER.unpack(txn.get(_SCHEMA_NAME, db=tables.meta))
     for step in range(version, SCHEMA_VERSION):
         MIGRATIONS[step](txn, tables)
-        txn.put(_SCHEMA_NAME, number_key(step + 1), db=tables.meta)
+        save_schema_version(txn, tables, step + 1)
+
+
+def save_schema_version(txn: Transaction, tables: Tables, version: int) -> None:
+    """Writes the version that a release must support to open the store."""
+    txn.put(_SCHEMA_NAME, number_key(version), db=tables.meta)
 
 
 def meta_key(name: str) -> bytes:

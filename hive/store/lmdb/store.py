@@ -28,6 +28,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.protocol.ports import Write, delta_count
 from hive.store.errors import fault_of, full
+from hive.store.lmdb import id_index
 from hive.store.lmdb.compaction import copy_entries
 from hive.store.lmdb.integrity import mark_directory, require_sound_file
 from hive.store.lmdb.journal import Journal
@@ -198,6 +199,8 @@ class LmdbStore(LmdbReader):
 
         It reads the whole log. If it finds a fault it reads it again, and writers wait for that.
         """
+        if not is_dry_run:
+            self._merge_id_buffers()  # this also discards a damaged count of buffered ids
         with self.view() as (txn, tables):
             count = Reindex(txn, tables).count
         if count and not is_dry_run:
@@ -221,6 +224,7 @@ class LmdbStore(LmdbReader):
             except lmdb.Error as error:
                 raise fault_of(error) from None
             self._heads.clear()
+            self._digests.committed(None)
 
     def copy_to(self, directory: Path) -> None:
         """Copies a snapshot into an empty directory, entry by entry, without blocking writes."""
@@ -249,10 +253,24 @@ class LmdbStore(LmdbReader):
         """Commits the queued writes, then releases the directory's lock."""
         try:
             self._writer.close()
+            self._merge_id_buffers()
         finally:
             for env in (*self._replaced, self._file.env):
                 env.close()
             self._lock.release(is_in_order=not self._has_disk_failed)
+
+    def _merge_id_buffers(self) -> None:
+        """If this fails, as on a full disk, the buffers stay valid and nothing is lost."""
+        with self.commit_lock:
+            try:
+                with self._file.env.begin() as txn:
+                    is_due = id_index.has_buffers(txn, self.tables)
+                if is_due and not self._has_disk_failed:
+                    with self._file.env.begin(write=True) as txn:
+                        id_index.merge_buffers(txn, self.tables)
+            except lmdb.Error as error:
+                self._has_disk_failed |= isinstance(error, lmdb.PanicError)
+                self.write_failure = fault_of(error)
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
         if (journal := self.journal) is not None:
@@ -271,7 +289,7 @@ class LmdbStore(LmdbReader):
             raise self.write_failure
         try:
             with self._file.env.begin(write=True) as txn:
-                changed = self._apply_batches(txn, batches)
+                applied = self._apply_batches(txn, batches)
         except HiveError:
             raise
         except (lmdb.Error, OSError) as error:
@@ -284,7 +302,8 @@ class LmdbStore(LmdbReader):
             raise StateError(
                 f"a write cannot be stored: {error}", hint="report this as a bug"
             ) from error
-        self._cache_heads(changed)
+        self._cache_heads(applied.changed)
+        self._digests.committed(applied.changed_leaves)
         if NEEDS_FULL_FLUSH and self.config.is_durable:
             self._flush_fully()
 
@@ -298,7 +317,7 @@ class LmdbStore(LmdbReader):
                 f"a commit could not be flushed: {error}", hint="restart hive"
             ) from None
 
-    def _apply_batches(self, txn: Any, batches: Sequence[Sequence[Write]]) -> Heads | None:
+    def _apply_batches(self, txn: Any, batches: Sequence[Sequence[Write]]) -> WriteTransaction:
         transaction = WriteTransaction(txn, self.tables, self._heads)
         is_full = self._is_full(txn, sum(map(delta_count, batches)))
         for writes in batches:
@@ -306,7 +325,7 @@ class LmdbStore(LmdbReader):
                 raise full()
             transaction.carry_out(writes)
         transaction.flush()
-        return transaction.changed
+        return transaction
 
     def _cache_heads(self, changed: Heads | None) -> None:
         if changed is None or len(self._heads) + len(changed) > CHAINS_KEPT:

@@ -1,6 +1,6 @@
 """Applies writes to the log and all its indexes in one LMDB transaction.
 
-Heads and counters are buffered; call `flush` before the commit.
+Heads, new ids and counters are buffered; call `flush` before the commit.
 """
 
 from __future__ import annotations
@@ -38,10 +38,12 @@ from hive.protocol.ports import (
     Write,
     is_mended,
 )
+from hive.protocol.reconciliation.digests import ChangedLeaves
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
 from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
+from hive.store.lmdb.id_index import IdWriter
 from hive.store.lmdb.record_index import drop_record, index_new_records
 from hive.store.lmdb.repair import require_true_head, take_out
 from hive.store.lmdb.schema import (
@@ -103,6 +105,8 @@ class WriteTransaction:
         self._org_of = stored_orgs(txn, tables)
         self._counters = load_counters(txn, tables)
         self._entries = EntryWriter(txn, tables, self._counters)
+        self._ids = IdWriter(txn, tables)
+        self._changed_leaves = ChangedLeaves()
         self._heads: Heads = {}
         self._has_truncated = False
         self._forget_count: int = txn.stat(tables.forgets)["entries"]
@@ -118,18 +122,24 @@ class WriteTransaction:
         """The heads to remember once the transaction is committed."""
         return None if self._has_truncated else self._heads
 
+    @property
+    def changed_leaves(self) -> ChangedLeaves | None:
+        """Where the time index changed; None after a truncation."""
+        return None if self._has_truncated else self._changed_leaves
+
     def carry_out(self, writes: Sequence[Write]) -> None:
         """Applies writes in order; raises `StateError` if a delta does not continue its chain."""
         for write in writes:
             self._carry_out(write)
 
     def flush(self) -> None:
-        """Writes the buffered heads, audit paths and counters."""
+        """Writes the buffered heads, ids, audit paths and counters."""
         for chain, (number, head) in self._heads.items():
             self._put(chain, pack_head(number, head), self._tables.chains)
         if self._has_truncated:
             self._counters.newest_hlc = self._newest_hlc()
         self._entries.flush()
+        self._ids.flush()
         save_counters(self._txn, self._tables, self._counters)
 
     def _carry_out(self, write: Write) -> None:
@@ -177,10 +187,11 @@ class WriteTransaction:
     # deltas
 
     def _put_delta(self, delta: Delta, state: State) -> None:
-        row = self._get(delta.id, self._tables.ids)
+        row = self._ids.get(delta.id)
         if row is not None:
             if not is_mended(self._state_of(row), delta, state):
                 return
+            self._ids.delete(delta.id)
             self._delete(row, self._tables.log)
             self._delete(row, self._tables.bodies)
             self._delete(row, self._tables.missing)
@@ -203,6 +214,7 @@ class WriteTransaction:
         if (known := self._chain(header.chain)) is None:
             return
         times = time_key(self._space(header.namespace), header.hlc, delta.id)
+        self._ids.merge()
         if (old := take_out(self._txn, self._tables, known, delta, times)) is None:
             return
         if state is State.LIVE and (old.was_forgotten or self._is_forgotten(delta)):
@@ -210,6 +222,7 @@ class WriteTransaction:
         # A forget erases the row of an unreadable entry, whether or not it has the authority.
         has_expired = old.was_erased and not self._is_forget_target(delta.id)
         body = (delta.body or old.body) if state is State.LIVE and not has_expired else b""
+        self._ids.delete(delta.id)
         self._append_row(delta.id, header, pack_alone(delta, state), body, known[0])
         if state is State.LIVE and has_expired:
             self._erase(number_key(self._counters.row))
@@ -235,8 +248,8 @@ class WriteTransaction:
         position = position_key(number, run.first_sequence)
         put(position, pack_position(first, run.count), db=tables.positions)
         rows = map(number_key, range(first, first + run.count))
-        with self._txn.cursor(db=tables.ids) as cursor:
-            cursor.putmulti(sorted(zip(run.ids, rows, strict=True)))
+        self._ids.add(zip(run.ids, rows, strict=True))
+        self._changed_leaves.add_ascending(head.namespace, run.stamps)
         space = self._space(head.namespace)
         with self._txn.cursor(db=tables.times) as cursor:
             stamped = zip(run.stamps, run.ids, strict=True)
@@ -307,7 +320,7 @@ class WriteTransaction:
     def _append_row(
         self, id: DeltaId, header: Header, entry: bytes, body: bytes, chain: int
     ) -> None:
-        """Puts an entry at the end of the log and points every index to it."""
+        """Puts an entry at the end of the log and points every index to it. Its id must be new."""
         self._counters.row += 1
         row, tables, put = number_key(self._counters.row), self._tables, self._txn.put
         put(row, entry, db=tables.log, append=True)
@@ -315,20 +328,22 @@ class WriteTransaction:
             put(row, body, db=tables.bodies, append=True)
         elif entry[0] == State.LIVE:
             put(row, id, db=tables.missing)
-        put(id, row, db=tables.ids)
+        self._ids.add([(id, row)])
+        self._changed_leaves.add(header.namespace, header.hlc)
         put(position_key(chain, header.sequence), row, db=tables.positions)
         times = time_key(self._space(header.namespace), header.hlc, id)
         put(times, entry[:STATE_BYTES], db=tables.times)
 
     def _put_body(self, write: PutBody) -> None:
         """Adds a missing body, and moves the delta to a new row so that indexers see it."""
-        row = self._get(write.delta, self._tables.ids)
+        row = self._ids.get(write.delta)
         if row is None or not write.body or self._get(row, self._tables.missing) is None:
             return
         entry = self._txn.pop(row, db=self._tables.log)
         self._delete(row, self._tables.missing)
         _, header = identity_in(entry)
         number, _ = self._chain(header.chain) or (0, None)
+        self._ids.delete(write.delta)
         self._append_row(write.delta, header, entry, write.body, number)
 
     # forgets
@@ -341,7 +356,7 @@ class WriteTransaction:
             self._put(key, pack_forget(forget), self._tables.forgets)
         if self._has_cut_offs:
             self._cut_off.forget(forget)
-        row = self._get(forget.target, self._tables.ids)
+        row = self._ids.get(forget.target)
         if row is None:
             return
         found = self._read(row)
@@ -354,9 +369,10 @@ class WriteTransaction:
             header = found.header
             times = time_key(self._space(header.namespace), header.hlc, forget.target)
             self._put(times, state, self._tables.times)
+            self._changed_leaves.add(header.namespace, header.hlc)
 
     def _drop_body(self, id: DeltaId) -> None:
-        row = self._get(id, self._tables.ids)
+        row = self._ids.get(id)
         if row is not None and self._state_of(row) is State.LIVE:
             self._require_entry(row)
             self._erase(row)
@@ -380,14 +396,14 @@ class WriteTransaction:
         )
 
     def _void(self, write: VoidDelta) -> None:
-        row = self._get(write.delta.id, self._tables.ids)
+        row = self._ids.get(write.delta.id)
         found = None if row is None else self._read(row)
         if row is None or found is None or found.entry[0] == State.VOID:
             return
         self._move(row, found, State.VOID)
         for target in write.targets:
             self._delete(target + write.delta.id, self._tables.forgets)
-            row = self._get(target, self._tables.ids)
+            row = self._ids.get(target)
             is_forgotten = row is not None and self._state_of(row) is State.FORGOTTEN
             if (
                 row
@@ -404,6 +420,7 @@ class WriteTransaction:
             self._erase(row)
         number, _ = self._chain(found.header.chain) or (0, None)
         entry = bytes((state,)) + found.entry[STATE_BYTES:]
+        self._ids.delete(found.id)
         self._append_row(found.id, found.header, entry, b"", number)
 
     # truncation and records
@@ -420,7 +437,7 @@ class WriteTransaction:
             row = row_at(self._txn, self._tables, number, sequence)
             assert row is not None
             found = self._read(row)
-            if found is not None and self._get(found.id, self._tables.ids) != row:
+            if found is not None and self._ids.get(found.id) != row:
                 found = None
             if found is not None and sequence <= write.last_sequence:
                 self._heads[write.chain] = number, _head_at(found.id, found.header)
@@ -447,7 +464,7 @@ class WriteTransaction:
             self._has_cut_offs = True
 
     def _put_cut_off(self, write: PutCutOff) -> None:
-        row = self._get(write.delta.id, self._tables.ids)
+        row = self._ids.get(write.delta.id)
         if row is None or self._state_of(row) is State.VOID:
             delta = (
                 replace(write.delta, body=b"") if self._is_forgotten(write.delta) else write.delta
@@ -460,7 +477,7 @@ class WriteTransaction:
         if found is None or found.entry[0] == State.LIVE:
             self._erase(row)
         if found is not None:
-            self._delete(found.id, self._tables.ids)
+            self._ids.delete(found.id)
             self._cut_off.unindex_reissue(found.id, found.header)
             times = time_key(self._space(found.header.namespace), found.header.hlc, found.id)
             self._delete(times, self._tables.times)
@@ -469,10 +486,10 @@ class WriteTransaction:
         """Removes damaged rows from the indexes. Their keys are unknown, so this scans the
         namespace's whole time index."""
         tables, times = self._tables, under(self._txn, self._tables.times, self._space(namespace))
-        found = [key for key, _ in times if self._get(split_time_key(key)[2], tables.ids) in rows]
+        found = [key for key, _ in times if self._ids.get(split_time_key(key)[2]) in rows]
         for key in found:
             self._delete(key, tables.times)
-            self._delete(split_time_key(key)[2], tables.ids)
+            self._ids.delete(split_time_key(key)[2])
 
     def _delete_chain(self, head: Head) -> None:
         self._heads.pop(head.chain, None)
@@ -527,7 +544,7 @@ class WriteTransaction:
         """A head that comes from the disk is checked first, because a wrong one forks the log."""
         known = self._chain(chain)
         if chain not in self._heads and chain not in self._known_heads:
-            require_true_head(self._txn, self._tables, author + chain, known)
+            require_true_head(self._txn, self._tables, author + chain, known, self._ids)
         return known
 
     def _space(self, namespace: str) -> bytes:

@@ -6,6 +6,7 @@ import tempfile
 from dataclasses import replace
 from pathlib import Path
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
@@ -31,6 +32,9 @@ from hive.protocol.ports import (
     Truncate,
     Write,
 )
+from hive.protocol.reconciliation import digests
+from hive.protocol.reconciliation.digests import replica_digest
+from hive.store.lmdb import id_index
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import MemoryStore
@@ -209,6 +213,7 @@ class StoreAgainstModel(RuleBasedStateMachine):
     def both_answer_alike(self) -> None:
         if not self.batch:
             assert answers(self.lmdb, self.made) == answers(self.model, self.made)
+            assert self.lmdb.replica_digest(SPACES) == replica_digest(self.model, SPACES)
 
 
 StoreAgainstModel.TestCase.settings = settings(
@@ -219,3 +224,13 @@ StoreAgainstModel.TestCase.settings = settings(
     derandomize=True,
 )
 TestStoreAgainstModel = StoreAgainstModel.TestCase
+
+
+@pytest.mark.integration
+def test_buffered_ids_and_resumed_digests_give_the_same_answers(monkeypatch):
+    monkeypatch.setattr(id_index, "TABLE_COUNT_MIN", 0)
+    monkeypatch.setattr(id_index, "BULK_COUNT_MIN", 2)
+    monkeypatch.setattr(id_index, "BUFFER_COUNT_MIN", 3)
+    monkeypatch.setattr(id_index, "MERGED_PER_NEW_ID", 1)
+    monkeypatch.setattr(digests, "PAGE", 2)
+    StoreAgainstModel.TestCase().runTest()

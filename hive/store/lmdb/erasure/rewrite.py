@@ -31,6 +31,7 @@ from hive.errors import StoreError
 from hive.protocol.ports import PutMeta, Write
 from hive.store.errors import DiskFull, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
+from hive.store.lmdb.id_index import entry_counts
 from hive.store.lmdb.journal import Commit, Journal
 from hive.store.lmdb.reader import LmdbReader, OpenFile, View
 from hive.store.lmdb.schema import (
@@ -172,4 +173,5 @@ def _outline(view: View, is_swept: bool) -> object:
     with view as (txn, tables):
         counters = load_counters(txn, tables)
         counters.receipt *= not is_swept  # a replayed delta stores a swept receipt anew
-        return [txn.stat(getattr(tables, name))["entries"] for name in names], counters
+        counts = entry_counts(txn, tables)
+        return [counts[name] for name in names], counters
