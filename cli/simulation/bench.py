@@ -121,12 +121,18 @@ _KEEP: Final = click.Option(
     type=click.Path(file_okay=False, resolve_path=True, path_type=Path),
     help="Keep the data in this directory, and resume from what it holds.",
 )
+_TEXTS: Final = click.Option(
+    ["--texts"],
+    type=click.Path(exists=True, dir_okay=False, path_type=Path),
+    help="Measure a large shared namespace, with one memory for each line of this file.",
+)
 OPTIONS: Final = {
+    "latency": [_TEXTS, _KEEP],
     "fleet": [_KEEP],
     "postgres": [_KEEP],
     "quality": list(_QUESTION_SETS.values()),
     "agents": [_BASELINE],
-    "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"]],
+    "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"], _TEXTS, _KEEP],
     "flood": [_BASELINE],
     "mcp": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],

@@ -6,6 +6,21 @@ take turns, so that both see the same machine load.
 
 Recall is also measured straight after a write, and so is the node's resident memory. The run ends
 with one subject search that has 100 matches, while another client keeps calling `get`.
+
+With `--texts`, it measures a large shared namespace instead. Two organisations write the file's
+lines to `commons`, the partner a twentieth of them. Each memory has one of 5,000 customers in its
+metadata, and every tenth has a key. A question is up to six words of a random text. After a
+restart of the node, the partner writes and forgets one memory a second. Calls are timed meanwhile,
+so their CPU time includes that work. Fifty answers are compared with exact recalls. Another client
+recalls in a small private namespace during an erasure pass and a backup.
+
+Last, the node writes and indexes a tenth more, and the partner, which has no search index, catches
+up. The bytes are those that Linux charges to each process from its start to its exit, so use a disk
+and not tmpfs. `--keep` reuses the homes, including that tenth.
+
+If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search then gets the same texts and
+questions. It has a full-text index, IVF_HNSW_SQ and a B-tree on the customer, and no writer. Its
+second round of the questions is timed.
 """
 
 from __future__ import annotations
@@ -28,6 +43,7 @@ from hive.node.home import initialise
 from ..fixtures.homes import running
 from ..fixtures.program import cpu_s, resident_bytes
 from ..fixtures.search_peers import CHROMADB, CHROMADB_PYTHON, search_peer
+from .large_store import LargeStoreReport, measure_large
 from .recall import Latency, memories
 
 P95_GOAL_MS: Final = 10.0
@@ -106,7 +122,20 @@ class LatencyReport:
         )
 
 
-def measure(memories_count: int = 6_000, queries_count: int = 300) -> LatencyReport:
+def measure(
+    memories_count: int = 6_000,
+    queries_count: int = 300,
+    *,
+    texts: Path | None = None,
+    keep: Path | None = None,
+) -> LatencyReport | LargeStoreReport:
+    """`texts` selects the large shared namespace."""
+    if texts or keep:
+        return measure_large(texts, memories_count, queries_count, keep)
+    return _measure_private(memories_count, queries_count)
+
+
+def _measure_private(memories_count: int, queries_count: int) -> LatencyReport:
     """Fills a running node and queries it without a restart."""
     texts, queries = memories(memories_count, queries_count)
     plain, after_write, baseline = list[float](), list[float](), list[float]()

@@ -34,6 +34,10 @@ LanceDB runs its hybrid search with a full-text index. Its manual calls a vector
 up to about 100,000 rows unless latency matters, so it runs both without one and with IVF_HNSW_SQ.
 As advised, `optimize` follows every 20 writes; it is not timed. LanceDB's time includes embedding
 the question. chromadb gets ready vectors and searches no keywords.
+
+With `--texts`, the table is instead that of `hive bench latency --texts`, with a column for the
+baseline. The programs run one after the other, and the goals are relative to release 0.8 at a
+million memories.
 """
 
 from __future__ import annotations
@@ -48,11 +52,14 @@ from pathlib import Path
 from statistics import median
 from typing import Final, Literal
 
+from hive.errors import ConfigError
+
 from ..federation import replication, write_cost
 from ..fixtures.mcp_host import handshake_s
 from ..fixtures.program import init_home, programs
 from ..fixtures.search_peers import CHROMADB, LANCEDB, SearchPeer, search_peer
 from ..fixtures.serving import Sample, ServingNode
+from ..search.large_store import LargeStoreReport, measure_large
 from ..search.latency import BATCH_COUNT, numbered_item
 from ..search.recall import memories
 from ..search.side_by_side import SearchComparison, compare_search
@@ -163,8 +170,16 @@ def measure(
     baseline: Path | None = None,
     hypercore: Path | None = None,
     locomo: Path | None = None,
-) -> CompareReport:
+    texts: Path | None = None,
+    keep: Path | None = None,
+) -> CompareReport | LargeStoreReport:
     """`call_count` is per interface. chromadb takes part as in `hive bench latency`."""
+    if texts or keep:
+        if hypercore or locomo:
+            raise ConfigError(
+                "--texts and --keep exclude --hypercore and --locomo", hint="make two runs"
+            )
+        return measure_large(texts, memories_count, call_count, keep, baseline)
     compared = programs(baseline)
     search = None
     if locomo or LANCEDB.python:

@@ -1,0 +1,34 @@
+"""`hive bench latency --texts` and `hive bench compare --texts`."""
+
+import pytest
+
+from hive.errors import ConfigError
+from simulations.benchmarks.search import latency
+from simulations.benchmarks.search.large_store import RATIO_GOALS, LargeStoreReport, read_texts
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_texts_are_read_by_line_and_must_be_enough(tmp_path, encoding):
+    file = tmp_path / "texts"
+    file.write_bytes("Zoë runs\r\n\r\n a pump ".encode(encoding))
+    assert read_texts(file, 2) == ["Zoë runs", "a pump"]
+    with pytest.raises(ConfigError, match="has 2 texts"):
+        read_texts(file, 3)
+
+
+def test_a_report_names_the_missed_goals():
+    own = dict.fromkeys(RATIO_GOALS, 1) | {"exact_overlap": 0.98, "backup_slowest_read_s": 2}
+    baseline = dict.fromkeys(RATIO_GOALS, 10) | {"private_mb": 2}
+    report = LargeStoreReport({"hive": own, "baseline": baseline})
+    assert report.missed == ["backup_slowest_read_s", "private_mb"]
+    assert (report.goal_met, report.text().count("MISSED")) == (False, 2)
+
+
+@pytest.mark.slow
+@pytest.mark.release
+def test_a_second_run_reuses_the_kept_homes(tmp_path):
+    file = tmp_path / "texts"
+    file.write_text("\n".join(f"Pump {number} was serviced" for number in range(300)))
+    for count in (200, 220):
+        figures = latency.measure(200, 2, texts=file, keep=tmp_path / "kept").systems["hive"]
+        assert (figures["memories_count"], figures["exact_overlap"] > 0.8) == (count, True)
