@@ -209,8 +209,6 @@ class Job:
                 document.named_location = self._location_of(document.path)
             elif self.is_piped and has_only_links:  # each content is a source of its own
                 document.path = Path("/dev/stdin", mark_of(document.links))
-        if self.key and any(x.items for x in documents) and not any(x.records for x in documents):
-            raise click.UsageError("--key needs a table, or JSON objects with `text`")
         locations = map(self._location_of, present)
         scope = Scope(self._location_of(self.path), locations, has_only_links=has_only_links)
         caller = with_patience(client, self.session.say)

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum, auto
 from typing import Any, NamedTuple, TypeVar
@@ -78,11 +78,11 @@ def chunks(values: Sequence[T], count: int) -> Iterator[Sequence[T]]:
 class History:
     """Changes take effect here at once, and reach the node with `save`."""
 
-    def __init__(
-        self, client: Caller, namespace: str, author: str, namespaces: Sequence[str]
-    ) -> None:
+    def __init__(self, client: Caller, destination: Mapping[str, Any]) -> None:
+        """`destination` is the result of that operation."""
+        namespaces = destination.get("project_namespaces", [destination["namespace"]])
         self._client = client
-        self._place = {"namespace": namespace, "agent": author}
+        self._place = {"namespace": destination["namespace"], "agent": destination["author"]}
         self.sources: dict[str, Source] = {}
         self.checked: set[str] = set()
         """The sources that were compared with the store since the last `recheck`."""
@@ -147,7 +147,7 @@ class History:
 
     def _apply_ids(self, batch: str, ids: list[Any]) -> None:
         """Another import may have found the batch unfinished. An id wins over its null."""
-        ids = [id if id == "" or is_id(id) else None for id in ids]
+        ids = [id if is_id(id) or id == "" else None for id in ids]
         earlier = self._ids.get(batch, ids)
         self._ids[batch] = [old or new for old, new in zip(earlier, ids, strict=True)]
         source = self._source_of.get(batch, "")

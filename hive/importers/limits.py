@@ -25,7 +25,7 @@ _BYTES_MAX: Final = {
 def fit(values: dict[str, Any]) -> Iterator[str]:
     """Changes the fields in place, and describes each thing that it leaves out."""
     for name, bytes_max in _BYTES_MAX.items():
-        if (shorter := _truncated(values.get(name, ""), bytes_max)) is not None:
+        if name in values and (shorter := _truncated(values[name], bytes_max)) is not None:
             values[name] = shorter
             yield f"the end of a {name} over {bytes_max:,} bytes"
     tags = values.get("tags", ())

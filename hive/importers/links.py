@@ -74,6 +74,9 @@ class LinkFile:
         self.fault_count = 0
 
     def __iter__(self) -> Iterator[Fact]:
+        return (fact for _, fact in self._placed_facts())
+
+    def _placed_facts(self) -> Iterator[tuple[str, Fact]]:
         self.faults = []
         self._origins = {}
         self.fault_count = 0
@@ -92,13 +95,23 @@ class LinkFile:
             else:
                 count += 1
                 run = 0
-                yield fact
+                yield place, fact
         if self.faults and not count:
             raise self.faults[0]
 
     def document(self, path: Path, name: str) -> Document:
         """Reads the whole file. `name` is what sources call it."""
-        links = list(self)
+        links = []
+        first: dict[tuple[object, ...], tuple[str, Fact]] = {}
+        conflicts = []
+        for place, fact in self._placed_facts():
+            links.append(fact)
+            earlier_place, earlier = first.setdefault(fact[:4], (place, fact))
+            if earlier.valid_until_ms != fact.valid_until_ms:
+                conflicts.append(f"{earlier_place} and {place}")
+        if conflicts:
+            named = "; ".join(conflicts[:FAULTS_NAMED_MAX])
+            self.notes.add(f"These state one link with different ends, and both are kept: {named}")
         return Document(
             path, name, links=links, origins=self._origins, invalid_triples=self._invalid_triples
         )

@@ -8,7 +8,7 @@ from dataclasses import replace
 
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.graph.model import Fact
-from hive.importers.model import Caller, Document, Item, Origin
+from hive.importers.model import UNKNOWN_ORIGIN, Caller, Document, Item, Origin
 from hive.trust.capability import is_narrower_place
 
 
@@ -48,6 +48,11 @@ def _part(document: Document, wanted: Set[Item | Fact], *, has_others: bool) -> 
 def _checked_namespace(
     client: Caller, document: Document, origin: Origin, agent: str | None
 ) -> str:
+    if origin == UNKNOWN_ORIGIN:
+        raise NotPermitted(
+            f"{document.path} is an export, and would lose its namespaces",
+            hint="pass a graph to `hive kg import`, or name the destination with --namespace",
+        )
     place = {"namespace": origin.namespace, "agent": agent}
     try:
         client.call("import_history_add", **place)  # without blocks, it only checks the rights

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError
 from hive.importers.files import fingerprint_of, read_bytes
+from hive.importers.history import History
 from hive.importers.marks import Marks, Outcome
 from hive.importers.model import real_path
 from hive.importers.target import Target
@@ -30,6 +31,8 @@ def unchanged_files(
 
     `files` has their names in sources. `client` must be the operator's.
     """
+    if not files:
+        return {}
     found = client.call("destination", namespace=namespace, agent=agent)
     where = Target.of(found, marks).record
     same = {
@@ -38,6 +41,9 @@ def unchanged_files(
         if (outcome := marks.outcome_of(where, real_path(file)))
         if outcome.fingerprint == _fingerprint(file, name, encoding)
     }
+    if same:  # a job or a standby may have imported another state of these files since
+        marks.absorb(History(client, found).marks)
+        same = {x: old for x, old in same.items() if marks.outcome_of(where, real_path(x)) == old}
     try:
         gone = _gone(client, found["namespace"], [id for x in same.values() for id in x.ids])
     except ConfigError:  # a node before release 0.6

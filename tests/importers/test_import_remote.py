@@ -55,7 +55,7 @@ def test_a_job_continues_a_source_and_respects_the_erasures_of_another_agents_im
 
 def test_a_job_and_the_operator_share_the_history_of_notes(served):
     words = "import", "a.md", "-n", "home/notes"
-    for number in range(4):
+    for number in (0, 1, 0, 1):
         write("a.md", f"The code is {number}.")
         done = job(served, served.token, *words) if number % 2 else run(served.home, *words)
         assert (done["imported"], texts(served, "home/notes")) == (1, [f"The code is {number}."])
@@ -101,7 +101,9 @@ def test_a_torn_block_hides_no_other(tmp_path):
     assert [block.content for block, _ in log.read(0, "a")] == ["first", "last"]
 
 
-@pytest.mark.parametrize("words", [("a.jsonl",), ("kg", "b.jsonl"), ("kg", "c.graphml")])
+@pytest.mark.parametrize(
+    "words", [("a.jsonl",), ("d.txt",), ("kg", "b.jsonl"), ("kg", "c.graphml")]
+)
 def test_an_export_returns_to_its_namespaces_or_is_refused(served, words):
     *group, name = words
     client = served.operator
@@ -112,7 +114,15 @@ def test_an_export_returns_to_its_namespaces_or_is_refused(served, words):
     link = {"subject": text, "relation": "in", "object": "Linz"}
     verb, content = ("link", link) if group else ("remember", {"text": text})
     ids = [client.call(verb, namespace=space, **content)["id"] for space in spaces]
-    run(served.home, *group, "export", *([text] if group else ids), "-o", name)
+    run(
+        served.home,
+        *group,
+        "export",
+        *([text] if group else ids),
+        "-o",
+        name,
+        *["--format=jsonl"] * (not group),
+    )
     client.forget(ids)
     exported = Path(name).read_text()
     federation = client.call("status")["federation"]["id"]
@@ -125,6 +135,10 @@ def test_an_export_returns_to_its_namespaces_or_is_refused(served, words):
         write(f"other/{name}", changed)
         done = CliRunner().invoke(main, [*group, "import", f"other/{name}", "--home", served.home])
         assert (bool(done.exit_code), message in done.stderr) == (True, True), done.output
+    if group:
+        assert (
+            "kg import" in CliRunner().invoke(main, ["import", name, "--home", served.home]).stderr
+        )
     run(served.home, *group, "import", name)
     found = client.kg_query(text)["links"] if group else list(client.memories())
     assert sorted(x["namespace"] for x in found if text in x.values()) == spaces

@@ -8,6 +8,7 @@ import pytest
 from hive.client.client import Client
 from hive.errors import StateError, StoreError
 from hive.importers.files import read
+from hive.importers.links import LinkFile
 from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.store.import_log import ImportLog
@@ -264,3 +265,23 @@ def test_links_that_were_imported_without_a_history_are_continued(space):
     assert space.objects(valid_at="now") == ["a", "b", "e", "new"]
     space.load_links("a.csv", ["s,r,c", "s,r,a"], *SYNC)
     assert space.objects() == ["a"]
+
+
+def test_a_source_keeps_its_key_when_it_moves_and_a_sync_requires_it(space):
+    space.load("a.csv", "sku,size\nf,1\np,1\nb,1", "--key", "sku")
+    Path("a.csv").unlink()
+    assert space.load("b.csv", "sku,size\nf,2\np,1\nb,1")["updated"] == 1
+    write("b.csv", "part,size\nf,2\np,1\nb,1")
+    assert "'sku'" in space.fail("import", "b.csv", *SYNC)
+
+
+def test_an_erased_row_without_an_id_stays_out_under_other_columns(space):
+    space.load("a.csv", "name,city\nOrla,Linz", *SYNC)
+    space.client.forget_matching(prefix=space.name, contains="Orla")
+    assert space.load("a.csv", "town,name\nLinz,Orla", *SYNC)["forgotten"] == 1
+
+
+def test_a_link_with_two_ends_is_named_with_its_lines():
+    reader = LinkFile("a", b"subject,relation,object,valid_until\na,r,b,2020\na,r,b,2021")
+    assert len(reader.document(Path("a"), "a").links) == 2
+    assert "line 2 and line 3" in str(reader.notes)

@@ -43,6 +43,8 @@ SCRIPT = """
     acme-2 drop
     acme-1 move-org"""
 SHARING_SCRIPT = """
+    cora-1 host-import project=shop
+    cora-1 host-import project=shop
     bell-1 host-import project=shop
     bell-1 host-import project=shop
     acme-1 project-offer project=shop to=bell

@@ -36,6 +36,14 @@ def matches(record: Mapping[str, Any]) -> bool:
     return any(field_of(key) == "text" and isinstance(value, str) for key, value in record.items())
 
 
+def is_export(text: str) -> bool:
+    """Whether the first line is a memory or link of hive's own JSON Lines."""
+    if not text.startswith('{"'):
+        return False
+    line = text.partition("\n")[0]
+    return all(f'"{name}": ' in line for name in _PROVENANCE)
+
+
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     values, others = split(document, record)
     if not all(name in record for name in _PROVENANCE):

@@ -14,7 +14,14 @@ from hive.importers.marks import Marks, link_mark
 from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.planning import Plan, Stored
 from hive.importers.rows.adoption import Adoption
-from hive.importers.rows.identities import digest_of, key_columns, link_row, text_mark, text_rows
+from hive.importers.rows.identities import (
+    digest_of,
+    key_columns,
+    link_row,
+    require_columns,
+    text_mark,
+    text_rows,
+)
 from hive.importers.rows.planning import (
     Action,
     Event,
@@ -86,30 +93,50 @@ class Changes:
     def add(self, document: Document) -> bool:
         """Returns False if the document's texts are no rows, and must be matched by content."""
         if document.links or self._sources.known(self._link_kind, document):
-            self._add(self._link_kind, document, list(map(link_row, document.links)), [])
-        if self._link_kind is Kind.LINKS:
-            return True
-        known = self._sources.known(Kind.TEXTS, document)
-        key = key_columns(document, self._options.key or (known.key if known else ()))
-        is_followed = self._options.sync or bool(document.named_location)
+            rows = list(map(link_row, document.links))
+            before, similar = self._find_source(self._link_kind, document, rows)
+            source = self._sources.continue_with(before, self._link_kind, document, [])
+            self.all.append(Change(source, document, rows, similar))
+        return self._link_kind is Kind.LINKS or self._add_texts(document)
+
+    def _add_texts(self, document: Document) -> bool:
+        options = self._options
+        before = self._sources.known(Kind.TEXTS, document)
+        similar: list[Source] = []
+        if not before and self._history.sources and document.edits is not Edits.DOCUMENT:
+            before, similar = self._find_source(Kind.TEXTS, document, text_rows(document, ())[0])
+        if before and options.sync and not options.key:  # or erased rows would lose their ids
+            require_columns([document], before.key)
+        earlier_keys = (source.key for source in ([before] if before else similar))
+        key = key_columns(document, options.key, *earlier_keys)
+        is_followed = options.sync or bool(document.named_location)
         is_table = is_followed and document.edits is not Edits.DOCUMENT
-        if not (known or is_table or (key and document.records)):
+        if not (before or is_table or (key and document.records)):
             return False
         rows, duplicates = text_rows(document, key)
-        if duplicates and (self._options.sync or self._options.key):
+        if duplicates and (options.sync or options.key):
             hint = "correct them, or name the columns that identify a row, each with --key"
             raise ConfigError(duplicates, hint=hint)
         if duplicates:
             self.warnings.append(f"{duplicates}. These rows replace nothing")
-        self._add(Kind.TEXTS, document, rows, key)
+        source = self._sources.continue_with(before, Kind.TEXTS, document, key)
+        self.all.append(Change(source, document, rows, similar))
         return True
 
-    def _add(self, kind: Kind, document: Document, rows: list[Row], key: list[str]) -> None:
-        before = self._sources.known(kind, document)
-        similar = [] if before else self._sources.similar(kind, rows)
-        before = before or self._sources.moved(document, rows, similar)
-        source = self._sources.continue_with(before, kind, document, key)
-        self.all.append(Change(source, document, rows, similar))
+    def _find_source(
+        self, kind: Kind, document: Document, rows: Sequence[Row]
+    ) -> tuple[Source | None, list[Source]]:
+        """The source that the document continues, and for a new file the similar ones."""
+        if known := self._sources.known(kind, document):
+            return known, []
+        similar = self._sources.similar(kind, rows)
+        moved = self._sources.moved(document, rows, similar)
+        if similar and not moved and self._options.sync:
+            self.warnings.append(
+                f"{document.path} is a new source, although another has most of its rows. "
+                "Files continue each other only under the same --source"
+            )
+        return moved, similar
 
     def plan(self, compare: Compare) -> None:
         """`compare` matches documents with the stored memories by their content."""

@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from itertools import islice
+from itertools import chain, islice
 from operator import attrgetter
 from typing import Any, Final
 
@@ -19,7 +19,7 @@ from hive.importers.passages import canonical
 from hive.importers.rows.planning import Row
 from hive.memory.deltas.metadata import parse_metadata
 
-DEFAULT_KEYS: Final = ("id", "key")
+DEFAULT_KEYS: Final = (["id"], ["key"])
 DUPLICATES_SHOWN: Final = 20
 _COMPARED: Final = attrgetter(*(name for name in FIELDS if name != "source"))
 
@@ -33,6 +33,10 @@ def link_row(fact: Fact) -> Row:
 
 
 def text_mark(text: str) -> str:
+    """Of `column: value` lines, only the values count, in any order."""
+    lines = text.split("\n")
+    if len(lines) > 1 and all(": " in line for line in lines):
+        return digest_of(*sorted(canonical(line.partition(": ")[2]) for line in lines))
     return digest_of(canonical(text))
 
 
@@ -50,17 +54,32 @@ def possible_contents(stored: Item) -> list[str]:
     return [text_row(item, name).content for item in items for name in (stored.source_name, "")]
 
 
-def key_columns(document: Document, named: Sequence[str]) -> list[str]:
-    """The columns that identify the rows. Raises `ConfigError` if a named one is missing."""
-    columns = dict.fromkeys(name for record in document.records for name in record.cells)
-    present = set(map(_column_name, columns))
-    for name in named if document.records else ():
-        if _column_name(name) not in present:
-            raise ConfigError(
-                f"{document.path} has no values in a column {name!r}",
-                hint=f"give --key one of {', '.join(islice(columns, 50))}",
-            )
-    return list(map(_column_name, named)) or [key for key in DEFAULT_KEYS if key in present][:1]
+def has_columns(document: Document, names: Sequence[str]) -> bool:
+    return set(map(_column_name, names)) <= set(map(_column_name, _columns(document)))
+
+
+def require_columns(documents: Sequence[Document], names: Sequence[str]) -> None:
+    """Raises `ConfigError` if the documents have memories, and none has these columns."""
+    filled = [document for document in documents if document.items] if names else []
+    if filled and not any(has_columns(document, names) for document in filled):
+        table = max(filled, key=lambda document: len(document.records))
+        columns = ", ".join(islice(_columns(table), 50))
+        raise ConfigError(
+            f"{table.path} has no values in the key column {' or '.join(map(repr, names))}",
+            hint=f"give --key one of {columns}" if columns else "--key needs a table or records",
+        )
+
+
+def key_columns(document: Document, *preferred: Sequence[str]) -> list[str]:
+    """The first of the `preferred` and the default keys that the document has."""
+    if not document.records:
+        return list(map(_column_name, next(filter(None, preferred), ())))
+    keys = (key for key in (*preferred, *DEFAULT_KEYS) if key and has_columns(document, key))
+    return list(map(_column_name, next(keys, ())))
+
+
+def _columns(document: Document) -> dict[str, None]:
+    return dict.fromkeys(chain.from_iterable(record.cells for record in document.records))
 
 
 def text_rows(document: Document, key: Sequence[str]) -> tuple[list[Row], str]:

@@ -11,6 +11,7 @@ METADATA_BYTES_MAX: Final = 32 * 1_024
 PRIORITY_MAX: Final = 10
 DEPTH_MAX: Final = 16
 INTEGER_BITS_MAX: Final = 256
+_ENCODER: Final = json.JSONEncoder(sort_keys=True, separators=(",", ":"))
 
 
 def is_text(value: object) -> bool:
@@ -25,6 +26,8 @@ def is_text(value: object) -> bool:
 
 def is_json_value(value: object, depth: int = DEPTH_MAX) -> bool:
     """Whether strict JSON can carry the value in at most `depth` levels of nesting."""
+    if isinstance(value, str):
+        return is_text(value)
     if isinstance(value, dict):
         return all(map(is_text, value)) and is_json_value(list(value.values()), depth)
     if isinstance(value, list | tuple):
@@ -33,12 +36,12 @@ def is_json_value(value: object, depth: int = DEPTH_MAX) -> bool:
         return math.isfinite(value)
     if isinstance(value, int):
         return value.bit_length() <= INTEGER_BITS_MAX
-    return value is None or is_text(value)
+    return value is None
 
 
 def encode_metadata(metadata: Mapping[str, Any]) -> str:
     """The stored form. Escaping non-ASCII characters keeps Unicode normalisation from the data."""
-    return json.dumps(dict(metadata), sort_keys=True, separators=(",", ":")) if metadata else ""
+    return _ENCODER.encode(dict(metadata)) if metadata else ""
 
 
 def parse_metadata(untrusted: str) -> dict[str, Any]:

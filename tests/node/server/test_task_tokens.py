@@ -107,6 +107,7 @@ def test_a_task_calls_only_the_operations_of_its_actions(served, agent):
         assert set(permitted) == {
             "remember",
             "remember_many",
+            "import_history_add",
             "claim",
             "claim_renew",
             "claim_release",
