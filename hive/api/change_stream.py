@@ -74,6 +74,7 @@ class ChangeStream:
                 is_woken = await waiter.wait(min(self._heartbeat_at, feed.asks_remote_at))
                 if is_woken or trio.current_time() >= feed.asks_remote_at:
                     return
+                await feed.await_pool(has_changes=False)
                 if number % HEARTBEATS_PER_CURSOR == 0:
                     self._cursor = await feed.cursor_of(waiter)
                 await self._send(send, {"changes": [], "cursor": self._cursor})

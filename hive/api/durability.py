@@ -128,14 +128,16 @@ async def recent_writes(
     A repeated forget or restore finds nothing left to do, and waits for these instead. A holder
     stores a log in order, so its receipt for one delta covers the earlier ones.
     """
-    node, task = call.node, call.caller.task
+    node = call.node
+    task = call.caller.task
+    writers = node.own_writers()
 
     def is_due(head: Head) -> bool:
         name = head.namespace
         is_inside = covers_namespace(prefix, name) and covers_namespace(
             task.prefix if task else "", name
         )
-        is_own = is_inside and head.writer == node.own.inception
+        is_own = is_inside and head.writer in writers
         return is_own and bool(node.writes.durability_classes(name, call.durability))
 
     def newest(head: Head) -> DeltaId | None:
@@ -147,7 +149,7 @@ async def recent_writes(
 
     if prefix:
         names = node.store.namespaces(prefix)
-        logs = (chain_digest(call.agent, node.own.inception, name) for name in names)
+        logs = (chain_digest(call.agent, writer, name) for name in names for writer in writers)
         heads = list(filter(None, await paced_map(node.store.head, logs)))
     else:
         heads = list(await trio.to_thread.run_sync(node.store.heads_of, call.agent))

@@ -6,7 +6,7 @@ import math
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from functools import partial
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 from weakref import WeakKeyDictionary
 
 import trio
@@ -46,6 +46,9 @@ from hive.protocol import refusals
 from hive.store.lmdb import read_only
 from hive.wire.ids import Inception
 
+if TYPE_CHECKING:
+    from hive.api.pool.router import Router
+
 Verb = Callable[..., Awaitable[View]]
 
 SLOW_CALL_S: Final = 1.0
@@ -74,6 +77,11 @@ class Api:
     def __init__(self, node: Node) -> None:
         self.node = node
         self._shared = _SHARED.setdefault(node, SharedState(node))
+        self.router: Router | None = None
+        if node.pool:
+            from hive.api.pool.router import router_of
+
+            self.router = router_of(self, node.pool)
 
     def authenticate(self, token: str) -> Caller:
         """The agent that a bearer token names; raises `Unauthenticated`."""
@@ -95,8 +103,12 @@ class Api:
         agent = Inception(bytes.fromhex(claims.agent))
         scope = TaskScope(claims.task, claims.prefix, claims.actions, signer)
         caller = Caller(agent, claims.parent_hash, claims.expires_at_ms, claims.rule, scope)
-        self._shared.require_valid(self.node, caller, clocks.read().wall_us // 1_000)
+        self.require_credential(caller)
         return caller
+
+    def require_credential(self, caller: Caller) -> None:
+        """Like `authorise`, without the agent's record."""
+        self._shared.require_valid(self.node, caller, clocks.read().wall_us // 1_000)
 
     def authorise(self, caller: Caller) -> None:
         """Raises unless the caller's token and record are still valid. `call` does this itself."""
@@ -132,6 +144,18 @@ class Api:
             raise ConfigError(
                 f"unknown operation {str(verb)[:ECHO_MAX]!r}", hint=f"one of {', '.join(known)}"
             )
+        if self.router and not caller.pool_term:
+            return await self.router.call(found, arguments, caller, patience)
+        return await self.call_here(found, arguments, caller, patience)
+
+    async def call_here(
+        self,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        patience: turns.Patience,
+    ) -> View:
+        """`call` without a pool's routing."""
         named = arguments if isinstance(arguments, Mapping) else {}
         began_at = trio.current_time()
         turn = None

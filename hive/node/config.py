@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 import os
+import re
 import tomllib
 from collections.abc import Iterable, Mapping
 from functools import cache
@@ -201,6 +202,9 @@ class NodeConfig:
     http_idle_s: int = 0
     """How long an idle connection stays open, up to 3,600; 0 means 5. Behind a load balancer, set
     it above the balancer's own idle timeout."""
+    http_pool: str = ""
+    """A name of up to 63 letters, digits, `-` and `_`. A first node and its standbys in one region
+    that have the same name behave like one node behind a load balancer."""
     http_metrics_agent: str = ""
     """The agent whose tokens may read `/metrics`. If empty, the default agent."""
     connections_max: int = 0
@@ -307,6 +311,9 @@ class NodeConfig:
                     )
 
     def _check_http(self) -> None:
+        if not re.fullmatch(r"[A-Za-z0-9_-]{0,63}", self.http_pool):
+            hint = 'use up to 63 letters, digits, `-` and `_`, such as http_pool = "web"'
+            raise ConfigError(f"{self.http_pool[:80]!r} is not a valid http_pool", hint=hint)
         if not 0 <= self.http_idle_s <= 3_600:
             raise ConfigError(f"http_idle_s is {self.http_idle_s}", hint="use 0 to 3600")
         if self.connections_max and self.connections_max < 16:

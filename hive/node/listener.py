@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from collections.abc import Sequence
 from functools import cached_property
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
@@ -59,6 +59,9 @@ from hive.wire.ids import PeerId, RecordId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
+if TYPE_CHECKING:
+    from hive.node.pool.service import Pool
+
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
 RELAYED_LABELS: Final = (
@@ -95,6 +98,7 @@ class Listening(Renewing, Copy, Protocol):
     storage: StorageServices
     governance: Governance
     network: Network
+    pool: Pool | None
     records: Records
     renewer: Renewer
     workloads: Workloads
@@ -297,9 +301,13 @@ class Listener:
         )
 
     async def _serve(self, stream: FrameStream, untrusted: bytes) -> bool:
-        """Handles a frame of an anonymous stream, and returns False to close that stream."""
-        if not stream.is_anonymous:
-            return False
+        """Handles a frame of an anonymous stream, and returns False to close that stream.
+
+        For a frame of a link, it returns whether the pool has taken it.
+        """
+        if stream.peer is not None:
+            pool = self._node.pool
+            return pool is not None and pool.channel.take(stream.peer, untrusted)
         identity = self._node.identity
         match label_of_untrusted(untrusted):
             case ForwardRequest.LABEL:

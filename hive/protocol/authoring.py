@@ -61,6 +61,7 @@ _OVERTAKEN: Final = (
     refusals.BROKEN_CHAIN,
     refusals.BEING_CUT,
 )
+FENCED: Final = Refusal(refusals.NO_LEASE, "this node is no longer the primary of its pool")
 _NOBODY: Final = RequestId(0)
 _SAMPLE: Final = Draft(Kind.MEMORY, MemoryBody(bytes(SALT_BYTES), "sample", "", (), 0, 0))
 
@@ -90,6 +91,7 @@ class _Request:
     """The batches whose lease had ended when they were stored."""
     is_reissue: bool = False
     presigned: tuple[Unsigned, bytes] | None = None
+    fence: Callable[[int], bool] | None = None
     done: Callable[[Answer], None] | None = None
     """Takes the answer in place of a `Reply`."""
 
@@ -209,7 +211,9 @@ class Authoring(Component):
             return [_declined(request, refusal)]
         if not command.drafts:
             return [Reply(request, Authored(()))]
-        queued = _Request(request, deque(command.drafts), presigned=command.presigned)
+        queued = _Request(
+            request, deque(command.drafts), presigned=command.presigned, fence=command.fence
+        )
         return self._enqueue(command, queued, now)
 
     def write(self, command: Author, done: Callable[[Answer], None], now: Now) -> Effects:
@@ -361,6 +365,8 @@ class Authoring(Component):
         if not (self.core.access.gate.has_lease(job.namespace, now) or self._is_node(job.author)):
             return self._park(job, now)
         job.parked_until_us = 0
+        if any(request.fence and not request.fence(now.monotonic_us) for request in job.requests):
+            return self._fail(job, FENCED)
         drafts = [draft for request in requests or job.requests for draft in request.drafts][
             :BATCH_COUNT_MAX
         ]

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, Unsigned
 from hive.memory.deltas.log import Held
@@ -37,6 +39,9 @@ class Author(Command):
     drafts: tuple[Draft, ...]
     presigned: tuple[Unsigned, bytes] | None = None
     """The drafts as `Authoring.prepare` composed them, and the signature of the agent's client."""
+    fence: Callable[[int], bool] | None = None
+    """Must hold at the monotonic time at which each batch is dated. A pool's primary that wakes
+    from a freeze would otherwise date an old write after those of its successor."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -77,5 +77,8 @@ RANKED_TREES: Final = 11
 PACED_LINKS: Final = 12
 """The first version with flow control for pushes."""
 
-OWN: Final = Versions(4, 12)
+POOLS: Final = 13
+"""The first version with the frames of pools."""
+
+OWN: Final = Versions(4, 13)
 """The versions that this code speaks."""

@@ -129,6 +129,8 @@ class Machine:
         """Shuts the node down cleanly."""
         if self.is_running:
             node: Node = self.api.node
+            if node.pool:
+                await node.pool.drain()
             await self._end_calls()
             node.stop.set()
             await self._exited.wait()

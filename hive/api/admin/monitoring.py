@@ -109,5 +109,5 @@ async def foreign_data(call: Call) -> View:
 @operation()
 async def stop(call: Call) -> View:
     """Shut the node down cleanly."""
-    call.node.stop.set()
+    call.node.request_stop()
     return {}

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cache, cached_property, partial
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -75,6 +75,9 @@ from hive.trust.records import AgentRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception, RecordId
 
+if TYPE_CHECKING:
+    from hive.node.pool.table import Term
+
 PREFIX_MATCH_COUNT_MAX: Final = 256
 
 
@@ -96,6 +99,8 @@ class Caller:
     """Accepts an expired record, for the call that renews it."""
     on_feed: Callable[[Any], None] | None = None
     """Receives the `Feed` that `changes` opens, so that a stream can go on reading it."""
+    pool_term: Term | None = None
+    """Set while a pool's primary runs the call: the term in which it may write."""
 
     @property
     def is_operator(self) -> bool:
@@ -637,6 +642,8 @@ class Call:
 
         If that is everything, the call goes on, and `conclude_write` withholds its result.
         """
+        if self.node.pool and (term := self.caller.pool_term):
+            command = replace(command, fence=partial(self.node.pool.primary.has_lease, term))
         answer = await self.node.driver.ask(command)
         if not isinstance(answer, Declined) or not answer.already:
             return answer

@@ -1,7 +1,8 @@
 """Opaque pagination cursors.
 
 A cursor is encrypted under a key derived from the node, the caller and the query. It is therefore
-rejected anywhere else, and its position does not reveal how many unreadable rows were skipped.
+rejected anywhere else, and its position does not reveal how many unreadable rows were skipped. In a
+pool, the key is derived from the pool's secret instead, so that every node accepts the cursor.
 """
 
 from __future__ import annotations
@@ -33,7 +34,14 @@ class Cursors:
         self._creating = trio.Lock()
 
     async def key(self, node: Node, *scope: object) -> bytes:
-        """The key of one query, described by built-in values and filters."""
+        """The keys of one query, concatenated. The first seals a cursor, and any opens one."""
+        own = await self.own_key(node, *scope)
+        if node.pool is None or not (secret := node.pool.cursor_secret):
+            return own
+        return hmac.digest(secret, scope_text(b"", scope).encode(), "sha256") + own
+
+    async def own_key(self, node: Node, *scope: object) -> bytes:
+        """This node's key of one query, described by built-in values and filters."""
         secret = node.store.meta(SECRET_META) or await self._create_secret(node)
         # A restored store has other rows under the same secret, but also a new identity.
         return hmac.digest(secret, scope_text(node.own.inception, scope).encode(), "sha256")
@@ -58,7 +66,8 @@ def scope_text(node: bytes, scope: Sequence[object]) -> str:
 def seal_cursor(key: bytes, position: bytes) -> str:
     """The cursor of a position: letters and digits only, so it is safe in URLs and shells."""
     nonce = clocks.entropy(NONCE_BYTES)
-    return base64.b32encode(nonce + seal_secret(key, nonce, position)).decode().rstrip("=").lower()
+    sealed = seal_secret(key[:KEY_BYTES], nonce, position)
+    return base64.b32encode(nonce + sealed).decode().rstrip("=").lower()
 
 
 def open_cursor(key: bytes, untrusted: str) -> bytes:
@@ -67,7 +76,9 @@ def open_cursor(key: bytes, untrusted: str) -> bytes:
         sealed = base64.b32decode(untrusted + "=" * (-len(untrusted) % 8), casefold=True)
     except ValueError:
         sealed = b""
-    position = open_secret(key, sealed[:NONCE_BYTES], sealed[NONCE_BYTES:])
+    position = open_secret(key[:KEY_BYTES], sealed[:NONCE_BYTES], sealed[NONCE_BYTES:])
+    if position is None and key[KEY_BYTES:]:
+        return open_cursor(key[KEY_BYTES:], untrusted)
     if position is None:
         raise ConfigError(
             "the cursor is damaged, or belongs to another node, caller or query",

@@ -49,6 +49,7 @@ class OutboxUse(NamedTuple):
             hint = "a queued write is on this node only: leave one of them out"
             raise ConfigError("`queue` and `durability` exclude each other", hint=hint)
         may_queue = (node.settings.outbox and not wants_replicas) if queue is None else queue
+        may_queue = may_queue and not node.pool  # only this node would have the write
         is_forget = operation.destructive and bool(node.outbox.entries)
         return cls(may_queue or is_forget, may_queue, is_forget)
 

@@ -113,9 +113,18 @@ async def claim_list(call: Call, prefix: Prefix = "") -> ClaimList:
     return {"claims": found}
 
 
+def _ordering(call: Call, namespace: str) -> Ordering:
+    if call.node.pool and call.caller.pool_term and not is_coordinated(call.node, namespace):
+        from hive.node.pool.claims import PoolOrdering
+
+        return PoolOrdering(call.node, namespace, call.node.pool, call.caller.pool_term)
+    return Ordering(call.node, namespace)
+
+
 async def _held(call: Call, namespace: str, names: list[str]) -> list[tuple[Inception, HeldClaim]]:
     """The live claims among these names that the caller may end, with their holders."""
-    ordering, found = Ordering(call.node, namespace), []
+    ordering = _ordering(call, namespace)
+    found = []
     for first in range(0, len(names), READ_COUNT):
         batch = names[first : first + READ_COUNT]
         changes = (Change(ordering.digest("claim", checked_key(name))) for name in batch)
@@ -158,7 +167,8 @@ async def _change(
 ) -> Claim:
     await _require_may_write(call, namespace)
     _require_one_orderer(call, namespace)
-    ordering, shown = Ordering(call.node, namespace), repr(name[:ECHO_MAX])
+    ordering = _ordering(call, namespace)
+    shown = repr(name[:ECHO_MAX])
     key = ordering.digest("claim", checked_key(name))
     change = Change(key, fence, holder or call.agent, ttl_s * 1_000)
     if ttl_s:
@@ -166,6 +176,8 @@ async def _change(
     answer = await ordering.ask(Verb.EXTEND if fence else Verb.SWAP, [change])
     (entry,) = answer.entries
     call.node.claim_names.ends_at(namespace, name, entry.until_ms)
+    if call.node.pool:
+        call.node.pool.source.share_claim_name(namespace, name, entry.until_ms)
     if answer.status is Status.OK:
         end_ms = entry.until_ms
         return Claim(name=name, namespace=namespace, fence=entry.revision, expires_at_ms=end_ms)
@@ -205,13 +217,18 @@ async def _require_may_write(call: Call, namespace: str) -> None:
 
 
 def _require_one_orderer(call: Call, namespace: str) -> None:
-    """Without a policy, a node orders claims itself if no other node may hold the namespace."""
+    """Without a policy, a node or a pool orders claims itself if nobody else holds the namespace."""
     node = call.node
     if node.is_copy:
         raise StateError("this store was restored or copied", hint="run `hive up` first")
     if is_coordinated(node, namespace):
         return
-    if node.access.holders.of(namespace)[1:] or node.writes.holders(namespace)[1:]:
+    holders = node.writes.holders(namespace)
+    pool = node.pool
+    others = (
+        [holder for holder in holders if not pool.may_include(holder.peer)] if pool else holders[1:]
+    )
+    if node.access.holders.of(namespace)[1:] or others:
         raise StateError(
             f"several nodes hold {namespace}, so claims there need a coordinated namespace",
             hint=_how_to_coordinate(call, namespace),

@@ -140,7 +140,7 @@ def _ids_in(arguments: Mapping[str, Any]) -> Iterable[str]:
 
 
 async def _ticket(call: Call, batch: Unsigned) -> bytes:
-    return await call.shared.cursors.key(call.node, "prepared", call.agent, batch.subject)
+    return await call.shared.cursors.own_key(call.node, "prepared", call.agent, batch.subject)
 
 
 @operation(agents=True)

@@ -137,7 +137,7 @@ async def search_authored(
     """A page of the narrowed listing of `authored`, and the cursor of the next page."""
     store, ids = call.node.store, frozenset(parse_ids(versions))
     substrings = [each.encode("utf-8", "replace") for each in containing]
-    key = await call.shared.cursors.key(
+    key = await call.shared.cursors.own_key(
         call.node, "authored-search", call.agent, authorship.namespace
     )
     after = int.from_bytes(open_cursor(key, cursor)) if cursor else 0

@@ -147,8 +147,12 @@ async def changes(
         raise ConfigError("reach `federation` needs a query", hint="say what to watch for")
     at = Position(0, 0) if from_start else Position(call.node.store.last_row(), call.now_ms)
     key = await call.shared.cursors.key(call.node, "changes", call.caller.agent, prefix)
+    has_moved = False
     if cursor:
         at = Position.parse(open_cursor(key, cursor), call.now_ms)
+    if at.in_pool and call.node.pool:
+        at.row, at.seen_us, has_moved = await call.node.pool.positions.resume(at.in_pool)
+    elif cursor:
         if (row := call.node.storage.row_epochs.surviving_row(at.epoch, at.row)) is None:
             raise ConfigError(
                 "the node was reverted to a snapshot from before this cursor, or the cursor is "
@@ -156,11 +160,13 @@ async def changes(
                 hint="drop the cursor, and read again with `from_start` (`--from-start`)",
             )
         at.row = row
-    topic = await Topic.open(call, question(query), prefix, bool(cursor)) if query else None
+    topic = None
+    if query:
+        topic = await Topic.open(call, question(query), prefix, bool(cursor), has_moved)
     only = None
     if where or key_prefix:
         wanted = parse_filter(call, {"where": where, "key_prefix": key_prefix}, is_read=True)
-        only = await FeedFilter.open(call, wanted, prefix, bool(cursor))
+        only = await FeedFilter.open(call, wanted, prefix, bool(cursor), has_moved)
     asks_remote_at = -math.inf if reach == "federation" else math.inf
     feed = Feed(call, prefix, count, key, at, topic, only, asks_remote_at)
     if call.caller.on_feed:

@@ -100,10 +100,7 @@ class Batch:
             if has_keys:
                 await self._apply_keys(puts)
             if self._once and (unkeyed := [put for put in puts if put.content.key is None]):
-                store, expiry = call.node.store, call.node.retention
-                stored = await trio.to_thread.run_sync(
-                    recent_memories, store, expiry, log, look_back_count
-                )
+                stored = await self._recent(look_back_count)
                 await self._drop_repeats(unkeyed, stored | self._queued())
             if self._ordered:
                 self._ordered.require_may_put((x.content, x.draft) for x in puts if x.draft)
@@ -117,6 +114,20 @@ class Batch:
             if expiring := [put.id for put in puts if put.replaces and put.content.expires_at_ms]:
                 await expire_parts(call, expiring)
         return left
+
+    async def _recent(self, look_back_count: int) -> dict[Statement, Held]:
+        """In a pool, an earlier primary may have taken the first attempt."""
+        node = self._call.node
+        found: dict[Statement, Held] = {}
+        for writer in node.own_writers():
+            log = chain_digest(self._call.agent, writer, self._namespace)
+            recent = await trio.to_thread.run_sync(
+                recent_memories, node.store, node.retention, log, look_back_count
+            )
+            for said, held in recent.items():
+                if said not in found or held.delta.header.hlc > found[said].delta.header.hlc:
+                    found[said] = held
+        return found
 
     def _ordering(self, puts: Sequence[Put]) -> AbstractAsyncContextManager[OrderedKeys | None]:
         items = {put.content.key: put.item for put in puts if put.content.key is not None}

@@ -41,6 +41,7 @@ FILTERED_BYTES_MAX: Final = 4 * 2**20
 REMOTE_POLL_S: Final = 2
 REMOTE_LAG_MS: Final = 3_600_000
 """How late a delta may reach another holder and still be reported."""
+_FIELDS_BYTES_MAX: Final = 32
 
 
 @dataclass(slots=True)
@@ -51,17 +52,22 @@ class Position:
     since_ms: int
     seen_us: int = 0
     epoch: int = NO_EPOCH
+    in_pool: bytes = b""
+    """The position at each node of a pool: see `hive.node.pool.positions`."""
 
     @classmethod
     def parse(cls, position: bytes, now_ms: int) -> Position:
+        in_pool = position[_FIELDS_BYTES_MAX:]
+        position = position[:_FIELDS_BYTES_MAX]
         row, *remote = (int.from_bytes(position[at : at + 8]) for at in range(0, len(position), 8))
         epoch = remote.pop() if len(remote) % 2 else NO_EPOCH
         since_ms, seen_us = remote or (now_ms, 0)
-        return cls(row, since_ms, seen_us, epoch)
+        return cls(row, since_ms, seen_us, epoch, in_pool)
 
     def to_bytes(self, *, is_remote: bool) -> bytes:
-        fields = (self.row, self.since_ms, self.seen_us) if is_remote else (self.row,)
-        return b"".join(each.to_bytes(8) for each in (*fields, self.epoch))
+        has_all = is_remote or self.in_pool
+        fields = (self.row, self.since_ms, self.seen_us) if has_all else (self.row,)
+        return b"".join(each.to_bytes(8) for each in (*fields, self.epoch)) + self.in_pool
 
 
 @dataclass(slots=True)
@@ -111,11 +117,22 @@ class Feed:
             await self._read(page, work)
             is_over = work.is_spent or trio.current_time() >= deadline or call.node.stop.is_set()
             if page["changes"] or is_over:
+                await self.await_pool(has_changes=bool(page["changes"]))
                 page["cursor"] = await self._cursor()
                 return page
             await self.prepare_to_wait()
             with self.waiting() as waiter:
                 await waiter.wait(min(deadline, self.asks_remote_at))
+
+    async def await_pool(self, *, has_changes: bool) -> None:
+        """Raises on a node that is cut off from its pool, whose silence would mislead.
+
+        A change is reported once the other nodes have it, because the client may act on it there.
+        """
+        if (pool := self.call.node.pool) and not self.call.node.stop.is_set():
+            await pool.await_current()
+            if has_changes:
+                await pool.spread(self.at.row)
 
     async def prepare_to_wait(self) -> None:
         """Lets the dispatcher compare writes with the query."""
@@ -151,6 +168,9 @@ class Feed:
 
     async def _cursor(self) -> str:
         self.at.epoch = await self.call.node.storage.row_epochs.epoch_of(self.at.row)
+        if pool := self.call.node.pool:
+            at = self.at
+            at.in_pool = pool.positions.advanced(at.in_pool, at.epoch, at.row, at.seen_us)
         is_remote = self.asks_remote_at < math.inf
         return seal_cursor(self.cursor_key, self.at.to_bytes(is_remote=is_remote))
 

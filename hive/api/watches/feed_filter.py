@@ -41,19 +41,24 @@ class FeedFilter:
 
     @classmethod
     async def open(
-        cls, call: Call, wanted: RecallFilter, prefix: str, is_resumed: bool
+        cls,
+        call: Call,
+        wanted: RecallFilter,
+        prefix: str,
+        is_resumed: bool,
+        has_moved: bool = False,
     ) -> FeedFilter:
-        """`is_resumed` says that the caller has a cursor."""
+        """`is_resumed`: the caller has a cursor. `has_moved`: another node issued it."""
         name = digest("hive/feed-filter", ascii(wanted).encode())
         key = (None if call.sees_everything else call.agent), call.caller.task, name, prefix
         known = call.shared.watches.get(key)
         state = known or WatchState(key)
-        if known is None or not is_resumed:
+        if known is None or has_moved or not is_resumed:
             async with call.shared.watches.seeding.admitted(call.caller.agent):
                 namespaces = call.namespaces(prefix)
                 ids = await call.node.indexer.select(namespaces, wanted, WATCHED_COUNT_MAX)
             state.add_filter_matches(ids)
-        if known is None:
+        if known is None or has_moved:
             state.blind_until_row = call.node.store.last_row()
         call.shared.watches.put(state)
         return cls(call, wanted, name, state)

@@ -68,15 +68,17 @@ class Topic(EventReader):
         """The length of all texts that this call has compared with the query."""
 
     @classmethod
-    async def open(cls, call: Call, query: str, prefix: str, is_resumed: bool) -> Topic:
-        """`is_resumed` says that the caller has a cursor."""
+    async def open(
+        cls, call: Call, query: str, prefix: str, is_resumed: bool, has_moved: bool = False
+    ) -> Topic:
+        """`is_resumed`: the caller has a cursor. `has_moved`: another node issued it."""
         key = (None if call.sees_everything else call.agent), call.caller.task, query, prefix
         state = call.shared.watches.get(key)
         topic = cls(call, query, prefix, state or WatchState(key, len(query)))
         if state is None and is_resumed and _should_seed_later(call):
             topic.state.is_unseeded = True
             call.node.nursery.start_soon(cls(call, query, prefix, topic.state)._seed_later)
-        elif state is None:
+        elif state is None or has_moved:
             erasure_count = call.node.indexer.erasure_count
             async with call.shared.watches.seeding.admitted(call.caller.agent):
                 await topic._seed()

@@ -60,9 +60,10 @@ from hive.protocol.state.access_policy import AccessPolicy
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.addresses import format_address
 from hive.trust.verification.state import TrustState
-from hive.wire.ids import FederationId, RecordId
+from hive.wire.ids import FederationId, Inception, RecordId
 
 if TYPE_CHECKING:
+    from hive.node.pool.service import Pool
     from hive.search.index import SearchIndex
 
 
@@ -143,6 +144,25 @@ class NodeParts:
         self.has_new_identity = False
         self.started_as_copy = False
         self.nursery: trio.Nursery
+        self.pool: Pool | None = None
+        """Only while a node with the setting `http_pool` is online."""
+
+    def request_stop(self) -> None:
+        """Sets `stop`. A node of a pool first hands its work over."""
+        if self.pool is None:
+            self.stop.set()
+        else:
+            self.nursery.start_soon(self._drain_and_stop, self.pool)
+
+    async def _drain_and_stop(self, pool: Pool) -> None:
+        await pool.drain()
+        self.stop.set()
+
+    def own_writers(self) -> list[Inception]:
+        """The nodes whose logs may hold a write that was made through this one. It comes last."""
+        members = self.pool.membership.members if self.pool else ()
+        own = self.own.inception
+        return [*(member.node for member in members if member.node != own), own]
 
     def empty_index(self) -> SearchIndex:
         """An index in memory with this node's embedder. Call it in a worker thread."""

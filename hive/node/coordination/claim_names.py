@@ -75,6 +75,16 @@ class ClaimNames:
         if end := self._ends.get((namespace, name)):
             self._ends.put((namespace, name), end._replace(known_ms=end_ms))
 
+    def end_ms(self, namespace: str, name: str) -> int:
+        end = self._ends.get((namespace, name))
+        return end.known_ms if end else 0
+
+    def learn(self, namespace: str, name: str, now_ms: int, end_ms: int) -> None:
+        """Notes a claim that another node of the pool has seen."""
+        if end_ms > now_ms:
+            self.add(namespace, name, now_ms, end_ms - now_ms)
+        self.ends_at(namespace, name, end_ms)
+
     def drop_ended(self, now_ms: int) -> None:
         """Removes the names of ended claims and of retired namespaces. Raises `OSError`."""
         if len(self.live(now_ms)) < len(self._ends):

@@ -16,6 +16,7 @@ from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.policy.table import Period
+from hive.protocol.commands import Answer
 from hive.protocol.coordination.messages import Change, Status, Verb
 from hive.protocol.coordination.replica import SOLO
 from hive.protocol.coordination.service import Order, Ordered
@@ -67,7 +68,7 @@ class Ordering:
         """Returns a success or a conflict, and raises a `HiveError` for anything else."""
         if self.prefix not in (SOLO, self._namespace):
             self._require_same_holders()
-        answer = await self._node.driver.ask(Order(self.prefix, verb, self._nonce, tuple(changes)))
+        answer = await self._order(Order(self.prefix, verb, self._nonce, tuple(changes)))
         if not isinstance(answer, Ordered):  # the node is stopping, or its store has failed
             answer = Ordered(Status.UNAVAILABLE, is_uncertain=True)
         if answer.status is Status.FULL:
@@ -82,6 +83,9 @@ class Ordering:
                 raise self._unreachable(is_uncertain)
             raise self.unavailable("no orderer answered", is_uncertain)
         return answer
+
+    async def _order(self, order: Order) -> Answer:
+        return await self._node.driver.ask(order)
 
     def unlock(self) -> None:
         self._node.driver.tell(Order(self.prefix, Verb.UNLOCK, self._nonce))

@@ -229,6 +229,7 @@ INVENTORY: Final = (
             "cursor-secret",
             "place",
             "place-birth",
+            "pool/*",
             "restored",
             "row-epochs",
             "trial",
@@ -386,6 +387,15 @@ INVENTORY: Final = (
         Erasure.ERASED,
         files=("idempotency.sqlite", "idempotency.sqlite-*"),
         place="IdempotencyCache",
+    ),
+    Item(
+        "A pool's claims, idempotency keys and cursor secret",
+        Scope.DERIVED,
+        Backup.LEFT_OUT,
+        Restore.KEPT,
+        Move.DROPPED,
+        Erasure.NO_TEXT,
+        files=("pool.sqlite", "pool.sqlite-*"),
     ),
     Item(
         "The names of claims",

@@ -151,7 +151,7 @@ class Indexes(_NodePlace):
 
 
 class IdempotencyCache(_NodePlace):
-    """Saved HTTP responses. `hive.server.http.idempotency` removes all text before it saves one."""
+    """Saved HTTP responses. `hive.api.idempotency_keys` removes all text before it saves one."""
 
 
 class Claims(_NodePlace):

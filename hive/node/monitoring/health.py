@@ -26,6 +26,7 @@ from hive.node.monitoring import (
     coordination,
     network_checks,
     outbox,
+    pool,
     progress,
     projects,
 )
@@ -142,6 +143,7 @@ def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
         *fleet.findings(node),
         *capture_failures.findings(node.home.path),
         *coordination.findings(node),
+        *pool.findings(node),
     ]
 
 
@@ -172,6 +174,7 @@ def _take_trial(node: Node, dependency: str, interval_us: int) -> bool:
 def _read_checks(node: Node) -> list[View]:
     """The checks that can stop reads."""
     found = [*fleet.outage_findings(node), *postgres.findings(node), *search.outage_findings(node)]
+    found += pool.outage_findings(node)
     if node.stop.is_set():
         finding = warning("stopping", "This node is stopping.", "Use another node.")
         found.append(stopping(finding, READS, WRITES))

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from hive.node.monitoring import backlog, progress, writes
+from hive.node.monitoring import backlog, pool, progress, writes
 from hive.node.monitoring.federation import (
     membership,
 )
@@ -71,6 +71,7 @@ def status(node: Node, held: Digest) -> View:
             "is_fresh": node.network.is_fresh(),
             "is_clock_ahead": node.network.is_clock_ahead(),
         },
+        **pool.status(node),
         "writes": writes.writes_status(node),
         "implementations": node.facades.diagnostics.implementations(),
         "store": {

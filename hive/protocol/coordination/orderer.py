@@ -7,7 +7,7 @@ signing a delta, so they are kept in memory and time out.
 from __future__ import annotations
 
 from dataclasses import field
-from typing import Final, TypeAlias
+from typing import Final, Protocol, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.coordination.messages import (
@@ -23,7 +23,6 @@ from hive.protocol.coordination.table import (
     PAGE_ENTRY_COUNT_MAX,
     Entry,
     Position,
-    Table,
     pack,
     page_of,
     unpack,
@@ -55,8 +54,18 @@ class Batch:
     replies: list[tuple[PeerId, OrderReply]] = field(default_factory=list)
 
 
+class Pages(Protocol):
+    """A table, or the part of one that the requests name."""
+
+    @property
+    def position(self) -> Position: ...
+
+    @property
+    def pages(self) -> dict[int, bytes]: ...
+
+
 class Orderer:
-    def __init__(self, table: Table, term: int, locks_from_us: int = 0) -> None:
+    def __init__(self, table: Pages, term: int, locks_from_us: int = 0) -> None:
         self._table, self._term, self._locks_from_us = table, term, locks_from_us
         self._waiting: dict[_RequestId, OrderRequest] = {}
         self._locks: dict[bytes, tuple[_RequestId, int]] = {}

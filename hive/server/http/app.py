@@ -64,6 +64,8 @@ async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
                 return stream
 
         async def dispatch(scope: Scope, receive: Receive, send: Send) -> None:
+            if api.node.pool and api.node.pool.is_stopping:
+                scope["state"]["connection"].is_draining = True
             method = scope.get("method")
             if method == "POST" and (match := _OPERATION.fullmatch(scope["path"])):
                 scope["path_params"] = {"name": match[1]}

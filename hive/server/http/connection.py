@@ -38,6 +38,8 @@ class Connection(trio.abc.HalfCloseableStream):
         """Tells the listener that the connection has a slot."""
         self.is_authenticated = False
         """A request with a valid token was admitted, so the connection is never evicted."""
+        self.is_draining = False
+        """The node is about to stop, so the client should not reuse the connection."""
         self.is_last_request = False
         """Ends the connection after the next response. A client that retries at once then waits
         in the accept queue, where it costs the node nothing."""

@@ -215,7 +215,8 @@ class _Exchange:
             self._has_responded = True
             own = dict(message["headers"])
             defaults = [each for each in _DEFAULT_HEADERS.items() if each[0] not in own]
-            if self._connection.is_last_request and self._is_http1:
+            is_last = self._connection.is_last_request or self._connection.is_draining
+            if is_last and self._is_http1:
                 defaults.append((b"connection", b"close"))
             message["headers"] = [*message["headers"], *defaults]
         await self._send(message)

@@ -14,12 +14,13 @@ from starlette.responses import Response
 
 from hive.api.calls.pacing import encode_result
 from hive.api.calls.schema import ECHO_MAX
+from hive.api.idempotency_keys import Attempt
 from hive.api.registry import find_operation
 from hive.api.service import Api, validate
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.node.concurrency.turns import Patience
 from hive.server.hangup import while_connected
-from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys
+from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys, to_response
 from hive.server.http.problems import JSON, Rejected
 from hive.server.http.shedding import mark_idle
 
@@ -49,6 +50,14 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
             api.authorise(request.auth)
             if task := request.auth.task:  # a task must not replay another caller's response
                 key = f"{task.name} {task.prefix} {task.actions} {key}"
+            # In a pool, the file has only the keys from before this node joined.
+            if api.router and not await keys.find(Attempt.of(request.auth.agent, key, None)):
+                caller = request.auth
+                return await to_response(
+                    await api.router.at_primary(
+                        operation, arguments, caller, _patience(request), key
+                    )
+                )
             replay = partial(api.replay, operation, arguments, request.auth)
             return await keys.run_once(request.auth.agent, key, [name, arguments], run, replay)
         is_long_poll = operation.read_only and arguments.get("wait_s")

@@ -1,0 +1,1 @@
+"""Routes the calls of a pool's node. `hive.node.pool` has the overview."""

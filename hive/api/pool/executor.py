@@ -1,0 +1,168 @@
+"""Runs a call on the primary, and holds its response back until the pool has its effects."""
+
+from __future__ import annotations
+
+import struct
+from dataclasses import replace
+from functools import partial
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from hive.api.calls.operation import Operation
+from hive.api.idempotency_keys import LIFETIME_US, Attempt, KeyStore, Saved, may_have_effect
+from hive.api.pool.requests import Request, encode_response
+from hive.api.registry import find_operation
+from hive.errors import HiveError, QuorumNotMet, Refused, Unauthenticated
+from hive.node import clocks
+from hive.node.concurrency.turns import Overloaded
+from hive.node.memories.admission import error_of
+from hive.node.pool.service import Pool
+from hive.node.pool.table import Term
+from hive.node.pool.voting import now_us
+from hive.node.presentation.views import View
+from hive.node.reporting.logs import Log
+from hive.protocol.authoring import FENCED
+from hive.protocol.pool.messages import CallResult, ForwardedCall, Outcome
+from hive.wire.ids import Inception, PeerId
+
+if TYPE_CHECKING:
+    from hive.api.service import Api
+
+SIGNING_S: Final = 2
+"""How long a handover waits for a client to sign what this node has prepared."""
+_SAVED: Final = struct.Struct(">32sH")
+
+
+class NotPrimary(Exception):
+    """The call had no effect, and can be tried again at the next primary."""
+
+
+def unknown_outcome(pool: Pool) -> QuorumNotMet:
+    return QuorumNotMet(
+        f"pool {pool.name} lost its primary or its majority during the call, which may have taken "
+        "effect",
+        hint="read to check, or repeat it with `once`, a key or the same Idempotency-Key",
+        is_retryable=False,
+    )
+
+
+class Executor:
+    def __init__(self, api: Api, pool: Pool) -> None:
+        self._api = api
+        self._node = api.node
+        self._pool = pool
+        self._keys: _PoolKeys | None = None
+
+    async def answer(self, peer: PeerId, call: ForwardedCall) -> CallResult | None:
+        """The sender has authenticated the caller. Its credential is checked again here."""
+        node = self._node
+        membership = self._pool.membership
+        if peer not in membership.peers:
+            return CallResult(int(Outcome.NOT_PRIMARY))
+        request = Request.from_json(call.request)
+        operation = find_operation(request.operation)
+        if operation is None or (request.caller.is_operator and not operation.agents):
+            return None
+        await node.admit(call.records)
+        if not (call.records or self._knows(request, Inception(call.agent))):
+            return CallResult(int(Outcome.UNKNOWN_CALLER))
+        named = request.arguments.get("agent") or node.settings.agent
+        if request.caller.is_operator and node.agents.find(named) != call.agent:
+            request = request._replace(arguments={**request.arguments, "agent": call.agent.hex()})
+        response: View | Saved | HiveError
+        try:
+            response = await self.run(operation, request, Term(membership.generation, call.term))
+        except NotPrimary:
+            return CallResult(int(Outcome.NOT_PRIMARY))
+        except HiveError as error:
+            response = error
+        return CallResult(int(Outcome.DONE), await encode_response(response))
+
+    def _knows(self, request: Request, agent: Inception) -> bool:
+        try:
+            self._api.require_credential(request.caller)
+        except HiveError as error:
+            return not isinstance(error, Unauthenticated)  # the call reports any other error
+        return self._node.agents.record_of(agent) is not None
+
+    async def run(self, operation: Operation, request: Request, term: Term) -> View | Saved:
+        """Raises `NotPrimary`, or the call's error."""
+        primary = self._pool.primary
+        is_expected = operation.name == "signing_commit"
+        if not primary.has_lease(term, now_us()) or (primary.is_handing_over and not is_expected):
+            raise NotPrimary
+        with primary.running_call():
+            try:
+                if request.idempotency_key:
+                    return await self._run_once(operation, request, term)
+                return await self._run(operation, request, term)
+            except Refused as error:
+                if FENCED.detail not in str(error):
+                    raise
+                raise (unknown_outcome(self._pool) if error.ids else NotPrimary()) from None
+
+    async def _run(self, operation: Operation, request: Request, term: Term) -> View:
+        primary = self._pool.primary
+        caller = replace(request.caller, pool_term=term)
+        try:
+            result = await self._api.call_here(
+                operation, request.arguments, caller, request.patience
+            )
+        except HiveError as error:
+            # An error such as a conflict can reveal a write, which the next read must then see.
+            if not (isinstance(error, Overloaded) or await primary.replicate(term)):
+                if may_have_effect(error):
+                    raise unknown_outcome(self._pool) from None
+                raise error_of(FENCED) from None
+            raise
+        if operation.name == "signing_prepare":
+            primary.stays_until_s = trio.current_time() + SIGNING_S
+        if not await primary.replicate(term):
+            raise NotPrimary if operation.read_only else unknown_outcome(self._pool)
+        return result
+
+    async def _run_once(self, operation: Operation, request: Request, term: Term) -> View | Saved:
+        if self._keys is None or self._keys.term != term:
+            self._keys = _PoolKeys(self._pool, term, self._node.log)
+        assert request.caller.agent is not None
+        await self._api.prepare(request.caller)
+        self._api.authorise(request.caller)
+        return await self._keys.respond(
+            Attempt.of(
+                request.caller.agent, request.idempotency_key, [operation.name, request.arguments]
+            ),
+            partial(self._run, operation, request, term),
+            partial(self._api.replay, operation, request.arguments, request.caller),
+        )
+
+
+class _PoolKeys(KeyStore):
+    """Idempotency keys in the pool's table, during one term."""
+
+    def __init__(self, pool: Pool, term: Term, log: Log) -> None:
+        super().__init__(log)
+        self._pool = pool
+        self.term = term
+
+    async def find(self, attempt: Attempt) -> Saved | None:
+        if not (value := self._pool.table.get(b"request/" + attempt.id)):
+            return None
+        digest, status = _SAVED.unpack_from(value)
+        return Saved(digest == attempt.digest, status, value[_SAVED.size :])
+
+    async def claim(self, attempt: Attempt) -> None:
+        if not await self._put(attempt, _SAVED.pack(attempt.digest, 0)):
+            await self.release(attempt)
+            raise NotPrimary
+
+    async def save(self, attempt: Attempt, status: int, body: bytes) -> None:
+        await self._put(attempt, _SAVED.pack(attempt.digest, status) + body)
+
+    async def release(self, attempt: Attempt) -> None:
+        await self._put(attempt, b"")
+
+    async def _put(self, attempt: Attempt, value: bytes) -> bool:
+        until_ms = (clocks.read().wall_us + LIFETIME_US) // 1_000
+        self._pool.table.put(self.term, b"request/" + attempt.id, value, until_ms, attempt.agent)
+        return await self._pool.primary.replicate(self.term)

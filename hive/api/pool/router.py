@@ -1,0 +1,152 @@
+"""Decides where each call runs, and forwards those for the primary."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import nullcontext, suppress
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from hive.api.calls.call import Caller, find_agent
+from hive.api.calls.operation import Operation
+from hive.api.idempotency_keys import Saved
+from hive.api.pool.executor import Executor, NotPrimary, unknown_outcome
+from hive.api.pool.requests import Request, decode_response
+from hive.api.service import validate
+from hive.errors import TransportError
+from hive.node.concurrency import turns
+from hive.node.pool.service import WAIT_S, Pool
+from hive.node.pool.voting import now_us
+from hive.node.presentation.views import View
+from hive.protocol.pool.messages import CallResult, ForwardedCall, Outcome
+from hive.wire.ids import PeerId
+
+if TYPE_CHECKING:
+    from hive.api.service import Api
+
+CALL_S_MAX: Final = 3_600
+LATE_RESULT_S: Final = 1
+"""How long a call still waits for a primary that has been replaced."""
+_STATELESS: Final = ("capabilities", "destination", "project", "task_token")
+_READS_AT_PRIMARY: Final = ("aggregate_budget", "claim_list", "signing_prepare")
+
+
+def _is_local(operation: Operation, caller: Caller) -> bool:
+    """The operator must be able to administer a node without a majority, with that node's keys."""
+    is_governance = caller.is_operator and operation.name.startswith("policy_")
+    return not operation.agents or is_governance or operation.name in _STATELESS
+
+
+def _needs_primary(operation: Operation) -> bool:
+    name = operation.name
+    return not operation.read_only or name in _READS_AT_PRIMARY or name.startswith("policy_")
+
+
+def router_of(api: Api, pool: Pool) -> Router:
+    if not isinstance(pool.router, Router):
+        pool.router = Router(api, pool)
+    return pool.router
+
+
+class Router:
+    def __init__(self, api: Api, pool: Pool) -> None:
+        self._api = api
+        self._node = api.node
+        self._pool = pool
+        self._executor = Executor(api, pool)
+        pool.channel.serve(ForwardedCall, self._executor.answer)
+
+    async def call(
+        self,
+        operation: Operation,
+        arguments: Mapping[str, object],
+        caller: Caller,
+        patience: turns.Patience,
+    ) -> View:
+        pool = self._pool
+        if _is_local(operation, caller):
+            row = self._node.store.last_row()
+            result = await self._api.call_here(operation, arguments, caller, patience)
+            if not operation.read_only and self._node.store.last_row() > row:
+                await pool.spread()
+            return result
+        if _needs_primary(operation):
+            response = await self.at_primary(operation, arguments, caller, patience)
+            assert not isinstance(response, Saved)
+            return response
+        with nullcontext() if operation.is_feed else pool.running_call():
+            await pool.await_current()
+            result = await self._api.call_here(operation, arguments, caller, patience)
+            if arguments.get("must_see"):
+                await pool.spread()
+            return result
+
+    async def at_primary(
+        self,
+        operation: Operation,
+        arguments: Mapping[str, object],
+        caller: Caller,
+        patience: turns.Patience,
+        idempotency_key: str = "",
+    ) -> View | Saved:
+        """Repeats the call only while it is known to have had no effect."""
+        pool = self._pool
+        request = Request(operation.name, arguments, caller, patience, idempotency_key)
+        deadline = trio.current_time() + WAIT_S
+        with pool.running_call():
+            while True:
+                leader = pool.membership.leader
+                with suppress(NotPrimary):
+                    if leader == pool.membership.own:
+                        return await self._executor.run(operation, request, pool.primary.term)
+                    if leader and pool.membership.fits(leader):
+                        return await self._forward(operation, request, leader)
+                await pool.await_change(deadline)
+
+    async def _forward(self, operation: Operation, request: Request, peer: PeerId) -> View | Saved:
+        node = self._node
+        await validate(operation, request.arguments)
+        agent = request.caller.agent or find_agent(node, request.arguments.get("agent"))
+        if request.caller.agent:  # a revocation here may not have reached the primary yet
+            self._api.require_credential(request.caller)
+        body = request.to_json()
+        is_repeatable = operation.read_only or bool(request.idempotency_key)
+        result = await self._ask(peer, agent, (), body, is_repeatable)
+        if result.outcome == Outcome.UNKNOWN_CALLER:
+            await node.standbys.flush()
+            record = node.agents.record_of(agent) or node.own.record
+            records = node.identity.issuer_service.path_to(record)
+            result = await self._ask(peer, agent, records, body, is_repeatable)
+        if result.outcome != Outcome.DONE:
+            raise NotPrimary
+        return decode_response(result.response)
+
+    async def _ask(
+        self,
+        peer: PeerId,
+        agent: bytes,
+        records: tuple[bytes, ...],
+        body: bytes,
+        is_repeatable: bool,
+    ) -> CallResult:
+        pool = self._pool
+        term = pool.primary.term
+        if not (pool.channel.link_to(peer) and pool.membership.is_responsive(peer, now_us())):
+            raise NotPrimary
+        led_at_s = trio.current_time()
+
+        def is_awaited() -> bool:
+            nonlocal led_at_s
+            if peer in pool.membership.live(now_us()) or pool.membership.leader == peer:
+                led_at_s = trio.current_time()
+            return trio.current_time() - led_at_s < LATE_RESULT_S
+
+        call = ForwardedCall(term.number, agent, records, body)
+        try:
+            with turns.waiting():
+                return await pool.channel.ask(peer, call, CallResult, CALL_S_MAX, is_awaited)
+        except TransportError:
+            if is_repeatable:
+                raise NotPrimary from None
+            raise unknown_outcome(pool) from None

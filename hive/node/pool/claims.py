@@ -1,0 +1,70 @@
+"""Runs the orderer of claims on the pool's table, for namespaces that only the pool holds."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from typing import TYPE_CHECKING, NamedTuple
+
+from hive.node import clocks
+from hive.node.coordination.requests import Coordinating, Ordering
+from hive.node.memories.admission import error_of
+from hive.node.pool.table import PoolTable, Term
+from hive.protocol.authoring import FENCED
+from hive.protocol.coordination.messages import OrderRequest, Status
+from hive.protocol.coordination.orderer import ENDED_KEPT_MS, Orderer
+from hive.protocol.coordination.replica import SOLO
+from hive.protocol.coordination.service import Order, Ordered
+from hive.protocol.coordination.table import Entry, Position, Table, pack, page_of, unpack
+from hive.protocol.ports import StoreReader
+from hive.wire.ids import PeerId
+
+if TYPE_CHECKING:
+    from hive.node.pool.service import Pool
+
+
+class PoolOrdering(Ordering):
+    def __init__(self, node: Coordinating, namespace: str, pool: Pool, term: Term) -> None:
+        super().__init__(node, namespace)
+        self._pool = pool
+        self._term = term
+
+    async def _order(self, order: Order) -> Ordered:
+        if not self._pool.primary.has_lease(self._term, clocks.read().monotonic_us):
+            raise error_of(FENCED)
+        return _decide(self._pool.table, self._term, order)
+
+
+class _Excerpt(NamedTuple):
+    """The entries that one request names."""
+
+    position: Position
+    pages: dict[int, bytes]
+
+
+def _decide(table: PoolTable, term: Term, order: Order) -> Ordered:
+    """The answer counts once the table is replicated."""
+    pages = defaultdict[int, bytes](bytes)
+    for change in order.changes:
+        pages[page_of(change.key)] += table.get(_key(change.key))
+    revision = max((entry.revision for entry in unpack(b"".join(pages.values()))), default=0)
+    orderer = Orderer(_Excerpt(Position(0, revision), pages), 0)
+    orderer.submit(PeerId(b""), OrderRequest(SOLO, 0, order.nonce, int(order.verb), order.changes))
+    batch = orderer.decide(clocks.read())
+    for entry in unpack(b"".join(batch.pages.values())):
+        _put(table, term, entry)
+    ((_, reply),) = batch.replies
+    return Ordered(Status(reply.status), tuple(unpack(reply.entries)))
+
+
+def carry_over(store: StoreReader, table: PoolTable, term: Term) -> None:
+    """Keeps the claims that the founder of a pool granted as a lone node."""
+    for entry in unpack(b"".join(Table(store, SOLO).pages.values())):
+        _put(table, term, entry)
+
+
+def _put(table: PoolTable, term: Term, entry: Entry) -> None:
+    table.put(term, _key(entry.key), pack([entry]), entry.until_ms + ENDED_KEPT_MS)
+
+
+def _key(digest: bytes) -> bytes:
+    return b"claim/" + digest

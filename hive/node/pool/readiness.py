@@ -1,0 +1,118 @@
+"""Says why a node of a pool should get no calls."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING, Final, NamedTuple
+
+from hive.node.pool.traits import differences
+from hive.node.pool.voting import now_us
+from hive.protocol.consensus.entries import Voter
+from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
+from hive.protocol.pool.messages import Phase
+from hive.wire.clock import SECOND_US
+
+if TYPE_CHECKING:
+    from hive.node.pool.service import Pool
+
+ELECTION_GRACE_US: Final = 7 * SECOND_US
+"""A node stays ready for this long without a lease, while its calls wait. Otherwise an election
+would take all nodes out of the balancer at once."""
+LOST_REMEDY: Final = (
+    "Start the missing nodes, or repair the network. Remove one that is lost for good with "
+    "`hive revoke NAME --reason retired`."
+)
+
+
+class Obstacle(NamedTuple):
+    code: str
+    cause: str
+    """Shown without a token, so it names no node and no namespace."""
+    remedy: str
+    detail: str = ""
+
+
+NO_PRIMARY: Final = Obstacle(
+    "pool_not_current",
+    "This node has no contact with a working primary.",
+    "If this lasts, check the links between the pool's nodes with `hive peers`.",
+)
+
+
+def obstacle(pool: Pool) -> Obstacle | None:
+    membership = pool.membership
+    if found := misfit(pool):
+        return found
+    if pool.is_stopping:
+        return Obstacle("stopping", "This node is stopping.", "Use another node.")
+    if membership.election is None:
+        return _forming(pool)
+    if not (pool.is_current() or pool.hears_majority()):
+        cause = "This node reaches no majority of its pool."
+        return Obstacle("pool_no_majority", cause, LOST_REMEDY, f"missing: {names(absent(pool))}")
+    since_us = pool.current_at_us
+    is_recent = since_us is not None and now_us() - since_us < ELECTION_GRACE_US
+    if is_recent and pool.can_search and membership.own in membership.voters:
+        return None
+    if membership.own in membership.peers and membership.leader is None:
+        return NO_PRIMARY
+    return Obstacle(
+        "pool_not_current",
+        "This node is catching up with its pool.",
+        "Wait. If this lasts, look at this node's other findings.",
+        "; ".join(fetcher.failure for fetcher in pool.fetchers.values() if fetcher.failure),
+    )
+
+
+def misfit(pool: Pool) -> Obstacle | None:
+    """An obstacle that only the operator can remove."""
+    membership = pool.membership
+    if not pool.voting.is_eligible:
+        return Obstacle(
+            "pool_misfit",
+            "This node lacks the rights for a pool: it is neither a first node nor a full standby.",
+            "Run `hive invite NAME --standby` on a node of the pool and `hive join` with that "
+            "invite here, or remove `http_pool`.",
+        )
+    if membership.leader == membership.own:
+        return None
+    leaders = [hello for hello in membership.live(now_us()).values() if hello.is_leader]
+    if leaders and (found := differences(membership.traits, leaders[0].traits)):
+        return Obstacle(
+            "pool_misfit",
+            f"This node differs from its pool in: {', '.join(found)}.",
+            "Give it the pool's settings and release, and restart it. For another region or other "
+            "rights, choose another name in `http_pool`.",
+            "; ".join(found.values()),
+        )
+    if membership.own not in membership.peers and len(membership.peers) >= VOTER_COUNT_MAX:
+        cause = f"The pool already has {VOTER_COUNT_MAX} nodes."
+        return Obstacle("pool_misfit", cause, "Remove one of them, or remove `http_pool` here.")
+    return None
+
+
+def state_of(pool: Pool, member: Voter) -> str:
+    """`ready`, `unready`, `stopping` or `unreachable`."""
+    if member.peer == pool.membership.own:
+        return pool.membership.phase.name.lower()
+    hello = pool.membership.live(now_us()).get(member.peer)
+    return Phase(hello.phase).name.lower() if hello else "unreachable"
+
+
+def absent(pool: Pool) -> list[Voter]:
+    return [member for member in pool.membership.members if state_of(pool, member) == "unreachable"]
+
+
+def names(members: Iterable[Voter]) -> str:
+    return ", ".join(sorted(member.name for member in members))
+
+
+def _forming(pool: Pool) -> Obstacle:
+    silent = pool.membership.silent(now_us())
+    return Obstacle(
+        "pool_forming",
+        "This node has not joined its pool yet. A new pool needs an answer from every standby of "
+        "its region.",
+        LOST_REMEDY if silent else "Wait a few seconds.",
+        f"missing: {names(silent)}" if silent else "",
+    )

@@ -1,0 +1,246 @@
+"""One node's part in its pool, available as `node.pool` while the node is online."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from hive.errors import HiveError, QuorumNotMet
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.concurrency.turns import Overloaded
+from hive.node.pool import readiness
+from hive.node.pool.channel import Channel
+from hive.node.pool.fetcher import Fetcher
+from hive.node.pool.positions import FeedPositions
+from hive.node.pool.primary import CHECK_S, CURSOR_SECRET, FINISH_S, TRANSFER_S, Primary
+from hive.node.pool.source import Source
+from hive.node.pool.table import PoolTable
+from hive.node.pool.voting import Voting, now_us
+from hive.protocol.pool.election import LEASE_US
+from hive.protocol.pool.messages import Fetch, Locate, Phase, WantDeltas
+from hive.protocol.ports import DropMeta
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import PeerId
+
+if TYPE_CHECKING:
+    from hive.node.assembly.parts import NodeParts
+
+WAIT_S: Final = 15
+"""How long a call waits for a lease or a primary. It outlasts an election and a handover."""
+NO_MAJORITY_S: Final = 6
+"""A node that has heard no majority for this long refuses calls without waiting."""
+NOTICE_S: Final = 3
+"""A stopping node fails its readiness probe for this long before it closes its port."""
+UPKEEP_S: Final = 30
+
+
+class PoolUnavailable(Overloaded, QuorumNotMet):
+    """The call did not start, so clients and proxies may repeat it."""
+
+    def __init__(self, message: str) -> None:
+        super().__init__(message)
+        self.hint = "nothing was done; retry, or use another node. `hive doctor` here says more"
+
+
+class Pool:
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+        self.name = node.settings.http_pool
+        self.channel = Channel(node.driver)
+        self.voting = Voting(node, self.channel)
+        self.membership = self.voting.membership
+        self.changed = self.voting.changed
+        self.table = PoolTable(node.home.path)
+        self.fetchers: dict[PeerId, Fetcher] = {}
+        self.source = Source(node, self.voting, self.table)
+        self.primary = Primary(node, self.voting, self.source, self.table, self.fetchers)
+        self.positions = FeedPositions(
+            node.store, self.membership, self.channel, self.source, self.fetchers
+        )
+        self.can_search = False
+        self.current_at_us: int | None = None
+        """When this node last had a lease."""
+        self._majority_at_s = trio.current_time()
+        self._call_count = 0
+        self._unused_marks: list[DropMeta] = []
+        self.router: object = None
+        """Belongs to `hive.api.pool`."""
+        self.channel.serve(Fetch, self.source.fetch)
+        self.channel.serve(WantDeltas, self.source.deltas)
+        self.channel.serve(Locate, self.positions.locate)
+
+    @property
+    def is_stopping(self) -> bool:
+        return self.membership.phase >= Phase.STOPPING
+
+    @property
+    def cursor_secret(self) -> bytes:
+        return self.table.get(CURSOR_SECRET)
+
+    def is_current(self) -> bool:
+        """Whether this node has every write that the pool has acknowledged."""
+        term = self.primary.term
+        at_us = now_us()
+        for fetcher in self.fetchers.values():
+            if at_us < fetcher.lease_end_us and fetcher.lease_term == term:
+                return self.membership.phase != Phase.STOPPED
+        return self.primary.has_lease(term, at_us)
+
+    def hears_majority(self) -> bool:
+        return self.membership.is_quorum([self.membership.own, *self.membership.live(now_us())])
+
+    def may_include(self, peer: PeerId) -> bool:
+        """True for a member, and for a standby of this region that may be about to become one."""
+        membership = self.membership
+        standby = membership.standbys.get(peer)
+        if standby is None or standby.region != membership.node.region:
+            return peer == membership.own
+        heard = membership.heard.get(peer)
+        return heard is None or heard.hello is not None
+
+    # Calls.
+
+    @contextmanager
+    def running_call(self) -> Iterator[None]:
+        """A stopping node waits for the block."""
+        self._call_count += 1
+        try:
+            yield
+        finally:
+            self._call_count -= 1
+
+    async def await_current(self) -> None:
+        """Raises `QuorumNotMet` unless this node has a lease soon."""
+        deadline = trio.current_time() + WAIT_S
+        while not self.is_current():
+            await self.await_change(deadline)
+
+    async def await_change(self, deadline: float) -> None:
+        """One step of a call's wait. Raises `QuorumNotMet` if it should not wait any longer."""
+        now_s = trio.current_time()
+        is_hopeless = now_s - self._majority_at_s > NO_MAJORITY_S and not self.hears_majority()
+        if now_s >= deadline or is_hopeless or readiness.misfit(self) or self._node.stop.is_set():
+            obstacle = readiness.obstacle(self) or readiness.NO_PRIMARY
+            raise PoolUnavailable(f"pool {self.name}: {obstacle.cause}")
+        await self.changed.wait(deadline)
+
+    async def spread(self, row: int | None = None) -> None:
+        """Waits briefly until the ready nodes have this store's rows, by default all of them.
+
+        This is for what did not pass through the primary, such as a partner's write.
+        """
+        source = self.source
+        if row is not None and not self._lagging(row):
+            return
+        newest = source.publish().row
+        deadline = trio.current_time() + LEASE_US / SECOND_US
+        while self._lagging(row or newest) and trio.current_time() < deadline:
+            await source.confirmed.wait(trio.current_time() + CHECK_S)
+
+    def _lagging(self, row: int) -> bool:
+        followers = self.source.followers
+        return any(
+            hello.phase != Phase.UNREADY and followers[peer].confirmed.row < row
+            for peer, hello in self.membership.live(now_us()).items()
+            if peer in followers
+        )
+
+    # Running and stopping.
+
+    async def run(self, *, task_status: trio.TaskStatus[None]) -> None:
+        with closing(self.table):
+            try:
+                async with trio.open_nursery() as nursery:
+                    self.channel.nursery = nursery
+                    nursery.start_soon(self.voting.run)
+                    nursery.start_soon(self.primary.run)
+                    nursery.start_soon(self._prepare_search)
+                    nursery.start_soon(self._keep_up)
+                    task_status.started()
+                    await self._follow_changes(nursery)
+            finally:
+                self.channel.nursery = None
+
+    async def drain(self) -> None:
+        """Fails the readiness probe, hands over, and waits for the calls in progress."""
+        began_s = trio.current_time()
+        has_others = bool(self.membership.live(now_us()))
+        self.voting.set_phase(Phase.STOPPING)
+        await self.changed.until(self._has_handed_over, began_s + FINISH_S + TRANSFER_S)
+        if has_others and self._node.settings.http:
+            await trio.sleep_until(began_s + NOTICE_S)
+        await self.changed.until(lambda: not self._call_count, began_s + FINISH_S + TRANSFER_S)
+
+    def leave(self) -> None:
+        """Gives up the read lease, so that no write waits for its end."""
+        self.voting.set_phase(Phase.STOPPED)
+        self._node.nursery.start_soon(self._save)
+
+    def _has_handed_over(self) -> bool:
+        membership = self.membership
+        if not (membership.successor(now_us()) and self.hears_majority()):
+            return True
+        is_needed = len(membership.voters) == 2 and membership.own in membership.voters
+        return membership.leader not in (None, membership.own) and not is_needed
+
+    async def _follow_changes(self, nursery: trio.Nursery) -> None:
+        term = 0
+        while True:
+            await self.changed.wait()
+            self._follow_members(nursery)
+            if term != self.voting.saved_term:
+                term = self.voting.saved_term
+                self.source.answer_now()  # a new primary waits for these answers
+            if self.hears_majority():
+                self._majority_at_s = trio.current_time()
+            if is_current := self.is_current():
+                self.current_at_us = now_us()
+            if not self.is_stopping:
+                is_ready = is_current and self.can_search
+                self.voting.set_phase(Phase.READY if is_ready else Phase.UNREADY)
+
+    def _follow_members(self, nursery: trio.Nursery) -> None:
+        node = self._node
+        others = [peer for peer in self.membership.peers if peer != self.membership.own]
+        for peer in [peer for peer in self.fetchers if peer not in others]:
+            fetcher = self.fetchers.pop(peer)
+            fetcher.scope.cancel()
+            self.source.followers.pop(peer, None)
+            self._unused_marks.append(DropMeta(fetcher.marks.name))
+        for peer in others:
+            # Reconciliation is the faster way to fill an empty store.
+            if peer not in self.fetchers and not node.networking.first_catch_up.is_pending():
+                self.fetchers[peer] = Fetcher(node, self.voting, self.channel, self.table, peer)
+                nursery.start_soon(self.fetchers[peer].run)
+
+    async def _prepare_search(self) -> None:
+        node = self._node
+        await self.changed.until(self.is_current)
+        await node.standbys.settled()
+        try:
+            await node.graph.catch_up()
+            await node.indexer.catch_up()
+            await node.indexer.search("trial", (node.settings.namespace,), 1, is_exact=False)
+        except (HiveError, OSError) as error:
+            node.indexer.note_failure(error)  # the index's own health check takes it from here
+        self.can_search = True
+        self.changed.notify()
+
+    async def _keep_up(self) -> None:
+        while True:
+            await trio.sleep(UPKEEP_S)
+            await self._save()
+
+    async def _save(self) -> None:
+        marks = [put for fetcher in self.fetchers.values() for put in fetcher.marks.take_writes()]
+        unused = self._unused_marks
+        self._unused_marks = []
+        try:
+            if marks or unused:
+                await commit_in_order(self._node.store, [*unused, *marks])
+            await self.table.drop_old()
+        except HiveError as error:
+            self._node.log.write("warning", "pool_upkeep_failed", reason=str(error))

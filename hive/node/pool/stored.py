@@ -1,0 +1,11 @@
+"""Where a node keeps its state of a pool."""
+
+from __future__ import annotations
+
+from typing import Final
+
+STATE_META: Final = "pool/state"
+"""The node's inception, followed by a `PoolState`."""
+MARKS_META: Final = "pool/marks/"
+"""Followed by another node's peer id in hex."""
+TABLE_FILE: Final = "pool.sqlite"

@@ -1,0 +1,150 @@
+"""The pool's claims, idempotency keys and cursor secret. It holds no memory's text and no name.
+
+Only the primary decides values. It versions them by generation, term and a counter, and on every
+node the highest version of a key wins. Each node numbers its changes, so that others can follow.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import trio
+
+from hive.node import clocks
+from hive.node.concurrency.sqlite_file import SqliteFile
+from hive.node.pool.stored import TABLE_FILE
+from hive.protocol.pool.messages import BATCH_COUNT, TableEntry
+from hive.wire.ids import PeerId
+
+FOR_EVER_MS: Final = 2**62
+OWNED_COUNT_MAX: Final = 10_000
+"""For each agent; the oldest are dropped first."""
+
+_VERSION: Final = struct.Struct(">QQQ")
+_SCHEMA: Final = """
+CREATE TABLE IF NOT EXISTS entries
+    (sequence INTEGER PRIMARY KEY, key UNIQUE, version, kept_until_ms, owner, value);
+CREATE INDEX IF NOT EXISTS by_owner ON entries (owner, kept_until_ms);
+CREATE INDEX IF NOT EXISTS by_time ON entries (kept_until_ms);
+CREATE TABLE IF NOT EXISTS positions (peer PRIMARY KEY, sequence);
+"""
+_FIELDS: Final = "key, version, kept_until_ms, owner, value"
+_TRIM: Final = """DELETE FROM entries WHERE sequence IN
+(SELECT sequence FROM entries WHERE owner = ? ORDER BY kept_until_ms DESC LIMIT -1 OFFSET ?)"""
+_OWN: Final = PeerId(b"")
+_HINT: Final = "stop the node and delete the file: the pool's other nodes have its content"
+
+
+class Term(NamedTuple):
+    generation: int
+    number: int
+
+
+NO_TERM: Final = Term(0, 0)
+
+
+class PoolTable:
+    """A change is visible here at once, and to other nodes after `save`. Raises `StoreError`."""
+
+    def __init__(self, home: Path) -> None:
+        self._file = SqliteFile(home / TABLE_FILE, _SCHEMA, _HINT)
+        self._positions = dict[PeerId, int](self._file.query("SELECT * FROM positions"))
+        self.sequence = self._positions.get(_OWN, 0)
+        """The number of the last saved change."""
+        self._unsaved: dict[bytes, TableEntry] = {}
+        self._grown_owners: dict[bytes, None] = {}
+        self._saving = trio.Lock()
+        self._assigned = self.sequence
+        """The number of the last change that is saved or being saved."""
+
+    def close(self) -> None:
+        self._file.close()
+
+    def get(self, key: bytes) -> bytes:
+        entry = self._entry(key)
+        return entry.value if entry and entry.kept_until_ms > _now_ms() else b""
+
+    def put(self, term: Term, key: bytes, value: bytes, until_ms: int, owner: bytes = b"") -> None:
+        """An entry is kept at least as long as the one that it replaces, or that could return."""
+        counter = clocks.read().wall_us
+        if old := self._entry(key):
+            counter = max(counter, _VERSION.unpack(old.version)[-1] + 1)
+            until_ms = max(until_ms, old.kept_until_ms)
+        self._merge(TableEntry(key, _VERSION.pack(*term, counter), until_ms, owner, value))
+
+    def has_issued(self, sequence: int) -> bool:
+        """False for a position from before this file was reverted or deleted."""
+        return sequence <= self._assigned
+
+    def position_of(self, peer: PeerId) -> int:
+        """The last change of that node that was merged here."""
+        return self._positions.get(peer, 0)
+
+    async def merge(self, peer: PeerId, entries: Sequence[TableEntry], sequence: int) -> None:
+        for entry in entries:
+            self._merge(entry)
+        if entries:
+            await self.save()
+        self._positions[peer] = sequence
+
+    def changes_after(self, sequence: int) -> tuple[tuple[TableEntry, ...], int]:
+        """A batch of saved entries, and the position after it."""
+        if sequence == self.sequence:
+            return (), sequence
+        rows = self._file.query(
+            f"SELECT sequence, {_FIELDS} FROM entries WHERE sequence > ? ORDER BY sequence LIMIT ?",
+            sequence,
+            BATCH_COUNT,
+        )
+        entries = tuple(TableEntry(*row[1:]) for row in rows)
+        end = rows[-1][0] if rows else sequence
+        return entries, end if len(rows) == BATCH_COUNT else max(end, self.sequence)
+
+    async def save(self) -> None:
+        """Makes all changes so far durable. Concurrent callers share a transaction."""
+        if not self._unsaved:
+            return
+        earlier = self._assigned
+        async with self._saving:
+            if self.sequence <= earlier and self._unsaved:
+                await self._write(list(self._unsaved.values()))
+
+    async def _write(self, entries: Sequence[TableEntry]) -> None:
+        # At least the time, so that a reverted or deleted file does not reuse numbers.
+        first = max(self._assigned + 1, clocks.read().wall_us)
+        rows = [(sequence, *entry.to_plain()) for sequence, entry in enumerate(entries, first)]
+        last = first + len(rows) - 1
+        self._assigned = last
+        await self._file.write(
+            ("REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?)", rows),
+            ("REPLACE INTO positions VALUES (?, ?)", (self._positions | {_OWN: last}).items()),
+        )
+        self.sequence = last
+        for entry in entries:
+            if self._unsaved[entry.key] is entry:
+                del self._unsaved[entry.key]
+
+    async def drop_old(self) -> None:
+        owners = [(owner, OWNED_COUNT_MAX) for owner in self._grown_owners if owner]
+        self._grown_owners = {}
+        expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(_now_ms(),)]
+        await self._file.write(expired, (_TRIM, owners))
+
+    def _entry(self, key: bytes) -> TableEntry | None:
+        if unsaved := self._unsaved.get(key):
+            return unsaved
+        rows = self._file.query(f"SELECT {_FIELDS} FROM entries WHERE key = ?", key)
+        return TableEntry(*rows[0]) if rows else None
+
+    def _merge(self, entry: TableEntry) -> None:
+        old = self._entry(entry.key)
+        if entry.version > old.version if old else entry.kept_until_ms > _now_ms():
+            self._unsaved[entry.key] = entry
+            self._grown_owners[entry.owner] = None
+
+
+def _now_ms() -> int:
+    return clocks.read().wall_us // 1_000

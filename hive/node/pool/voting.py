@@ -1,0 +1,187 @@
+"""Runs the pool's `Membership`: feeds it, stores its state, and then sends its messages."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final, get_args
+
+import trio
+
+from hive.errors import DamagedMetadata, HiveError
+from hive.node import clocks
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.concurrency.signal import Signal
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.pool.channel import Channel
+from hive.node.pool.stored import STATE_META
+from hive.node.pool.traits import traits_of
+from hive.protocol.consensus.entries import Voter
+from hive.protocol.consensus.messages import RaftMessage
+from hive.protocol.pool.election import HEARTBEAT_US, PoolState
+from hive.protocol.pool.frames import KeepPoolLinks, NoPool
+from hive.protocol.pool.membership import Membership
+from hive.protocol.pool.messages import Hello, Phase
+from hive.protocol.ports import DropMeta, PutMeta, noted
+from hive.trust.identity.standbys import marked_nodes
+from hive.trust.records import NodeRecord
+from hive.wire.clock import SECOND_US
+from hive.wire.ids import PeerId, RecordId
+from hive.wire.randomness import Stream
+from hive.wire.version import POOLS
+
+if TYPE_CHECKING:
+    from hive.node.assembly.parts import NodeParts
+
+HEARTBEAT_S: Final = HEARTBEAT_US / SECOND_US
+
+
+def now_us() -> int:
+    return clocks.read().monotonic_us
+
+
+class Voting:
+    def __init__(self, node: NodeParts, channel: Channel) -> None:
+        self._node = node
+        self._channel = channel
+        self._saved = self._load()
+        own = Voter.of(self._record(node.own.record))
+        stream = Stream(clocks.entropy(32), "pool", own.peer)
+        self.membership = Membership(node.settings.http_pool, own, self._saved, stream, now_us())
+        self.changed = Signal()
+        """Notified at each heartbeat, and whenever a role or a lease may have changed."""
+        self.is_eligible = False
+        """Whether this node is a full standby, or a first node that has none yet."""
+        self._due = trio.Event()
+        self._announced: object = None
+        self._echo_to: PeerId | None = None
+        self._trust_seen: object = None
+        channel.listen(Hello, self._greeted)
+        channel.listen(NoPool, lambda peer, _: self._greeted(peer, None))
+        for kind in get_args(RaftMessage):
+            channel.listen(kind, self._step)
+
+    @property
+    def saved_term(self) -> int:
+        """This node confirms nothing in an earlier term, even after a crash."""
+        saved = self._saved
+        is_current = saved and saved.raft.generation == self.membership.generation
+        return saved.raft.term if saved and is_current else 0
+
+    def wake(self) -> None:
+        """Call it after changing the membership or its election."""
+        self._due.set()
+
+    def set_phase(self, phase: Phase) -> None:
+        if phase != self.membership.phase:
+            self.membership.phase = phase
+            self.wake()
+
+    async def run(self) -> None:
+        membership = self.membership
+        heartbeat_us = 0
+        while True:
+            self._due = trio.Event()
+            if is_heartbeat := now_us() >= heartbeat_us:
+                heartbeat_us = now_us() + HEARTBEAT_US
+                self._review_standbys()
+            membership.tick(clocks.read())
+            try:
+                await self._save_and_send(is_heartbeat)
+            except HiveError as error:
+                self._node.log.write("error", "pool_state_not_saved", reason=str(error))
+                await trio.sleep(4 * HEARTBEAT_S)
+            self.changed.notify()
+            raft_us = membership.election.raft.deadline if membership.election else None
+            wait_us = min(heartbeat_us, raft_us or heartbeat_us) - now_us()
+            with trio.move_on_after(max(wait_us, 1_000) / SECOND_US):
+                await self._due.wait()
+
+    async def _save_and_send(self, is_heartbeat: bool) -> None:
+        election = self.membership.election
+        state = election.state if election else None
+        hello = self.membership.hello(now_us())
+        messages = []
+        if election:
+            messages = election.raft.outbox
+            election.raft.outbox = []
+        greeted = [self._echo_to] if self._echo_to else []
+        self._echo_to = None
+        if state != self._saved:
+            own = self._node.own.inception
+            write = PutMeta(STATE_META, own + state.to_body()) if state else DropMeta(STATE_META)
+            await commit_in_order(self._node.store, [write])
+            self._saved = state
+        for peer, message in messages:
+            self._channel.tell(peer, message)
+        news = hello.committed, hello.term, hello.is_leader, hello.phase
+        if is_heartbeat or news != self._announced:
+            self._announced = news
+            greeted = list(self.membership.standbys)
+        for peer in greeted:
+            self._channel.tell(peer, hello)
+
+    def _greeted(self, peer: PeerId, hello: Hello | None) -> None:
+        self.membership.greeted(peer, hello, now_us())
+        if hello and hello.is_leader and peer == self.membership.leader:
+            self._echo_to = peer
+        self.wake()
+
+    def _step(self, peer: PeerId, message: RaftMessage) -> None:
+        self.membership.step(peer, message, now_us())
+        self.wake()
+
+    def _review_standbys(self) -> None:
+        node = self._node
+        membership = self.membership
+        if (seen := (node.trust.version, node.own.record, membership.peers)) != self._trust_seen:
+            self._trust_seen = seen
+            self._follow_trust()
+        is_first = not membership.standbys and node.store.meta(STANDBY_META) is None
+        is_issuer = is_first and node.identity.issuer_service.is_open
+        is_standby = self._channel.is_standby(node.own.inception)
+        is_revoked = node.records.is_revoked(node.own.record)
+        self.is_eligible = (is_issuer or is_standby) and not (node.is_copy or is_revoked)
+        membership.may_found = self.is_eligible and not node.networking.first_catch_up.is_pending()
+        if is_revoked:
+            membership.election = None
+        for peer in membership.standbys:
+            if node.network.is_connected(peer) and node.network.is_older_than(peer, POOLS):
+                membership.greeted(peer, None, now_us())
+
+    def _follow_trust(self) -> None:
+        node = self._node
+        membership = self.membership
+        chains = marked_nodes(node.trust, node.own.org)
+        others = (chain for chain in chains if chain.identity != node.own.inception)
+        voters = (Voter.of(self._record(chain.leaf)) for chain in others)
+        standbys = {voter.peer: voter for voter in voters}
+        if standbys.keys() != membership.standbys.keys():
+            node.driver.tell(KeepPoolLinks(tuple(standbys)))
+        membership.standbys = standbys
+        membership.traits = traits_of(self._record(node.own.record), node.settings)
+        membership.revoked = [
+            member.peer
+            for member in membership.members
+            if member.peer != membership.own and member.peer not in standbys
+            if node.trust.is_ever_revoked(node.own.org, member.node)
+        ]
+
+    def _record(self, id: RecordId) -> NodeRecord:
+        signed = self._node.trust.recalled(id)
+        assert signed is not None
+        assert isinstance(signed.record, NodeRecord)
+        return signed.record
+
+    def _load(self) -> PoolState | None:
+        """Ignores the state of another pool, and that of the node that this one was copied from."""
+        node = self._node
+
+        def parse(stored: bytes) -> PoolState | None:
+            body = stored.removeprefix(node.own.inception)
+            return None if body == stored else PoolState.from_body_untrusted(body)
+
+        try:
+            state = noted(node.store, STATE_META, parse)
+        except DamagedMetadata as error:
+            node.log.write("warning", "pool_state_damaged", reason=str(error))
+            return None
+        return state if state and state.pool == node.settings.http_pool else None

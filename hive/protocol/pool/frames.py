@@ -1,0 +1,67 @@
+"""The frames of a pool. A pool's node reads them before its inbox, so a backlog delays none."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from hive.lazy_dataclass import dataclass
+from hive.protocol.commands import BackgroundCommand, Command, Done
+from hive.protocol.component import Component
+from hive.protocol.connections.pins import StreamPins
+from hive.protocol.consensus.entries import Number
+from hive.protocol.core import Effects
+from hive.protocol.events import Reply, RequestId
+from hive.wire.clock import Now
+from hive.wire.codec import Flag, Octets
+from hive.wire.ids import PeerId
+from hive.wire.schema import Record, record
+from hive.wire.version import POOLS
+
+PART_BYTES: Final = 256 * 1024
+
+
+@record("pool-frame", 1, bytes_max=PART_BYTES + 64)
+@dataclass(frozen=True, slots=True)
+class PoolFrame(Record):
+    """One part of a message. The parts of one message are consecutive."""
+
+    request: Number
+    """Pairs a reply with its request; 0 for a message that needs no reply."""
+    is_reply: Annotated[bool, Flag()]
+    part: Number
+    is_last: Annotated[bool, Flag()]
+    content: Annotated[bytes, Octets(0, PART_BYTES)]
+
+
+@record("pool-none", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class NoPool(Record):
+    """The sender runs without `http_pool`."""
+
+
+@dataclass(frozen=True, slots=True)
+class KeepPoolLinks(BackgroundCommand):
+    """Keeps streams to these peers open; answered by `Done`."""
+
+    peers: tuple[PeerId, ...]
+
+
+class PoolLinks(Component):
+    """Pins a pool's streams. On a node that is in no pool, it answers the frames of one."""
+
+    version = POOLS
+    frames = (PoolFrame, NoPool)
+    commands = (KeepPoolLinks,)
+
+    def __init__(self, pins: StreamPins) -> None:
+        super().__init__(pins.core)
+        self._pins = pins
+
+    def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        assert isinstance(command, KeepPoolLinks)
+        self._pins.keep(self, command.peers)
+        return [Reply(request, Done())]
+
+    def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        is_own_org = self.core.contacts.org_of(sender) == self.core.own.org
+        return self.send(sender, NoPool()) if is_own_org and isinstance(message, PoolFrame) else []

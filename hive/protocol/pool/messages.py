@@ -1,0 +1,202 @@
+"""What the nodes of a pool send each other inside `PoolFrame`s, besides Raft's messages."""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Final
+
+from hive.lazy_dataclass import dataclass
+from hive.protocol.consensus.entries import Entry, Id, Name, Number, Voter, VoterSet
+from hive.wire.codec import Array, Flag, Integer, Octets, Text
+from hive.wire.ids import DIGEST_BYTES, DeltaId
+from hive.wire.schema import Many, Part, Record, part, record
+
+POOL_PROTOCOL: Final = 1
+"""Releases with the same number can share a pool. The layout of `Hello` must never change."""
+BATCH_COUNT: Final = 512
+MESSAGE_BYTES_MAX: Final = 512 * 1024 * 1024
+NAME_COUNT_MAX: Final = 200_000
+
+_Flag = Annotated[bool, Flag()]
+_Blob = Annotated[bytes, Octets(0, MESSAGE_BYTES_MAX)]
+_Blobs = Annotated[tuple[bytes, ...], Array(Octets(0, MESSAGE_BYTES_MAX), 2**16)]
+_Ids = Annotated[tuple[DeltaId, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), BATCH_COUNT)]
+
+
+class Phase(IntEnum):
+    UNREADY = 0
+    READY = 1
+    STOPPING = 2
+    """It still answers calls, but must not become the primary."""
+    STOPPED = 3
+    """It has given up its read lease."""
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Trait(Part):
+    """Something that all nodes of a pool must have in common, such as the region."""
+
+    name: Name
+    value: Annotated[str, Text(1_024)]
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class Committed(Part):
+    """The last committed entry of a pool's log, and the members at that entry."""
+
+    entry: Entry
+    members: VoterSet
+
+
+@record("pool-hello", 1, bytes_max=65_536)
+@dataclass(frozen=True, slots=True)
+class Hello(Record):
+    """A node's state, sent to every standby twice a second."""
+
+    pool: Name
+    node: Voter
+    traits: Annotated[tuple[Trait, ...], Many(32)]
+    phase: Annotated[int, Integer(0, int(max(Phase)))]
+    committed: Annotated[tuple[Committed, ...], Many(1)]
+    """Empty until the node has founded or joined a pool."""
+    term: Number
+    is_leader: _Flag
+    stamp_us: Number
+    """The leader's monotonic time. A follower echoes the newest one of this term."""
+
+    @property
+    def generation(self) -> int:
+        """Identifies the pool: the time of its founding. 0 for none."""
+        return self.committed[0].entry.generation if self.committed else 0
+
+
+# Replication.
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class RowPosition(Part):
+    """A row of one node's store, with the epoch that reveals a revert of that store."""
+
+    epoch: Annotated[bytes, Octets(8, 8)] = bytes(8)
+    row: Number = 0
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class TableEntry(Part):
+    """Of two entries with one key, the one with the higher `version` counts."""
+
+    key: Annotated[bytes, Octets(1, 64)]
+    version: Annotated[bytes, Octets(24, 24)]
+    kept_until_ms: Number
+    owner: Annotated[bytes, Octets(0, DIGEST_BYTES)]
+    """The agent whose limit of entries it counts towards, if any."""
+    value: _Blob
+
+
+@part
+@dataclass(frozen=True, slots=True)
+class ClaimName(Part):
+    namespace: Annotated[str, Text(1_024)]
+    name: Annotated[str, Text(4_096)]
+    until_ms: Number
+
+
+@record("pool-fetch", 1, bytes_max=256)
+@dataclass(frozen=True, slots=True)
+class Fetch(Record):
+    """Confirms that the sender has stored all up to these positions, and asks for what follows."""
+
+    generation: Number
+    term: Number
+    position: RowPosition
+    table_sequence: Number
+    is_first: _Flag
+    """The sender has just started, or its last fetch failed."""
+
+
+@record("pool-fetched", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Fetched(Record):
+    term: Number
+    position: RowPosition
+    table_sequence: Number
+    is_complete: _Flag
+    """The positions were the sender's newest."""
+    ids: _Ids
+    header_ids: _Ids
+    """The deltas of which the sender has no body."""
+    entries: Annotated[tuple[TableEntry, ...], Many(BATCH_COUNT)]
+    claim_names: Annotated[tuple[ClaimName, ...], Many(NAME_COUNT_MAX)]
+    lease_us: Number
+    """A read lease, counted from the request. It starts once all of this is stored."""
+    promise_us: Number
+    """For how long a lease of an earlier term may still rest on the sender."""
+
+
+@record("pool-want-deltas", 1, bytes_max=32_768)
+@dataclass(frozen=True, slots=True)
+class WantDeltas(Record):
+    ids: _Ids
+
+
+@record("pool-deltas", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class PoolDeltas(Record):
+    count: Number
+    """How many of the ids this answers. A delta that is gone or damaged is left out."""
+    records: _Blobs
+    envelopes: _Blobs
+    required: _Ids
+    """Those that the pool's own organisation wrote."""
+
+
+@record("pool-locate", 1, bytes_max=32_768)
+@dataclass(frozen=True, slots=True)
+class Locate(Record):
+    """Asks which of the sender's deltas the receiver had by a row of its own store."""
+
+    position: RowPosition
+    ids: _Ids
+
+
+@record("pool-located", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class Located(Record):
+    count: Number
+    """It had this many of the first ids."""
+    position: RowPosition
+    """It also had everything up to this row of the asker's store."""
+
+
+# Calls.
+
+
+class Outcome(IntEnum):
+    DONE = 0
+    NOT_PRIMARY = 1
+    """Nothing was done."""
+    UNKNOWN_CALLER = 2
+    """Nothing was done. The agent or its credential has not reached the primary yet."""
+
+
+@record("pool-call", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class ForwardedCall(Record):
+    term: Number
+    agent: Id
+    """The acting agent."""
+    records: _Blobs
+    """Its trust records, after `UNKNOWN_CALLER`."""
+    request: _Blob
+    """JSON: the operation, its arguments and the authenticated caller."""
+
+
+@record("pool-result", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class CallResult(Record):
+    outcome: Annotated[int, Integer(0, int(max(Outcome)))]
+    response: _Blob = b""
