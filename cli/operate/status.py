@@ -32,7 +32,8 @@ def status(session: Session) -> None:
 
 def status_text(found: _Report) -> str:
     """The result of the operation `status` for a person to read."""
-    rows = [*_identity(found), *_network(found), *_writes(found), *_store(found), *_work(found)]
+    rows = [*_identity(found), *_network(found), *_pool(found), *_writes(found)]
+    rows += [*_store(found), *_work(found)]
     sections = {name: found[name] for name in _OPTIONAL_SECTIONS if found.get(name)}
     parts = [table(rows), _replication(found.get("replication", [])), outline(sections)]
     return "\n\n".join(filter(None, parts))
@@ -77,6 +78,18 @@ def _network(found: _Report) -> _Rows:
         yield "Catching up", "looking for entries that this node lacks"
     if progress.get("is_first"):
         yield "Reads", "may be incomplete until the first catch-up has finished"
+
+
+def _pool(found: _Report) -> _Rows:
+    if pool := found.get("pool"):
+        primary = f"the primary is {pool['primary']}" if pool["primary"] else "no primary is known"
+        yield "Pool", f"{pool['name']}; {primary}"
+        if nodes := pool["nodes"]:
+            yield "", ", ".join(f"{node['name']} {node['state']}" for node in nodes)
+        if len(nodes) in (1, 2):
+            yield "", "with fewer than three nodes, it cannot survive a crash"
+        if not pool["is_ready"]:
+            yield "", "this node is not ready; see `hive doctor`"
 
 
 def _writes(found: _Report) -> _Rows:

@@ -33,6 +33,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'hive_health_findings{instance="bad", code="pool_degraded"}', values: "1+0x60"}
+      - {series: 'hive_health_findings{instance="good", code="pool_degraded"}', values: "0+0x58 1 1"}
+    alert_rule_test:
+      - alertname: HivePoolDegraded
+        eval_time: 1h
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, code: pool_degraded}
+            exp_annotations:
+              summary: A node of this pool is down or not ready. `hive status` names it.
+
+  - interval: 1m
+    input_series:
       - {series: 'hive_introduction_contacts{instance="bad", state="reached"}', values: "3+0x30 0+0x30"}
       - {series: 'hive_introduction_contacts{instance="good", state="reached"}', values: "0+0x60"}
     alert_rule_test:

@@ -25,11 +25,18 @@ groups:
 
       # Every other finding. The codes that this rule and the last one leave out have their own alerts.
       - alert: HiveDoctorWarns
-        expr: hive_health_findings{dependency="none", code!~".*_stalled|.*_ending|behind|connections_near_limit|first_catch_up|node_quota_filling|org_held_back|partner_expiring|store_full"} > 0
+        expr: hive_health_findings{dependency="none", code!~".*_stalled|.*_ending|behind|connections_near_limit|first_catch_up|node_quota_filling|org_held_back|partner_expiring|pool_degraded|store_full"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "`hive doctor` reports {{ $labels.code }}, and has the remedy."
+
+      - alert: HivePoolDegraded
+        expr: hive_health_findings{code="pool_degraded"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A node of this pool is down or not ready. `hive status` names it.
 
       - alert: HiveIsolated
         expr: >-

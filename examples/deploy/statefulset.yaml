@@ -1,4 +1,4 @@
-# Three nodes that join an existing organisation. docs/operate/deployment.md has the steps.
+# A pool of three standbys that join an existing organisation. docs/operate/deployment.md has the steps.
 # This file has not run on a cluster. A test runs its command, environment and probes.
 
 apiVersion: v1
@@ -6,17 +6,38 @@ kind: Service
 metadata:
   name: hive
 spec:
-  clusterIP: None
   selector: {app: hive}
   ports:
     - {name: http, port: 7480, targetPort: http}
+---
+# A pod is ready only once it has found the others, so this name lists unready pods too.
+apiVersion: v1
+kind: Service
+metadata:
+  name: hive-peers
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {app: hive}
+  ports:
+    - {name: peers-tcp, port: 7440, targetPort: peers-tcp}
+---
+# The pool needs a majority.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: hive
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {app: hive}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: hive
 spec:
-  serviceName: hive
+  serviceName: hive-peers
   replicas: 3
   podManagementPolicy: Parallel
   selector:
@@ -36,6 +57,12 @@ spec:
         fsGroup: 7440
         # Otherwise each mount makes the key files group-readable, and the node refuses them.
         fsGroupChangePolicy: OnRootMismatch
+      topologySpreadConstraints:
+        - maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: {app: hive}
       containers:
         - name: hive
           # Build it from the Containerfile, and push it to your registry.
@@ -44,7 +71,10 @@ spec:
           command:
             - sh
             - -c
-            - 'test ! -d "$HIVE_HOME" || chmod -R go-rwx "$HIVE_HOME"; exec hive up --join hive.invite'
+            - 'test ! -d "$HIVE_HOME" || chmod -R go-rwx "$HIVE_HOME"; exec hive up --join "$HIVE_NAME.invite"'
+          # A node uses about one core. A CPU limit would delay its heartbeats.
+          resources:
+            requests: {cpu: "1", memory: 2Gi}
           env:
             - {name: HIVE_HOME, value: /var/lib/hive/node}
             - {name: CREDENTIALS_DIRECTORY, value: /etc/hive}
@@ -52,6 +82,7 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: HIVE_LISTEN
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            - {name: HIVE_HTTP_POOL, value: hive}
             # With IPv6, write "[::]:7480".
             - {name: HIVE_HTTP, value: "0.0.0.0:7480"}
             # Plain HTTP. Before agents send tokens, add a TLS proxy or set HIVE_HTTP_CERT_FILE.
@@ -63,8 +94,8 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.namespace}}
             - name: HIVE_HTTP_HOSTS
               value: "hive,hive.$(NS),hive.$(NS).svc,hive.$(NS).svc.cluster.local,\
-                $(HIVE_NAME).hive,$(HIVE_NAME).hive.$(NS),$(HIVE_NAME).hive.$(NS).svc,\
-                $(HIVE_NAME).hive.$(NS).svc.cluster.local"
+                $(HIVE_NAME).hive-peers,$(HIVE_NAME).hive-peers.$(NS),$(HIVE_NAME).hive-peers.$(NS).svc,\
+                $(HIVE_NAME).hive-peers.$(NS).svc.cluster.local"
           ports:
             - {name: peers-udp, containerPort: 7440, protocol: UDP}
             - {name: peers-tcp, containerPort: 7440, protocol: TCP}
@@ -78,9 +109,10 @@ spec:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 10
             failureThreshold: 6
-          # Ready after the first catch-up, and from then on even while its peers are away.
+          # Ready while it has every write that the pool has acknowledged, and can search.
           readinessProbe:
             httpGet: {path: "/readyz?for=reads", port: http}
+            periodSeconds: 2
             timeoutSeconds: 5
           securityContext:
             allowPrivilegeEscalation: false
@@ -89,7 +121,7 @@ spec:
             - {name: data, mountPath: /var/lib/hive}
             - {name: credentials, mountPath: /etc/hive, readOnly: true}
       volumes:
-        # Its keys are hive.invite and hive.passphrase.
+        # Its keys are hive.passphrase, and one invite for each pod, such as hive-0.invite.
         - name: credentials
           secret: {secretName: hive}
   volumeClaimTemplates:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from itertools import combinations
 from typing import Final
 
@@ -55,6 +55,8 @@ class ClientSettings:
     """The script has requests between nodes that only dial out."""
     standbys: bool = False
     """The script changes shared state at two issuer nodes, and then destroys one."""
+    pool: bool = False
+    """The script disrupts a pool of three nodes, while concurrent clients use it."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -96,6 +98,8 @@ class ClientSettings:
         is_other = self.captures or self.floods or self.relays
         if self.standbys and (any(others) or self.without or is_other):
             raise ConfigError("standbys can be combined only with length")
+        if self.pool and replace(self, pool=False) != ClientSettings(length=self.length):
+            raise ConfigError("pool can be combined only with length")
         if unknown := [name for name in self.without if name not in OPTIONAL_FEATURES]:
             hint = f"one of: {', '.join(OPTIONAL_FEATURES)}"
             raise ConfigError(f"without: cannot leave out {unknown[0]}", hint=hint)
@@ -104,7 +108,7 @@ class ClientSettings:
     def has_every_feature(self) -> bool:
         is_other = self.coordinated or self.unattended_days or self.revocations or self.slow_links
         is_other = is_other or self.captures or self.floods or self.relays or self.standbys
-        return self.length > 0 and not (self.without or is_other)
+        return self.length > 0 and not (self.without or self.pool or is_other)
 
 
 def pairs_of(features: Iterable[str]) -> list[str]:

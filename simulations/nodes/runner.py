@@ -52,7 +52,10 @@ def run_script(seed: int, script: Iterable[Step], *, is_unattended: bool = False
 
 
 def run_checked(
-    seed: int, run: Callable[[Session], Awaitable[None]], setup: Scenario[object] | None
+    seed: int,
+    run: Callable[[Session], Awaitable[None]],
+    setup: Scenario[object] | None,
+    names: tuple[str, ...] = NODES,
 ) -> Report:
     """The seed decides the keys, the delays and the order of tasks."""
     report = Report()
@@ -71,7 +74,7 @@ def run_checked(
             report.counts.update(session.pairs())
 
     try:
-        run_world(seed, scenario, setup=setup, names=NODES)
+        run_world(seed, scenario, setup=setup, names=names)
     except Mismatch as error:
         promise, node, text = error.promise, error.node, str(error)
     except NotSettled as error:

@@ -61,6 +61,8 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "to": ("acme", "bell", "cora"),
     "id": ("first", "middle", "last"),
     "proof": ("yes",),
+    "outage": ("crash", "partition", "cut", "stop"),
+    "victim": ("primary", "follower", "both"),
     "flow": ("join", "enrol", "grant", "holders", "renew"),
     "topic": (
         *("agent", "token", "rule", "invite", "request"),
@@ -141,6 +143,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "limit-volume": ("mib", ""),
     "limit-index": ("mib", ""),
     "flood": ("load kib", ""),
+    "disrupt": ("outage victim ms seconds", ""),
     "forget-flood": ("", ""),
     "bulk": ("count bytes", ""),
     "capture": ("project about", ""),

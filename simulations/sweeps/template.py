@@ -172,6 +172,7 @@ COMMENTS: Final[dict[str, str]] = {
     "clients.guests": "Organisations that join in those days, and then leave or are expelled.",
     "clients.floods": "If true, partners flood a node that has little disk and index memory.",
     "clients.captures": "If true, the script captures conversations and shares namespaces.",
+    "clients.pool": "If true, the script disrupts a pool of three nodes while clients use it.",
     "clients.relays": "If true, the script has requests between nodes that only dial out.",
     "clients.standbys": "If true, two issuer nodes change shared state, and one is destroyed.",
     "clients.slow_links": "If true, the script has only slow lines, crashes and bulk writes.",

@@ -42,6 +42,7 @@ from ..nodes.coordination.faults import draw_fault_script
 from ..nodes.floods.generator import draw_flood_script
 from ..nodes.generator import draw_script
 from ..nodes.link_faults import draw_link_script
+from ..nodes.pools.generator import draw_pool_script
 from ..nodes.relays.generator import draw_relay_script
 from ..nodes.revocations.script import draw_revocation_script
 from ..nodes.script import Step, is_sharing, parse_script
@@ -262,6 +263,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_flood_script if scenario.clients.floods else draw
         draw = draw_relay_script if scenario.clients.relays else draw
         draw = draw_standby_script if scenario.clients.standbys else draw
+        draw = draw_pool_script if scenario.clients.pool else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     scope = fault_scope(scenario, seed)
@@ -715,6 +717,7 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.captures.runner import run_captures
     from ..nodes.coordination.workers import run_workers
     from ..nodes.floods.runner import run_floods
+    from ..nodes.pools.runner import run_pool
     from ..nodes.relays.runner import run_relays
     from ..nodes.revocations.runner import run_revocations
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
@@ -733,6 +736,8 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
         report = run_captures(case.seed, script)
     elif case.scenario.clients.floods:
         report = run_floods(case.seed, script)
+    elif case.scenario.clients.pool:
+        report = run_pool(case.seed, script)
     elif case.scenario.clients.relays:
         report = run_relays(case.seed, script)
     elif case.scenario.clients.standbys:

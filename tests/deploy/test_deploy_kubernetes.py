@@ -14,7 +14,7 @@ from node_world import eventually
 from tests.deploy.deploy_world import DEPLOY, PATIENCE_S
 from tests.forking import forking_hive
 
-SERVICE, STATEFUL_SET = yaml.safe_load_all((DEPLOY / "statefulset.yaml").read_text())
+SERVICE, PEERS, BUDGET, STATEFUL_SET = yaml.safe_load_all((DEPLOY / "statefulset.yaml").read_text())
 POD = STATEFUL_SET["spec"]["template"]
 (CONTAINER,) = POD["spec"]["containers"]
 PORTS = {each["name"]: each["containerPort"] for each in CONTAINER["ports"]}
@@ -66,7 +66,9 @@ def test_the_service_selects_the_pods():
     assert (
         SERVICE["spec"]["selector"] == spec["selector"]["matchLabels"] == POD["metadata"]["labels"]
     )
-    assert spec["serviceName"] == SERVICE["metadata"]["name"]
+    assert spec["serviceName"] == PEERS["metadata"]["name"]
+    assert BUDGET["spec"] == {"maxUnavailable": 1, "selector": spec["selector"]}
+    assert CONTAINER["resources"]["requests"].keys() == {"cpu", "memory"}
     assert all(PORTS[each["targetPort"]] == each["port"] for each in SERVICE["spec"]["ports"])
 
 
@@ -82,9 +84,10 @@ def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
     fleet.ask("acme", "remember earlier")
     Path("secret").mkdir()
     Path("secret/hive.passphrase").write_text("open sesame\n")
-    fleet.ask("acme", "invite hive --writer --uses 2 -o secret/hive.invite")
-    fleet.stop("acme")
     pods = {"hive-0": f"{SUBNET}.1", "hive-1": f"{SUBNET}.2"}
+    for pod in pods:
+        fleet.ask("acme", f"invite {pod} --standby -o secret/{pod}.invite")
+    fleet.stop("acme")
     for pod, ip in pods.items():
         start(fleet, pod, ip)
         fleet.await_output(pod, "Waiting for the inviting node")
@@ -93,13 +96,14 @@ def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
     for pod, ip in pods.items():
         await_ready(fleet, pod, ip)
         for domain in ("", ".memory", ".memory.svc", ".memory.svc.cluster.local"):
-            for name in ("hive", f"{pod}.hive"):
+            for name in ("hive", f"{pod}.hive-peers"):
                 assert passes("livenessProbe", ip, Host=f"{name}{domain}:7480")
         assert not passes("livenessProbe", ip, Host="other.memory:7480")
         assert "earlier" in str(fleet.ask(f"{pod}/node", "list"))
         assert not Path(pod, "node/keys/keyring.unlock").exists()
-    assert fleet.ask("hive-0/node", "up --join secret/hive.invite --detach")["was_running"]
-    assert [fleet.stop(each) for each in ("acme", *pods)] == [0, 0, 0]
+    assert fleet.ask("hive-0/node", "up --join secret/hive-0.invite --detach")["was_running"]
+    assert [node["name"] for node in fleet.ask("hive-0/node", "status")["pool"]["nodes"]] == [*pods]
+    assert [fleet.stop(name) for name in ("acme", "hive-1", "hive-0")] == [0, 0, 0]
     for path in Path("hive-0").rglob("*"):  # as when the kubelet applies fsGroup again
         path.chmod(path.stat().st_mode | (0o2770 if path.is_dir() else 0o660))
     start(fleet, "hive-0", f"{SUBNET}.3")

@@ -26,6 +26,9 @@ from hive.protocol.coordination.leases import Lease
 from hive.protocol.coordination.service import Coordination
 from hive.protocol.discovery.records import PeerRecord, ProviderRecord
 from hive.protocol.membership.messages import Statement
+from hive.protocol.pool.election import PoolState
+from hive.protocol.pool.frames import PoolLinks
+from hive.protocol.pool.messages import Hello
 from hive.protocol.receipt_relay import ReceiptRelay
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted, sign_record
@@ -62,6 +65,9 @@ SIGNED_MESSAGES = (
     *Coordination.frames,
     *ReceiptRelay.frames,
     *LinkRequests.frames,
+    *PoolLinks.frames,
+    Hello,
+    PoolState,
 )
 
 

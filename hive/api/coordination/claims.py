@@ -217,17 +217,15 @@ async def _require_may_write(call: Call, namespace: str) -> None:
 
 
 def _require_one_orderer(call: Call, namespace: str) -> None:
-    """Without a policy, a node or a pool orders claims itself if nobody else holds the namespace."""
+    """Without a policy, a node or a pool orders claims if nobody else holds the namespace."""
     node = call.node
     if node.is_copy:
         raise StateError("this store was restored or copied", hint="run `hive up` first")
     if is_coordinated(node, namespace):
         return
-    holders = node.writes.holders(namespace)
+    holders = [holder.peer for holder in node.writes.holders(namespace)]
     pool = node.pool
-    others = (
-        [holder for holder in holders if not pool.may_include(holder.peer)] if pool else holders[1:]
-    )
+    others = [peer for peer in holders if not pool.may_include(peer)] if pool else holders[1:]
     if node.access.holders.of(namespace)[1:] or others:
         raise StateError(
             f"several nodes hold {namespace}, so claims there need a coordinated namespace",

@@ -117,6 +117,8 @@ def _on_news(node: NodeParts, news: events.News) -> None:
             node.identity.clone_watch.admitted(label)
             if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
                 node.standbys.trust_changed()
+                if node.pool:
+                    node.pool.voting.trust_changed()
             if label == RevocationRecord.LABEL:
                 node.identity.departure.revocation_admitted()
             elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):

@@ -61,12 +61,15 @@ class Channel:
         """Each request gets a task. A server refuses one by returning None."""
         self._servers[kind.LABEL] = kind, server
 
+    def drop_verdicts(self) -> None:
+        self._standbys = {}
+
     def is_standby(self, node: bytes) -> bool:
         trust = self._facades.trust
         if self._trust_version != trust.version:
             self._trust_version = trust.version
-            self._standbys = {}
-        if node not in self._standbys:
+            self.drop_verdicts()
+        if not self._standbys.get(node):
             self._standbys[node] = is_full_standby(trust, self._facades.own.org, node)
         return self._standbys[node]
 

@@ -70,6 +70,11 @@ class Voting:
         """Call it after changing the membership or its election."""
         self._due.set()
 
+    def trust_changed(self) -> None:
+        """Call it after a node record was admitted, which does not change `trust.version`."""
+        self._trust_seen = None
+        self._channel.drop_verdicts()
+
     def set_phase(self, phase: Phase) -> None:
         if phase != self.membership.phase:
             self.membership.phase = phase
@@ -132,7 +137,8 @@ class Voting:
     def _review_standbys(self) -> None:
         node = self._node
         membership = self.membership
-        if (seen := (node.trust.version, node.own.record, membership.peers)) != self._trust_seen:
+        seen = node.trust.version, node.own.record, membership.peers
+        if seen != self._trust_seen or membership.election is None:
             self._trust_seen = seen
             self._follow_trust()
         is_first = not membership.standbys and node.store.meta(STANDBY_META) is None
@@ -141,6 +147,7 @@ class Voting:
         is_revoked = node.records.is_revoked(node.own.record)
         self.is_eligible = (is_issuer or is_standby) and not (node.is_copy or is_revoked)
         membership.may_found = self.is_eligible and not node.networking.first_catch_up.is_pending()
+        membership.is_alone = is_first
         if is_revoked:
             membership.election = None
         for peer in membership.standbys:

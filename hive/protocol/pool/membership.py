@@ -28,7 +28,7 @@ HEARD_US: Final = 3 * SECOND_US
 FOUNDING_US: Final = SECOND_US
 """The conditions for founding must hold this long, so that hellos that crossed have arrived."""
 OTHER_REGIONS_US: Final = 10 * SECOND_US
-"""How long a founder waits for the standbys of other regions."""
+"""How long a founder waits for the standbys of other regions, or to learn of any."""
 LEADERLESS_US: Final = 10 * SECOND_US
 """After this long without a leader, a node also votes for one whose traits differ from its own."""
 
@@ -51,6 +51,8 @@ class Membership:
         self.traits: tuple[Trait, ...] = ()
         self.phase = Phase.UNREADY
         self.may_found = False
+        self.is_alone = False
+        """This is a first node without any standby."""
         self.standbys: Mapping[PeerId, Voter] = {}
         """The organisation's other full standbys."""
         self.revoked: Sequence[PeerId] = ()
@@ -186,8 +188,8 @@ class Membership:
             return False
         if self._may_found_since_us is None:
             self._may_found_since_us = now_us
-        wait_us = OTHER_REGIONS_US if silent else FOUNDING_US
-        return not self.standbys or now_us - self._may_found_since_us >= wait_us
+        wait_us = OTHER_REGIONS_US if silent or not self.standbys else FOUNDING_US
+        return self.is_alone or now_us - self._may_found_since_us >= wait_us
 
     def _best_founder(self, now_us: int) -> PeerId:
         """The node that the most others fit, and among those the first by name."""

@@ -70,6 +70,7 @@ PROMISES: Final[dict[str, str]] = {
     "H1": "after healing, the overlay joins up and writes are accepted again",
     "H2": "after healing, traffic returns to its idle level, and no work was multiplied",
     "C1": "in a coordinated namespace, keys are linearizable and a claim has one holder",
+    "C2": "the nodes of a pool answer like one node, also through restarts and failures",
     "N1": "a backlog shrinks while a link is up, and bulk data does not starve claims",
     "N2": "nodes that only dial out can join, vote and renew through one reachable member",
     "S1": "a standby has all shared state, and nothing that was ended returns",

@@ -1,0 +1,1 @@
+"""Three nodes of one pool, with concurrent clients and faults."""
