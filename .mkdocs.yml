@@ -109,6 +109,7 @@ nav:
           - reference/moving.md
           - reference/governance.md
           - reference/deployment.md
+          - reference/pools.md
           - reference/durability.md
           - reference/postgres.md
           - reference/custody.md

@@ -18,6 +18,7 @@ from tests.compatibility.release import PROTOCOL_7, running, since, unpack
 from tests.custody.key_stores import require
 from tests.docs.docs_pages import blocks
 from tests.forking import forking_hive
+from tests.pool.processes import real_pool
 
 pytestmark = pytest.mark.slow
 
@@ -117,6 +118,20 @@ def test_the_client_resolves_beside_frameworks_that_pin_an_older_mcp(wheel, tmp_
 @pytest.mark.parametrize("name", ["langgraph", "openai", "adk", "anthropic"])
 def test_an_adapter_keeps_its_contract(python, home, name, tmp_path):
     run(python, Path(__file__).with_name("checks") / f"{name}_checks.py", home, cwd=tmp_path)
+
+
+@pytest.fixture(scope="module")
+def pool(tmp_path_factory, pytestconfig):
+    require(pytestconfig, "haproxy")
+    with real_pool(tmp_path_factory.mktemp("pool")) as started:
+        yield started
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("name", ["langgraph", "openai", "adk", "anthropic"])
+def test_an_adapter_keeps_its_contract_behind_a_load_balancer(python, pool, name, tmp_path):
+    checks = Path(__file__).with_name("checks") / f"{name}_checks.py"
+    run(python, checks, pool.url, cwd=tmp_path, HIVE_TOKEN=pool.hive("n1", "token create"))
 
 
 def output_in_guide():

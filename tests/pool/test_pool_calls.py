@@ -51,7 +51,7 @@ def test_claims_once_idempotency_keys_and_cursors_outlive_the_primary(in_pool):
             await world.call(other, "claim", name="task")
         (listed,) = (await world.call(other, "claim_list"))["claims"]
         assert listed["fence"] == claim["fence"]
-        await world.call(other, "claim_release", name="task", fence=claim["fence"])
+        await world.call(follower, "claim_release", name="task", fence=claim["fence"])
         assert (await world.call(follower, "claim", name="task"))["fence"] > claim["fence"]
         again = await world.call(other, "remember", text="Pump seven leaks", once=True)
         assert again["id"] == first["id"]
@@ -206,3 +206,41 @@ def test_a_lone_nodes_claims_and_cursors_continue_in_its_pool(in_world):
         assert len((await world.call("acme-1", "changes", cursor=cursor))["changes"]) == 1
 
     in_world(scenario, names=("acme-1",))
+
+
+def test_a_new_primary_waits_until_the_old_ones_lease_has_ended(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await world.call(primary, "remember", text="old", key="k")
+        world.partition(primary)
+        pool = world.node(follower).pool
+        pool.voting._step(pool.membership.leader, TimeoutNow(*pool.primary.term))
+        await world.call(follower, "remember", text="new", key="k")
+        assert not world.node(primary).pool.is_current()
+
+
+def test_a_node_that_cannot_store_is_left_out_until_it_has_caught_up(in_pool, monkeypatch):
+    @in_pool
+    async def _(world, primary, follower, other):
+        monkeypatch.setattr(source, "BATCH_COUNT", 2)
+        stop_gossip(world)
+        driver = world.node(follower).driver
+        ask = driver.ask
+        driver.ask = lambda command: ask(Import(()) if isinstance(command, Import) else command)
+        items = [{"text": f"Note {at}"} for at in range(12)]
+        ids = (await world.call(primary, "remember_many", items=items))["ids"]
+        assert not world.node(follower).pool.is_current()
+        driver.ask = ask
+        await world.call(follower, "get", id=ids[-1])
+
+
+def test_an_import_history_cursor_skips_nothing_after_a_handover(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        ImportLog(world.node(primary).home.path).append([Block("commons", "only here")])
+        await world.call(follower, "import_history_add", blocks=["first"])
+        page = await world.call(follower, "import_history")
+        await world.stop(primary)
+        await world.call(follower, "import_history_add", blocks=["second"])
+        page = await world.call(follower, "import_history", cursor=page["cursor"])
+        assert page["blocks"] == ["first", "second"]

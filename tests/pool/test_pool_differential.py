@@ -6,6 +6,7 @@ import re
 import pytest
 
 from hive.api import registry
+from hive.api.errors import to_problem
 from hive.errors import HiveError
 from hive.wire.randomness import Stream
 
@@ -68,7 +69,7 @@ class Caller:
         try:
             result = await self.world.call(node, operation.name, None, self.token, **arguments)
         except HiveError as error:
-            result = {"error": type(error).__name__, "message": str(error)}
+            result = {"error": to_problem(error)}
         self.fence = result.get("fence", self.fence)
         if operation.is_write and result.get("id") not in (None, *self.ids):
             self.ids.append(result["id"])
@@ -108,6 +109,7 @@ class Caller:
 def test_a_pool_with_random_routing_answers_like_a_lone_node(in_world, in_pool, seed):
     alone = in_world(lambda world: Caller(world, seed).run(), names=("acme-1",))
     pooled = in_pool(lambda world, *_: Caller(world, seed).run())
-    for expected, found in zip(alone, pooled, strict=True):
-        assert found == expected
+    differing = [pair for pair in zip(alone, pooled, strict=True) if pair[0] != pair[1]]
+    print(*map(json.dumps, differing), sep="\n")
+    assert not differing
     assert len({name for name, result in pooled if "error" not in result}) >= 35

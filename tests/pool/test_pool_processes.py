@@ -12,7 +12,7 @@ from node_world import eventually
 
 from hive import connect
 from tests.custody.key_stores import require
-from tests.pool.processes import BALANCER, NAMES, PATIENCE_S, RIGHTS, real_pool
+from tests.pool.processes import BALANCER, CONFIGURATION, NAMES, PATIENCE_S, RIGHTS, real_pool
 
 pytestmark = pytest.mark.slow
 
@@ -108,6 +108,11 @@ def test_mcp_needs_no_session(pool, token):
 
     use("n2", "memory_store", text="Gate three is shut", key="gate")
     assert "Gate three is shut" in use("n3", "memory_get", key="gate")
+
+
+def test_the_guide_shows_the_configuration_that_runs_here():
+    guide = CONFIGURATION.parents[2] / "docs/operate/deployment.md"
+    assert CONFIGURATION.read_text().partition("\n")[2] in guide.read_text()
 
 
 def test_status_shows_the_pool(pool):

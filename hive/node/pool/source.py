@@ -11,6 +11,7 @@ from hive.federation.file import what_rests_under
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import State
+from hive.memory.proofs.bundle import cited_records
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
 from hive.node.pool.table import NO_TERM, PoolTable, Term
@@ -191,11 +192,10 @@ class Source:
         if peer not in self._membership.peers or not self._may_hold(peer, deltas):
             return None
         leaves = [RecordId(delta.header.leaf) for delta in deltas]
-        writers = [RecordId(delta.receipt.receipt.node_record) for delta in deltas if delta.receipt]
         own = [leaf for leaf in dict.fromkeys(leaves) if node.trust.org_of(leaf) == node.own.org]
         return PoolDeltas(
             count=count,
-            records=what_rests_under(node.trust, list(dict.fromkeys((*leaves, *writers)))),
+            records=what_rests_under(node.trust, cited_records(deltas, ())),
             envelopes=tuple(delta.to_bytes() for delta in deltas),
             required=tuple(delta.id for delta in deltas if delta.header.leaf in own),
         )

@@ -1,6 +1,7 @@
 """`HiveMemoryService` stores an event once, keeps users apart and does not revive a deletion."""
 
 import asyncio
+import os
 import sys
 
 from google.adk.events import Event, EventActions
@@ -47,5 +48,5 @@ async def main(hive):
     assert response.memories
 
 
-with connect(sys.argv[1]) as client:
+with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as client:
     asyncio.run(main(client))

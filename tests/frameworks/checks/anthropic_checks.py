@@ -1,6 +1,7 @@
 """`HiveMemoryTool` accepts and refuses what the SDK's own tool does, and keeps the same files."""
 
 import asyncio
+import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -23,7 +24,7 @@ def run(tool, **command):
         return None
 
 
-with connect(sys.argv[1]) as hive:
+with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as hive:
     random, ours = Random(0), HiveMemoryTool(hive)
     theirs = BetaLocalFilesystemMemoryTool(str(Path("reference")))
     for step in range(150):

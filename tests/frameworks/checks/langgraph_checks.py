@@ -1,6 +1,7 @@
 """Seeded random operations give the same results on `HiveStore` as on `InMemoryStore`."""
 
 import asyncio
+import os
 import sys
 import time
 from random import Random  # noqa: TID251 (seeded)
@@ -76,7 +77,7 @@ async def check_that_merged_calls_have_their_own_outcomes(store):
     assert await store.asearch(()) == []
 
 
-with connect(sys.argv[1]) as hive:
+with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as hive:
     asyncio.run(check_that_merged_calls_have_their_own_outcomes(HiveStore(hive, "home/merged")))
     for seed in range(3):
         random, reference = Random(seed), InMemoryStore()

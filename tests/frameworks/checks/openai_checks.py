@@ -1,6 +1,7 @@
 """`HiveSession` behaves like the SDK's `SQLiteSession`, also with large items and many callers."""
 
 import asyncio
+import os
 import sys
 from random import Random  # noqa: TID251 (seeded)
 
@@ -61,5 +62,5 @@ async def main(hive):
     assert not hive.list(namespace="home/openai.session")["memories"], "no part is left"
 
 
-with connect(sys.argv[1]) as client:
+with connect(sys.argv[1], token=os.environ.get("HIVE_TOKEN")) as client:
     asyncio.run(main(client))
