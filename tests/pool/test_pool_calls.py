@@ -8,10 +8,13 @@ from hive.api.registry import find_operation
 from hive.errors import Conflict, NotFound, QuorumNotMet, StateError
 from hive.node.concurrency.turns import UNLIMITED
 from hive.node.monitoring import health
+from hive.node.pool import source
 from hive.node.pool.service import PoolUnavailable
-from hive.protocol.commands import Author
+from hive.protocol.commands import Author, Import
+from hive.protocol.consensus.messages import TimeoutNow
 from hive.protocol.dissemination.messages import IHave, Push
 from hive.protocol.messages import Deltas
+from hive.store.import_log import Block, ImportLog
 from hive.wire.schema import label_of_untrusted
 from simulations.nodes import operators
 from simulations.nodes.pools.templates import POOL, await_ready, primary_of, reconfigure
@@ -53,9 +56,9 @@ def test_claims_once_idempotency_keys_and_cursors_outlive_the_primary(in_pool):
         assert listed["fence"] == claim["fence"]
         await world.call(follower, "claim_release", name="task", fence=claim["fence"])
         assert (await world.call(follower, "claim", name="task"))["fence"] > claim["fence"]
-        again = await world.call(other, "remember", text="Pump seven leaks", once=True)
+        again = await world.call(follower, "remember", text="Pump seven leaks", once=True)
         assert again["id"] == first["id"]
-        saved = await with_key(world, other, "order-7", text="Order 7 has shipped")
+        saved = await with_key(world, follower, "order-7", text="Order 7 has shipped")
         assert isinstance(saved, Saved)
         assert second["id"].encode() in saved.body
         rest = await world.call(other, "list", count=1, cursor=page["cursor"])

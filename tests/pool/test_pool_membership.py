@@ -164,3 +164,12 @@ def test_a_pool_returns_after_a_reverted_disk_and_after_days_without_power(in_po
         await await_ready(world)
         for name in POOL:
             await world.call(name, "remember", text=name, key="k")
+
+
+def test_a_pool_serves_through_a_rotation_of_the_issuer_key(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await world.call("acme-1", "org_rotate", key="issuer")
+        for name in POOL * 3:
+            await world.advance(0.3)
+            await world.call(name, "remember", text=name, key="k")

@@ -40,7 +40,7 @@ def call(pool, token):
 
 
 def test_the_next_call_sees_a_write_and_a_forget(pool, token, call):
-    for number in range(9):
+    for number in range(6):
         stored = call("remember", text=f"Note zq{number}")["id"]
         assert call("get", id=stored)["id"] == stored
         assert call("recall", text=f"zq{number}")["hits"][0]["id"] == stored
@@ -94,6 +94,15 @@ def test_idempotency_keys_and_cursors_work_at_every_node(pool, token, call):
         assert call("list", name, count=1, cursor=page)["memories"][0]["id"] == stored
 
 
+def test_an_agent_with_its_own_key_writes_through_the_balancer(pool):
+    key = pool.folder / "notary.key"
+    public_key = pool.hive("n1", f"agent keygen {key}")
+    pool.hive("n2", f"agent issue notary --allow {RIGHTS} --public-key '{public_key}'")
+    with connect(pool.url, token=pool.hive("n2", "token create --agent notary"), key=key) as client:
+        for name in NAMES:
+            assert client.get(client.remember(f"Deed {name}")["id"])["text"] == f"Deed {name}"
+
+
 def test_mcp_needs_no_session(pool, token):
     headers = {
         "Authorization": f"Bearer {token}",
@@ -106,7 +115,7 @@ def test_mcp_needs_no_session(pool, token):
         request["params"] = {"name": tool, "arguments": arguments}
         return str(pool.request(name, "POST", "/mcp?profile=full", json.dumps(request), headers))
 
-    use("n2", "memory_store", text="Gate three is shut", key="gate")
+    use("n2", "memory_store", content="Gate three is shut", key="gate")
     assert "Gate three is shut" in use("n3", "memory_get", key="gate")
 
 

@@ -120,12 +120,14 @@ async def import_history(
     if not cursor:
         await call.node.standbys.settled()
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
-    offset = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
+    position = open_cursor(key, cursor) if cursor else b""
+    own = call.node.own.peer  # each node of a pool has the blocks in its own order
+    offset = int.from_bytes(position[:8]) if position[8:] == own else 0
     blocks = ImportLog(call.node.home.path).read(offset, name)
     found = await trio.to_thread.run_sync(lambda: list(islice(blocks, BLOCKS_PER_CALL_MAX)))
     return {
         "blocks": [block.content for block, _ in found],
-        "cursor": seal_cursor(key, found[-1][1].to_bytes(8)) if found else cursor,
+        "cursor": seal_cursor(key, found[-1][1].to_bytes(8) + own) if found else cursor,
         "has_more": len(found) == BLOCKS_PER_CALL_MAX,
         "now_ms": call.now_ms,
         "expired_up_to_ms": call.node.retention.expired_up_to_ms(name),
@@ -158,6 +160,8 @@ async def import_history_add(
     if blocks:
         await trio.to_thread.run_sync(log.append, [Block(name, content) for content in blocks])
         await node.kinds.imports.publish()
+        if node.pool:
+            await node.standbys.flush()
     if paced:
         await _wait_for_index(call)
     return {"count": len(blocks)}
@@ -234,7 +238,7 @@ async def import_links(
         found = await trio.to_thread.run_sync(_erased_links, call.node.store, call.agent, name)
         return {"links": [], "erased": found, "cursor": ""}
     author = call.agent.hex()
-    key = await call.shared.cursors.key(call.node, "import-links", call.agent, name)
+    key = await call.shared.cursors.own_key(call.node, "import-links", call.agent, name)
     after = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
     named = await paced_map(call.node.store.delta, parse_ids(versions))
     column = "row" if versions else "subject"

@@ -92,6 +92,8 @@ class Executor:
         is_expected = operation.name == "signing_commit"
         if not primary.has_lease(term, now_us()) or (primary.is_handing_over and not is_expected):
             raise NotPrimary
+        if not self._pool.membership.has_responsive_majority(now_us()):
+            raise NotPrimary
         with primary.running_call():
             try:
                 if request.idempotency_key:

@@ -29,7 +29,13 @@ CALL_S_MAX: Final = 3_600
 LATE_RESULT_S: Final = 1
 """How long a call still waits for a primary that has been replaced."""
 _STATELESS: Final = ("capabilities", "destination", "project", "task_token")
-_READS_AT_PRIMARY: Final = ("aggregate_budget", "claim_list", "signing_prepare")
+_READS_AT_PRIMARY: Final = (
+    "aggregate_budget",
+    "claim_list",
+    "import_history",
+    "import_links",
+    "signing_prepare",
+)
 
 
 def _is_local(operation: Operation, caller: Caller) -> bool:

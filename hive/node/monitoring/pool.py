@@ -23,7 +23,8 @@ def status(node: Node) -> View:
         }
         for member in sorted(membership.members, key=lambda member: member.name)
     ]
-    primary = readiness.names(node for node in membership.members if node.peer == membership.leader)
+    leaders = (member for member in membership.members if member.peer == membership.leader)
+    primary = readiness.names(leaders)
     is_ready = readiness.obstacle(pool) is None
     return {"pool": {"name": pool.name, "primary": primary, "is_ready": is_ready, "nodes": nodes}}
 

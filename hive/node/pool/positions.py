@@ -79,10 +79,10 @@ class FeedPositions:
             live = filter(self._channel.link_to, self._membership.live(now_us()))
             peers = {_tag(peer): peer for peer in live}
             if tag := next((tag for tag in known if tag in peers), None):
-                row = await self._skip_seen(row, peers[tag], known[tag].position)
+                row = await self._last_seen_row(row, peers[tag], known[tag].position)
         return Resumed(row, own.remote_us, has_moved)
 
-    async def _skip_seen(self, row: int, peer: PeerId, position: RowPosition) -> int:
+    async def _last_seen_row(self, row: int, peer: PeerId, position: RowPosition) -> int:
         with suppress(TransportError), turns.waiting():  # without an answer, events are repeated
             for attempt in range(LOCATE_COUNT_MAX):
                 batch = self._store.rows_after(Row(row), min(32 << attempt, BATCH_COUNT))

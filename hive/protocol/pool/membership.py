@@ -106,6 +106,10 @@ class Membership:
         """False after two missed heartbeats. A write sent then would likely end in doubt."""
         return peer in self.heard and now_us - self.heard[peer].at_us < 5 * HEARTBEAT_US // 2
 
+    def has_responsive_majority(self, now_us: int) -> bool:
+        responsive = (peer for peer in self.heard if self.is_responsive(peer, now_us))
+        return self.is_quorum([self.own, *responsive])
+
     def fits(self, peer: PeerId) -> bool:
         heard = self.heard.get(peer)
         return bool(heard and heard.hello and heard.hello.traits == self.traits)
