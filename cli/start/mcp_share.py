@@ -61,9 +61,9 @@ def share(
     from hive.federation.project_invites import ProjectInvite
 
     from ..mcp.projects import current_repository
+    from .reachability import ensure_running
     from .sharing.accepting import accept
     from .sharing.inviting import invite
-    from .sharing.reachability import ensure_running
     from .sharing.steps import Sharing
 
     if undo and (partner is not None or namespace):
@@ -108,7 +108,7 @@ def off(session: Session, undo: bool) -> None:
     from hive.node import clocks
 
     from ..mcp.projects import current_repository, switch_project
-    from .sharing.reachability import ensure_running
+    from .reachability import ensure_running
 
     repository = current_repository()
     ensure_running(session)

@@ -18,7 +18,7 @@ from hive.transport.addresses import format_address
 from ..common.flags import warn_ignored
 from ..common.new_node import free_port, is_loopback, start_node
 from ..common.session import Session
-from .sharing.reachability import ensure_running, network_changes, restart_with
+from .reachability import ensure_running, network_changes, restart_with
 
 _FOR_NEW_NODES = (
     "--name",

@@ -7,8 +7,8 @@ import pytest
 import trio
 from trio.testing import MockClock
 
+from cli.start.reachability import require_route_to
 from cli.start.sharing.contact import reconnect
-from cli.start.sharing.reachability import require_route_to
 from cli.start.sharing.steps import Sharing
 from hive.errors import ConfigError, TransportError
 from hive.federation.project_invites import ProjectInvite

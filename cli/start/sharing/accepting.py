@@ -15,8 +15,8 @@ from hive.node.home import Home
 from ...common.flags import warn_ignored
 from ..join import _enrol, _NewNode
 from ..moving import MoveOptions, move_home
+from ..reachability import ensure_running, listen_address
 from .contact import reconnect
-from .reachability import ensure_running, listen_address
 from .steps import REVOCATION_COST, Sharing, Status, people
 
 

@@ -12,7 +12,7 @@ from hive.node.hosts.repositories import segment_of
 
 from ...common.flags import warn_ignored
 from ...common.new_node import is_loopback
-from .reachability import listen_address, network_changes, require_route_to, restart_with
+from ..reachability import listen_address, network_changes, require_route_to, restart_with
 from .steps import REVOCATION_COST, Sharing, Status, people, server_lines, servers_to_preview
 
 

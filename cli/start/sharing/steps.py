@@ -14,7 +14,7 @@ from hive.wire.clock import iso_time
 
 from ...common.builds import is_unknown_to_node
 from ...common.session import Session
-from .reachability import restart_with
+from ..reachability import restart_with
 
 STAYS_PRIVATE: Final = "Not shared: your personal memories, conversations and other projects."
 REVOCATION_COST: Final = (

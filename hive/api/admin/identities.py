@@ -10,7 +10,7 @@ from typing import Any, cast
 import trio
 
 from hive.api.admin.agents import admit_own, capabilities_of, own_agent, publish_key
-from hive.api.credentials.standbys import mark_own_record
+from hive.api.promotion import mark_own_record
 from hive.custody.location import PKCS11, VAULT, is_device
 from hive.custody.signer import Signer
 from hive.errors import ConfigError, NotPermitted, StateError

@@ -18,7 +18,6 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Pattern, Range
-from hive.api.credentials import standbys
 from hive.api.governance import require_listed_key
 from hive.api.hosts.invites import (
     is_one_persons_laptop,
@@ -27,6 +26,7 @@ from hive.api.hosts.invites import (
     warn_of_personal_memories,
 )
 from hive.api.hosts.projects import announce
+from hive.api.promotion import promote
 from hive.custody.device import DeviceSigner, check_label
 from hive.custody.keyfile import DeviceKey, Material
 from hive.custody.location import is_device
@@ -268,7 +268,7 @@ async def issuer_standby(
     if bool(key) == bool(invite):
         raise ConfigError("a standby needs one source of its key", hint="give `key` or `invite`")
     if invite:
-        changed = await standbys.promote(call, invite)
+        changed = await promote(call, invite)
         return {"node": call.node.own.name, "issues": True, "changed_settings": changed}
     node, octets = call.node, _decoded(key, "the key")
     material: Material = octets

@@ -12,10 +12,10 @@ from hive.node.home import Home, first_settings
 from hive.node.network.reachability import bind_failure, isolation
 from hive.transport.addresses import format_address, parse_address, parse_seed
 
-from ...common.detached import stop_node
-from ...common.new_node import free_port, is_loopback
-from ...common.session import Session
-from ...mcp.connection import STOP_S, LocalNode
+from ..common.detached import stop_node
+from ..common.new_node import free_port, is_loopback
+from ..common.session import Session
+from ..mcp.connection import STOP_S, LocalNode
 
 
 def listen_address(session: Session, given: str | None, peers: Sequence[str] = ()) -> str:
