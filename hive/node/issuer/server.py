@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final
+from typing import Final, Protocol
 
 import trio
 
@@ -16,6 +16,7 @@ from hive.node.issuer.messages import (
     HAND_OVER,
     PAGES_WANTED,
     EnrolmentLetter,
+    EnrolmentReply,
     PagesTaken,
     PageUpload,
     RenewalLetter,
@@ -26,7 +27,6 @@ from hive.node.issuer.messages import (
 from hive.node.issuer.service import IssuerService
 from hive.node.issuer.standby_keys import StandbyKeys
 from hive.node.reporting.logs import Log
-from hive.node.standbys.kinds.invites import Invites
 from hive.node.trust import signing
 from hive.node.trust.seals import sized
 from hive.protocol.limits.bounded import BoundedMap
@@ -49,6 +49,14 @@ PEER_WAIT_S: Final = 3
 """How long a reusable invite waits at an issuer that has met no peer since it started."""
 
 
+class SharedInvites(Protocol):
+    """Keeps an invite from being used at two standbys."""
+
+    async def refusal_for(self, untrusted_request: bytes) -> EnrolmentReply | None: ...
+
+    async def deliver(self) -> None: ...
+
+
 class IssuerServer:
     """Serves the issuer service on streams. `admit` submits trust records to the peer."""
 
@@ -62,7 +70,7 @@ class IssuerServer:
         heads: HeadCollector | None = None,
         facades: Facades | None = None,
         standby_keys: StandbyKeys | None = None,
-        shared_invites: Invites | None = None,
+        shared_invites: SharedInvites | None = None,
     ) -> None:
         self._shared_invites = shared_invites
         self._standby_keys = standby_keys

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import cached_property
-from typing import Final
+from typing import Final, Protocol
 
 import trio
 
@@ -18,7 +18,6 @@ from hive.custody.file import FileKeyring, StoredKey
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.service import IssuerService
-from hive.node.standbys.service import Standbys
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
@@ -37,6 +36,13 @@ RULES_META: Final = "workload-rules"
 Rules = tuple[Rule, ...]
 
 
+class _Standbys(Protocol):
+    @property
+    def is_member(self) -> bool: ...
+
+    async def settled(self) -> None: ...
+
+
 class RuleStore:
     """Stores the rules. Only a node with the issuer's key changes them; the others adopt them."""
 
@@ -46,7 +52,7 @@ class RuleStore:
         self._store, self._keyring, self._signers, self._issuer = store, keyring, signers, issuer
         self._changing = trio.Lock()
         self.on_change: Callable[[], None] = lambda: None
-        self.standbys: Standbys | None = None
+        self.standbys: _Standbys | None = None
 
     def has_standbys(self) -> bool:
         return self.standbys is not None and self.standbys.is_member
