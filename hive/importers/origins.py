@@ -25,7 +25,8 @@ def by_namespace(
         values: dict[str, set[Item | Fact]] = defaultdict(set)
         for origin, exported in document.origins.items():
             values[_checked_namespace(client, document, origin, agent)].update(exported)
-        if others := {*document.items, *document.links}.difference(*values.values()):
+        everything: set[Item | Fact] = {*document.items, *document.links}
+        if others := everything.difference(*values.values()):
             values[default] |= others
         for number, (namespace, wanted) in enumerate(values.items()):
             part = _part(document, wanted, has_others=namespace == default)

@@ -9,9 +9,9 @@ from typing import TYPE_CHECKING
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError
 from hive.importers.files import fingerprint_of, read_bytes
-from hive.importers.history import History
 from hive.importers.marks import Marks, Outcome
 from hive.importers.model import real_path
+from hive.importers.rows.history import History
 from hive.importers.target import Target
 
 if TYPE_CHECKING:

@@ -2,7 +2,7 @@
 
 Two histories merge by their union, in any order. A block has digests and ids, and no text or file
 name. It says what was imported; the store says which of that has been erased since. So an old copy
-of the history cannot undo an erasure. `hive.importers.history` defines the content of the blocks.
+of the history cannot undo an erasure. `hive.importers.rows.history` defines their content.
 
 The file has one block a line. Any process may append to it, under a short lock.
 """

@@ -23,7 +23,7 @@ from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights
 from hive.node.presentation.views import body_of, log_of
 from hive.node.runtime.followers.backlog import Need
-from hive.protocol.ports import StoreReader
+from hive.protocol.ports import Row, StoreReader
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     CONTENT_BYTES_MAX,
@@ -117,6 +117,7 @@ async def import_history(
 ) -> HistoryPage:
     """Read a namespace's import history."""
     name = _readable(call, namespace)
+    call.disclose(name)
     if not cursor:
         await call.node.standbys.settled()
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
@@ -183,6 +184,7 @@ async def import_states(
 ) -> ImportStates:
     """Report which imported entries are erased, lost or re-issued."""
     name = _readable(call, namespace)
+    call.disclose(name)
     node = call.node
     ids = parse_ids(versions)
     names = [name]
@@ -294,5 +296,5 @@ def _is_from_batch(call: Call, held: Held) -> bool:
     """The last delta of a call is signed alone if the others fill their batches."""
     if held.delta.proof.count:
         return True
-    previous = call.node.store.rows_after(max(0, held.row - 2), 1)
+    previous = call.node.store.rows_after(Row(max(0, held.row - 2)), 1)
     return any(other.delta.proof.count == BATCH_COUNT_MAX for other in previous)

@@ -14,10 +14,10 @@ from typing import Any, Final, NamedTuple, cast
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import NotFound
 from hive.graph.model import Fact
-from hive.importers.history import History, Kind, Source, chunks
 from hive.importers.marks import Marks
 from hive.importers.model import Caller, Item
 from hive.importers.planning import Plan, Stored, key_of, undated_key_of
+from hive.importers.rows.history import History, Kind, Source, chunks
 from hive.importers.rows.identities import link_row, possible_contents, stored_row
 from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
 from hive.importers.stored import StoredVersions

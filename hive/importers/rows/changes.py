@@ -9,11 +9,11 @@ from pathlib import Path
 
 from hive.errors import ConfigError
 from hive.graph.model import Fact
-from hive.importers.history import History, Kind, Source
 from hive.importers.marks import Marks, link_mark
 from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.planning import Plan, Stored
 from hive.importers.rows.adoption import Adoption
+from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
     digest_of,
     key_columns,
@@ -145,8 +145,8 @@ class Changes:
             self.adoption.finish_batches(change.source)
         texts = [change for change in self.all if not change.source.kind.has_links]
         links = [change for change in self.all if change.source.kind.has_links]
-        unchecked = list(filter(self._may_lack_texts, texts))
-        self._plan_texts(texts, unchecked, compare)
+        incomplete = list(filter(self._may_lack_texts, texts))
+        self._plan_texts(texts, incomplete, compare)
         behind = [
             change
             for change in texts
@@ -163,11 +163,11 @@ class Changes:
         self._release_shared(links)
 
     def _plan_texts(
-        self, changes: Sequence[Change], unchecked: Sequence[Change], compare: Compare
+        self, changes: Sequence[Change], incomplete: Sequence[Change], compare: Compare
     ) -> None:
-        if unchecked:
-            stored, plans = compare([change.document for change in unchecked])
-            for change, plan in zip(unchecked, plans, strict=True):
+        if incomplete:
+            stored, plans = compare([change.document for change in incomplete])
+            for change, plan in zip(incomplete, plans, strict=True):
                 self.adoption.adopt_texts(change.source, change.rows, plan, stored)
         erased = self._erased(has_links=False) if changes else set()
         for change in changes:

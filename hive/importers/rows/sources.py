@@ -7,8 +7,8 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from hive.importers.hashed_paths import PathFinder
-from hive.importers.history import History, Kind, Source
 from hive.importers.model import Document, real_path
+from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Row, State
 from hive.importers.scope import Scope

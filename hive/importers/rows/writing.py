@@ -15,11 +15,11 @@ from typing import Any, Final, cast
 from hive.errors import NotFound, NotPermitted, Refused
 from hive.graph.model import Fact, format_time
 from hive.importers import links
-from hive.importers.history import History, chunks
 from hive.importers.model import Caller, Item, Report, batches
 from hive.importers.patience import OUTAGE_REASONS
 from hive.importers.rows.adoption import StoredLink
 from hive.importers.rows.changes import Change, Changes
+from hive.importers.rows.history import History, chunks
 from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
 from hive.memory.deltas.bodies import REMOVED
 
