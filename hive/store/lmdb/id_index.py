@@ -27,6 +27,7 @@ from hive.store.lmdb.schema import (
     SCHEMA_VERSION,
     SCHEMA_VERSION_BUFFERED,
     TABLE_NAMES,
+    BufferCache,
     Tables,
     Transaction,
     save_schema_version,
@@ -61,15 +62,6 @@ class _Buffer(NamedTuple):
     unmerged_count: int
     next_shard: int
     """The ids whose first byte is lower have been merged."""
-
-
-class BufferCache:
-    """The ids of one buffer in memory, in one hash table for each first byte."""
-
-    def __init__(self) -> None:
-        self.shards: list[dict[bytes, bytes]] = [{} for _ in range(_SHARD_COUNT)]
-        self.last_row = b""
-        """Every chunk up to this row is loaded."""
 
 
 def row_of(txn: Transaction, tables: Tables, id: bytes) -> bytes | None:
@@ -214,7 +206,7 @@ def _shard(txn: Transaction, tables: Tables, buffer: _Buffer, number: int) -> di
     if (cache := caches.get(buffer.first_row)) is None:
         for first_row in list(caches)[: 1 - _CACHED_COUNT_MAX]:
             caches.pop(first_row, None)
-        cache = caches.setdefault(buffer.first_row, BufferCache())
+        cache = caches.setdefault(buffer.first_row, BufferCache(_SHARD_COUNT))
     if (loaded_row := cache.last_row) < buffer.last_row:
         for _, chunk in _chunks(txn, tables, loaded_row or buffer.first_row, buffer.last_row):
             for id, row in _ENTRY.iter_unpack(_whole(chunk, _ENTRY)):

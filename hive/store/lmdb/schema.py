@@ -32,7 +32,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import field, fields
 from struct import Struct
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import lmdb
 
@@ -44,9 +44,6 @@ from hive.protocol.ports import Forget, KeptFork
 from hive.store.errors import DAMAGED_HINT
 from hive.wire.clock import Hlc
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, Inception
-
-if TYPE_CHECKING:
-    from hive.store.lmdb.id_index import BufferCache
 
 SCHEMA_VERSION: Final = 2
 SCHEMA_VERSION_BUFFERED: Final = 3
@@ -71,6 +68,15 @@ _CUT_OFF_PREFIX: Final = b"\0cut-off/"
 number_key: Final = _NUMBER.pack
 space_key: Final = _SPACE.pack
 position_key: Final = _POSITION.pack
+
+
+class BufferCache:
+    """A buffer of `id_index` in memory, in one hash table for each first byte."""
+
+    def __init__(self, shard_count: int) -> None:
+        self.shards: list[dict[bytes, bytes]] = [{} for _ in range(shard_count)]
+        self.last_row = b""
+        """Every chunk up to this row is loaded."""
 
 
 @dataclass(frozen=True, slots=True)
