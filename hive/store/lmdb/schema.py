@@ -102,7 +102,7 @@ class Tables:
     receipts: Any
     receipt_ids: Any
     groves: Any
-    id_caches: dict[bytes, BufferCache] = field(default_factory=dict, compare=False)
+    id_caches: dict[bytes, BufferCache] = field(default_factory=dict, compare=False, kw_only=True)
     """This file's id buffers in memory, by their first row."""
 
 
