@@ -16,7 +16,8 @@ from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.deferred import Deferred
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig
-from hive.search.segments import columns, segment
+from hive.search.ranking import scoring
+from hive.search.segments import columns, excerpts, segment
 from hive.search.segments.files import MappedFile
 from hive.search.storage import vectors
 from hive.search.storage.catalogue import Catalogue
@@ -32,6 +33,8 @@ SECRET = "xylophone quartz"
 @pytest.fixture(autouse=True)
 def small_segments(monkeypatch):
     monkeypatch.setattr(columns, "TAIL_ROWS_MAX", 8)
+    monkeypatch.setattr(excerpts, "COPIED_ROWS_MAX", 8)
+    monkeypatch.setattr(scoring, "POOLED_TERMS_MAX", 8)
 
 
 def without_segments():

@@ -141,6 +141,17 @@ def test_filtered_and_keyword_searches_stay_exact(large, options):
     assert large.query(Query("file name", ("n",), 10, **options))[1]
 
 
+def test_scoring_only_the_matches_of_a_search_by_words_changes_no_score(large):
+    queries = [
+        Query("file name", ("n", "m"), 10, is_keyword=True),
+        Query("Wie ist das mit der file und die nicht", ("n", "m"), 10),
+    ]
+    expected = list(map(large.query, queries))
+    assert all(found and is_exact for found, is_exact in expected)
+    with patch("hive.search.ranking.scoring.SPARSE_ROWS_MIN", 0):
+        assert list(map(large.query, queries)) == expected
+
+
 def test_a_first_page_reads_only_the_newest_segments(large):
     blocks = selection._needed_blocks(large._parts(["n"], NO_FILTER), 20, None)
     assert 20 <= sum(len(block.stamps) for block in blocks) <= 512 + 64

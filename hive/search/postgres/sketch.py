@@ -62,6 +62,8 @@ def author_label(author: bytes) -> int:
 class Sketch:
     """A `RowSketch`, mostly in row order. Thread-safe for one writer and many readers."""
 
+    knows_versions = False
+
     def __init__(self, dimensions: int) -> None:
         self.last_row = 0
         """Every searchable row up to this one has been added."""
@@ -203,8 +205,9 @@ class Sketch:
             found |= (since_ms <= created) & (created <= until_ms)
         return found
 
-    def without_vectors(self, count: int) -> Integers:
-        return np.flatnonzero(self.signs[0, :count] == 0)
+    def lacks_vector(self, slots: Integers) -> Mask:
+        found: Mask = self.signs[0].take(slots) == 0
+        return found
 
     def distances(
         self, vector: NDArray[np.int8], count: int, slots: Integers | None

@@ -246,8 +246,8 @@ class Retrieval:
         seeds = self._best_current(SEED_COUNT)
         asked = self._question.subjects
         names = [
-            [term for term in corpus.names(seed) if not term & 1 and term not in asked]
-            for seed in seeds
+            [term for term in own if not term & 1 and term not in asked]
+            for own in corpus.linking_names(seeds)
         ]
         self.followed = [term | odd for each in names for term in each for odd in (0, 1)]
         if not (rows := corpus.rows_with(self.followed[::2], count_min=2)):

@@ -26,7 +26,7 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.ranking.folding import fingerprint
 from hive.search.segments.columns import AnyColumns, SegmentedColumns
-from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.catalogue import SPARSE_DIVISOR, Integers, Mask
 from hive.search.storage.contents import Contents, Scalar, inner_products
 from hive.search.storage.layout import Layout
 from hive.search.storage.postings import Postings, run_bounds
@@ -61,6 +61,8 @@ POOLED_ROWS_MAX: Final = 16
 """With fewer rows in the average namespace, the vectors are copied together and scanned once."""
 GATHER_COST: Final = 4
 """Comparing one selected vector takes as long as scanning this many."""
+SPARSE_ROWS_MIN: Final = 32_768
+"""In a smaller corpus, a pass over all rows costs too little to avoid it."""
 TRAILER_TERMS: Final = 3
 VARIANTS_FOLLOW: Final = 0xFFFFFFFF
 """The term between the names of a row and its variants."""
@@ -229,6 +231,10 @@ class Corpus:
         names = terms[terms[-1] : -TRAILER_TERMS]
         return names[: names.index(VARIANTS_FOLLOW)] if VARIANTS_FOLLOW in names else names
 
+    def linking_names(self, positions: list[int]) -> list[list[int]]:
+        """The `names` of these rows. Those that are too common for the second hop may be absent."""
+        return list(map(self.names, positions))
+
     def fingerprints(self, positions: list[int]) -> list[int]:
         """The fingerprints of these rows."""
         if len(self.parts) == 1:
@@ -318,6 +324,7 @@ class Corpus:
         own = [
             0 if x or not n else w for w, x, n in zip(weights, is_spread, containing, strict=True)
         ]
+        reached = [positions]
         if any(own):
             np.add.at(scores, positions, _saturated(own, numbers, frequencies))
         if any(is_spread):
@@ -329,11 +336,9 @@ class Corpus:
                 numbers, positions, frequencies.astype(np.int64)
             )
             np.add.at(scores, positions, _saturated(weights, numbers, sums))
-        best = max(1, int(np.maximum.reduce(scores)))
-        scores <<= UNIT_BITS
-        scores //= best
+            reached.append(positions)
         has_all = matched >= max(1, term_count)
-        narrowed = scores.astype(np.int32)
+        narrowed = _relative_to_best(scores, reached)
         return WordScores(narrowed, matched, identifiers, query, masks, weights, has_all)
 
     def combine(self, words: WordScores, similarities: NDArray[np.int32]) -> Scores:
@@ -347,25 +352,34 @@ class Corpus:
     ) -> Scores:
         """The weighted sum of BM25 and similarity, with the bonus for having every term."""
         config = self._config
-        own = np.maximum(similarities, 0)
-        if self.has_context:
-            nearest = own.take(self._previous, mode="wrap")  # faster than checking the bounds
-            np.maximum(nearest, own.take(self._next, mode="wrap"), out=nearest)
-            np.maximum(nearest, own, out=nearest)
-            nearest -= own
-            nearest *= config.context_percent
-            nearest //= 100
-            own += nearest
         scale = SCORE_SCALE // (config.words_weight + config.vectors_weight)
-        own *= SIMILARITY_GAIN * config.vectors_weight
-        own += words.scores * config.words_weight
-        # Exact, because the product has fewer than 53 bits.
-        scores: Scores = np.multiply(own, scale / UNIT, out=own, casting="unsafe")
+        # Both products are exact, because they have fewer than 53 bits.
+        if self._size > SPARSE_ROWS_MIN and not np.count_nonzero(similarities):
+            scores: Scores = np.zeros(self._size, dtype=np.int32)
+            matches = (words.scores > 0).nonzero()[0]
+            scores[matches] = words.scores[matches] * config.words_weight * (scale / UNIT)
+        else:
+            own = self._with_neighbours(similarities)
+            own *= SIMILARITY_GAIN * config.vectors_weight
+            own += words.scores * config.words_weight
+            scores = np.multiply(own, scale / UNIT, out=own, casting="unsafe")
         scores[words.has_all.nonzero()] += self.bonus(config.all_terms_percent)
         if self.has_context and with_length:
             scores -= self._brevity
             np.maximum(scores, 0, out=scores)
         return scores
+
+    def _with_neighbours(self, similarities: NDArray[np.int32]) -> NDArray[np.int32]:
+        own: NDArray[np.int32] = np.maximum(similarities, 0)
+        if self.has_context:
+            nearest = own.take(self._previous, mode="wrap")  # faster than checking the bounds
+            np.maximum(nearest, own.take(self._next, mode="wrap"), out=nearest)
+            np.maximum(nearest, own, out=nearest)
+            nearest -= own
+            nearest *= self._config.context_percent
+            nearest //= 100
+            own += nearest
+        return own
 
     def bonus(self, percent: int) -> int:
         """This share of what the best BM25 adds to a score."""
@@ -514,6 +528,19 @@ def nth_highest(values: Scores, count: int) -> int:
     parted = values.copy()
     parted.partition(-count)
     return parted.item(-count)
+
+
+def _relative_to_best(scores: Integers, reached: list[Integers]) -> NDArray[np.int32]:
+    """Scales the highest score to `UNIT`. Only the `reached` positions have any."""
+    is_sparse = len(scores) > SPARSE_ROWS_MIN + SPARSE_DIVISOR * sum(map(len, reached))
+    positions = np.concatenate(reached) if is_sparse else slice(None)
+    own = scores[positions]
+    best = int(np.maximum.reduce(own, initial=1))
+    own <<= UNIT_BITS
+    own //= best
+    relative = np.zeros(len(scores), dtype=np.int32)
+    relative[positions] = own
+    return relative
 
 
 def _saturated(

@@ -19,7 +19,6 @@ from typing import Final, NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.segments.catalogue import SegmentedCatalogue
 from hive.search.segments.segment import Segment, SourceRows, renumbered
@@ -329,15 +328,6 @@ def split(slots: Integers, offsets: Sequence[int]) -> Iterator[tuple[int, Intege
     for number, (start, stop) in enumerate(pairwise(bounds)):
         if start < stop:
             yield number, slots[start:stop] - offsets[number]
-
-
-def excerpt(
-    columns: AnyColumns, slots: Integers, filter: RecallFilter, *, with_sources: bool
-) -> Columns:
-    """A copy of some ascending slots that have passed the filter, with what ranking needs."""
-    times = columns.times(filter, slots)
-    catalogue = columns.catalogue.excerpt(slots, times, with_sources=with_sources)
-    return Columns.around(columns.rows.take(slots), columns.arrays_at(slots), catalogue)
 
 
 def fields_bytes_of(row: Attributes) -> int:

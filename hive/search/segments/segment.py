@@ -51,6 +51,7 @@ class Segment(Contents):
         self._arrays = arrays
         self._checking = threading.Lock()
         self._unchecked = mapped
+        self._without_vectors: Integers | None = None
         self.file = mapped.file if mapped else None
         self.damage = ""
         self.changed_vectors: list[int] = []
@@ -119,6 +120,12 @@ class Segment(Contents):
     def set_vector(self, slot: int, vector: NDArray[np.int8]) -> None:
         super().set_vector(slot, vector)
         self.changed_vectors.append(slot)
+        self._without_vectors = None
+
+    def without_vectors(self) -> Integers:
+        if self._without_vectors is None:
+            self._without_vectors = super().without_vectors()
+        return self._without_vectors
 
     def verify(self) -> bool:
         """Whether the file is intact. Only the first call reads it, and may set `damage`."""

@@ -19,7 +19,8 @@ from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import Query
 from hive.search.ranking.question import Question
 from hive.search.ranking.scoring import Part, inverted_indexes
-from hive.search.segments.columns import AnyColumns, SegmentedColumns, excerpt, split
+from hive.search.segments.columns import AnyColumns, SegmentedColumns, split
+from hive.search.segments.excerpts import excerpt
 from hive.search.segments.segment import renumbered
 from hive.search.shortlist.estimate import Estimate, of_orgs
 from hive.search.shortlist.ranking import rank_shortlist
@@ -54,6 +55,8 @@ class _JoinedColumn:
 class ScopeSketch:
     """The `RowSketch` of some namespaces under one filter. It is valid until the index changes."""
 
+    knows_versions = True
+
     def __init__(
         self,
         namespaces: Sequence[tuple[str, AnyColumns]],
@@ -71,6 +74,8 @@ class ScopeSketch:
         self._indexes = inverted_indexes(self.parts, self.offsets)
         self._compared: tuple[bytes, NDArray[np.uint16]] | None = None
         """The last vector and its distances, because flood protection repeats a query."""
+        self._postings: dict[int, Posting] = {}
+        """Those of the last query, for the same reason."""
         columns = [part.columns for part in self.parts]
         self.org_numbers: dict[bytes, int] = {}
         self.orgs = np.concatenate([_owners(own, self.org_numbers) for own in columns])
@@ -89,6 +94,8 @@ class ScopeSketch:
         if query.filter.orgs:
             is_wanted = np.array([org in query.filter.orgs for org in self.org_numbers])
             allowed &= of_orgs(self.orgs, is_wanted)
+        else:
+            self._postings = {}
         estimate = Estimate(self, allowed, query, question, self._config)
         estimate.compare()
         rows = estimate.best(estimate.depth).rows
@@ -113,13 +120,15 @@ class ScopeSketch:
         return np.asarray(row_ids, dtype=np.int64)
 
     def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
-        wanted = np.array(terms, dtype=np.uint32)
-        found = joined_postings(
-            (offset + first, hits)
-            for index, offset in self._indexes
-            for first, hits in index.lookups(wanted)
-        )
-        return [found.get(number, NO_POSTING) for number in range(len(terms))]
+        if missing := sorted(set(terms).difference(self._postings)):
+            wanted = np.array(missing, dtype=np.uint32)
+            found = joined_postings(
+                (offset + first, hits)
+                for index, offset in self._indexes
+                for first, hits in index.lookups(wanted)
+            )
+            self._postings.update((x, found.get(n, NO_POSTING)) for n, x in enumerate(missing))
+        return [self._postings[term] for term in terms]
 
     def total_length(self, allowed: Mask) -> int:
         return self._length_of_all - int(self.lengths.take(np.flatnonzero(~allowed)).sum())
@@ -177,13 +186,17 @@ class ScopeSketch:
                 own[bounded] |= (begun[bounded] <= until_ms) & (ended[bounded] > since_ms)
         return found
 
-    def without_vectors(self, count: int) -> Integers:
-        return self._without_vectors
+    def lacks_vector(self, slots: Integers) -> Mask:
+        return self._lacks_vector.take(slots)
 
     @cached_property
-    def _without_vectors(self) -> Integers:
-        signs = [block.signs for x in self.parts if _is_segmented(x) for block in x.columns.blocks]
-        return np.flatnonzero(np.concatenate([own[0] == 0 for own in signs + self._small_signs]))
+    def _lacks_vector(self) -> Mask:
+        found = np.zeros(len(self._visible), dtype=np.bool_)
+        offset = 0
+        for block in (block for part in self.parts for block in part.columns.blocks):
+            found[offset:][block.without_vectors()] = True
+            offset += block.count
+        return found
 
     @cached_property
     def _small_signs(self) -> list[Signs]:

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from math import pi
-from typing import Final, NamedTuple
+from typing import Any, Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.ranking import RankingConfig, inverse_document_frequency
+from hive.memory.queries.ranking import RankingConfig
 from hive.search.backend import Query
 from hive.search.ranking.imputation import SIMILARITY_PERCENT
 from hive.search.ranking.question import Question
@@ -27,25 +27,16 @@ from hive.search.ranking.retrieval import (
     rarity_vector,
 )
 from hive.search.ranking.scoring import (
-    B_PERCENT,
-    COMMON_COUNT_MIN,
-    COMMON_PERCENT,
     FULL_LENGTH,
-    K1,
     LENGTH_PERCENT,
-    OCCURRENCE,
+    MASK_BITS,
     SIMILARITY_GAIN,
     UNIT,
-    Statistics,
-    most_frequent,
     term_weights,
 )
+from hive.search.shortlist.matches import Scores, WordMatches, is_among, summed
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
-from hive.search.storage.postings import Posting, run_bounds
-from hive.search.storage.signs import SCAN_ROWS
-
-Scores = NDArray[np.float32]
 
 POOL_RATIO: Final = 16
 """Rows that get the second estimate, for each row that is fetched."""
@@ -58,6 +49,8 @@ CLOSE_SHARE: Final = 0.8
 """Of the rows with this share of the best BM25, the newest are fetched."""
 FOLDED_DUPLICATES_COUNT: Final = 4
 """Duplicates fetched of a statement at first, if the query folds them."""
+STEP_COUNT: Final = 4_096
+"""The first estimate has 16 bits. So many steps are the best BM25 plus a similarity of 1."""
 SAMPLE_STEP: Final = 61
 COMPARED_ORGS_MAX: Final = 8
 
@@ -89,31 +82,27 @@ class Estimate:
         self._allowed = allowed
         self._size = len(allowed)
         self._gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
+        self._steps = STEP_COUNT / (1 + self._gain)
         self._vector: NDArray[np.int8] | None = None
         """The vector for the second estimate, if the first is not exact already."""
-        self._lift = 1 + 2 * self._gain
-        """Makes every estimate positive: a similarity can be as low as -pi / 2."""
-        self._postings = self._term_postings()
         self._slots_by_term: dict[int, Integers] = {}
         self._few = np.flatnonzero(allowed) if 8 * np.count_nonzero(allowed) < self._size else None
         """The allowed slots, if there are so few that passes over all slots would be wasteful."""
         has_context = config.context_percent > 0 and sketch.has_neighbours(allowed)
         self._spreads = has_context and not query.is_keyword
-        self._base, self.statistics = self._score_words()
-        """BM25 and bonuses."""
-        has_all = self._containing(len(self._postings))
-        if query.is_keyword:
-            self._allowed = np.zeros(self._size, dtype=np.bool_)
-            self._allowed[has_all] = allowed[has_all]
-            self._base *= self._allowed
-            self._few = np.flatnonzero(self._allowed)
-        self._close = self._scale_words()
-        if question.has_vector:
-            bare = sketch.without_vectors(self._size)
-            self._base[bare] *= 1 + self._gain * SIMILARITY_PERCENT / 100
-        self._add_bonuses(has_all)
-        self._scores = self._base
-        """The first estimate. It is positive for allowed slots after a comparison."""
+        context_percent = config.context_percent * self._spreads
+        matches = WordMatches(
+            sketch, allowed, self._total_length(), question.words, context_percent
+        )
+        self.statistics = matches.statistics
+        self._witnesses: list[int] = []
+        """Slots without which the final ranking would give other bonuses."""
+        self._score_words(matches)
+        self._dated = sketch.dated(question.periods, self._size) if question.periods else None
+        asks_only_when = question.asks_only_when and not question.words.identifier_count
+        self._date_bonus = (4 if asks_only_when else 1) * DATE_PERCENT / 100
+        self._scores = np.zeros(0, dtype=np.uint16)
+        """The first estimate, after a comparison. It is positive for allowed slots."""
         self.vector = question.vector if question.has_vector else None
         """See `weighted_vector`."""
         if question.has_vector and has_context:
@@ -125,33 +114,21 @@ class Estimate:
         """Adds the similarity to `vector`, as estimated from the sign bits."""
         self._vector = self.vector
         if self.vector is None:
-            self._finish(self._base.copy())
+            self._finish(np.ones(self._size, dtype=np.uint16))
             return
-        distances = self._sketch.distances(self.vector, self._size, self._few)
         # The share of differing bits is the angle, whose cosine is about pi / 2 minus itself.
-        slope = np.float32(-self._gain * pi / len(self.vector))
-        intercept = np.float32(self._gain * pi / 2 + self._lift)
-        if self._few is not None:
-            self._scores = np.zeros(self._size, dtype=np.float32)
-            self._scores[self._few] = distances * slope + intercept + self._base[self._few]
-            return
-        self._scores = np.empty(self._size, dtype=np.float32)
-        for start in range(0, self._size, SCAN_ROWS):
-            span = slice(start, start + SCAN_ROWS)
-            scores = np.multiply(distances[span], slope, out=self._scores[span])
-            scores += intercept
-            scores += self._base[span]
-            if not self._allowed[span].all():
-                scores *= self._allowed[span]
+        bit_count = len(self.vector)
+        distances = self._sketch.distances(self.vector, self._size, self._few)
+        scores = np.subtract(bit_count + 1, distances, dtype=np.uint16)
+        scores *= max(1, round(self._steps * self._gain * pi / bit_count))
+        self._finish(scores if self._few is None else self._placed(self._few, scores))
 
     def compare_exactly(self, row_ids: Integers, products: Scores) -> None:
         """Adds known inner products instead, and allows only their rows. Both are in row order."""
-        self.keep_only(row_ids)
-        slots, scores = self._sketch.slots_of(row_ids), self._base.copy()
-        slots = slots[slots < self._size]
+        self._allowed &= mask_of(self._sketch, row_ids, self._size)
+        slots = np.flatnonzero(self._allowed)
         known = products[row_ids.searchsorted(self._sketch.rows_at(slots))]
-        scores[slots] += np.maximum(known, 0) * np.float32(self._gain / UNIT)
-        self._finish(scores)
+        self._finish(self._placed(slots, 1 + known.clip(0) * (self._steps * self._gain / UNIT)))
 
     def keep_only(self, row_ids: Sequence[int] | Integers) -> None:
         """Allows no other rows."""
@@ -203,23 +180,36 @@ class Estimate:
             truncated += more
         if self.question.crosses_languages:
             groups.append(self._by_similarity(depth // 2))
-        slots = np.unique(np.concatenate([*groups, self._by_words()]))
+        witnesses = np.array(self._witnesses, dtype=np.int64)
+        slots = np.unique(np.concatenate([*groups, self._by_words(), witnesses]))
         groups += [each for each in truncated if each[0] in slots]
         return Choice(rows_at(slots).tolist(), [rows_at(group).tolist() for group in groups])
 
-    def is_common(self, names: list[int], org: bytes) -> list[bool]:
-        """Whether each name is in too many rows of the organisation to link any."""
-        number, orgs = self._sketch.org_numbers[org], self._sketch.orgs
-
-        def has_too_many(slots: Integers) -> bool:
-            is_own = self._allowed.take(slots) & (orgs.take(slots) == number)
-            return int(np.count_nonzero(is_own)) > NAME_MENTIONS_MAX
-
+    def rare_names(self, names: list[list[int]], orgs: list[bytes]) -> list[list[int]]:
+        """For each row and its organisation: those of its names that the second hop can follow."""
+        names = [[name for name in own if not name & 1] for own in names]
+        self._slots_with([name for own in names for name in own])
         return [
-            len(slots) > NAME_MENTIONS_MAX
-            and (has_too_many(slots[: 2 * NAME_MENTIONS_MAX]) or has_too_many(slots))
-            for slots in self._slots_with(names)
+            [name for name in own if self._is_rare(self._slots_by_term[name], org)]
+            for own, org in zip(names, orgs, strict=True)
         ]
+
+    def _is_rare(self, slots: Integers, org: bytes) -> bool:
+        """Only the organisation's own mentions can make a name too common."""
+        sketch = self._sketch
+        if len(slots) <= NAME_ROWS_MAX:
+            return len(slots) > 1
+        sample = slots[: 2 * NAME_MENTIONS_MAX]
+        if len(sample) < len(slots) and not self._is_rare(sample, org):
+            return False
+        own = slots[
+            self._allowed.take(slots) & (sketch.orgs.take(slots) == sketch.org_numbers[org])
+        ]
+        if len(own) > NAME_MENTIONS_MAX:
+            return False
+        if not sketch.knows_versions:  # some of the statements may have been replaced
+            return True
+        return len(set(sketch.fingerprints.take(own).tolist())) <= NAME_ROWS_MAX
 
     def linked(self, terms: list[int]) -> list[int]:
         """The rows with one of the terms that the second hop and the lists of duplicates need.
@@ -255,91 +245,73 @@ class Estimate:
             known.update((term, slots) for term, (slots, _) in zip(missing, found, strict=True))
         return [known[term] for term in terms]
 
-    def _term_postings(self) -> list[Posting]:
-        """The postings of each term of the question, joined with those of its variants."""
-        words = self.question.words
-        variants, count = words.variants(), len(words.terms)
-        found = self._sketch.postings([*words.terms, *(term for _, term in variants)], self._size)
-        for (number, _), more in zip(variants, found[count:], strict=True):
-            if len(more[0]):
-                slots, counts = found[number]
-                found[number] = most_frequent(np.append(slots, more[0]), np.append(counts, more[1]))
-        return found[:count]
-
     def _by_similarity(self, count: int) -> Integers:
         """The best rows by vector alone, because one in another language shares no words."""
-        similarities = self._scores - self._base
+        similarities = self._scores.astype(np.float32)
+        similarities[self._matched] -= self._base * self._steps
         pool = _top(similarities, count * POOL_RATIO)
         pool = pool[self._allowed[pool]]
         if self._vector is None or not len(pool):
             return pool[_top(similarities[pool], count)]
         return pool[_top(self._sketch.products(pool, self._vector), count)]
 
-    def _score_words(self) -> tuple[Scores, Statistics]:
-        allowed = self._allowed
-        lengths = self._sketch.lengths
-        count = int(np.count_nonzero(allowed))
+    def _total_length(self) -> int:
         if self._few is None:
-            total_length = max(1, self._sketch.total_length(allowed))
-        else:
-            total_length = max(1, int(lengths.take(self._few).sum()))
-        k1, b = K1 / OCCURRENCE, B_PERCENT / 100
-        common_min = max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
-        scores, frequencies = np.zeros(self._size, dtype=np.float32), []
-        for number, (slots, occurrences) in enumerate(self._postings):
-            if count < self._size and not (is_allowed := allowed.take(slots)).all():
-                slots, occurrences = slots[is_allowed], occurrences[is_allowed]
-            frequencies.append(len(slots))
-            ratios = lengths.take(slots).astype(np.float32, copy=False)
-            ratios *= k1 * b * count / total_length
-            ratios += k1 * (1 - b)
-            np.divide(occurrences, ratios, out=ratios)
-            if self._spreads and len(slots) <= common_min:
-                slots, ratios = self._spread(slots, ratios)
-            ratios /= ratios + 1
-            rarity = inverse_document_frequency(count, frequencies[-1])
-            ratios *= self.question.words.weight(number, rarity)
-            np.add.at(scores, slots, ratios)
-        return scores, Statistics(count, total_length, frequencies)
+            return max(1, self._sketch.total_length(self._allowed))
+        return max(1, int(self._sketch.lengths.take(self._few).sum()))
 
-    def _spread(self, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
-        """Gives adjacent slots of one source the shares of a term that `Corpus` gives them.
-
-        A slot can occur twice in the result, but only once with more than zero.
-        """
-        earlier = self._sketch.previous(slots)
-        later = self._sketch.next(slots, self._size)
-        is_turn = earlier != later
-        turns, own = slots[is_turn], ratios[is_turn]
-        if not len(turns):
-            return slots, ratios
-        earlier = earlier[is_turn]
-        later = later[is_turn]
-        targets = [turns]
-        amounts = [own]
-        for share, nearer, further in (
-            (1, turns, later),
-            (2 / 3, turns, earlier),
-            (1 / 2, later, self._sketch.next(later, self._size)),
-            (1 / 2, earlier, self._sketch.previous(earlier)),
+    def _score_words(self, matches: WordMatches) -> None:
+        """Sets `_base`: BM25 and the bonuses for words, of the ascending slots in `_matched`."""
+        words = self.question.words
+        has_all = matches.with_terms(range(len(words.terms)))
+        subjects = has_all[:0] if self.query.is_keyword else self._with_subject_bonus(matches)
+        slots, base = summed([*matches.scored, (subjects, np.zeros(len(subjects), np.float32))])
+        if self.query.is_keyword:
+            self._allowed = np.zeros(self._size, dtype=np.bool_)
+            self._allowed[has_all] = True
+            self._few = has_all
+            base *= self._allowed.take(slots)
+        best = float(base.max(initial=0)) or 1
+        close = np.flatnonzero(base >= CLOSE_SHARE * best)
+        self._close = slots[close], base[close]
+        base *= bool(self.config.words_weight) / best
+        if self.question.has_vector:
+            base[self._sketch.lacks_vector(slots)] *= 1 + self._gain * SIMILARITY_PERCENT / 100
+        tier = 1 + self._gain
+        for rewarded, bonus in (
+            (has_all, self.config.all_terms_percent / 100 + tier * words.is_literal),
+            (matches.with_terms(range(words.identifier_count)), tier * 3 / 4),
+            (subjects, SUBJECT_PERCENT / 100),
         ):
-            is_linked = nearer != further
-            targets.append(further[is_linked])
-            amounts.append(own[is_linked] * (share * self.config.context_percent / 100))
-        reached = np.concatenate(targets)
-        order = reached.argsort(kind="stable")  # it merges five nearly ascending runs
-        starts = run_bounds(reached := reached.take(order))[:-1]
-        reached, sums = reached[starts], np.add.reduceat(np.concatenate(amounts)[order], starts)
-        sums *= self._allowed.take(reached)
-        ratios[is_turn] = 0
-        return np.append(slots, reached), np.append(ratios, sums)
+            base[slots.searchsorted(rewarded)] += bonus
+        self._matched = slots
+        self._base = base
 
-    def _scale_words(self) -> tuple[Integers, Scores]:
-        """Scales BM25 to the best match. Returns the close matches with their BM25."""
-        best = float(self._base.max(initial=0))
-        close = np.flatnonzero(self._base >= CLOSE_SHARE * best) if best else np.zeros(0, np.int64)
-        found = close, self._base[close]
-        self._base *= bool(self.config.words_weight) / (best or 1)
+    def _with_subject_bonus(self, matches: WordMatches) -> Integers:
+        """The rows about a subject of the question, and those with more of its terms than these."""
+        question = self.question
+        names = [term | 1 for term, span in question.subjects.items() if question.marks_name(*span)]
+        subjects = np.concatenate([np.zeros(0, dtype=np.int64), *self._rows_with(names)])
+        theirs = []
+        others = []
+        for number, slots in enumerate(matches.by_term if len(subjects) else ()):
+            having = subjects[is_among(subjects, slots)]
+            if len(having) and number < MASK_BITS:
+                theirs.append(number)
+                self._witnesses.append(having.item(-1))
+            else:
+                others.append(slots)
+        equal = matches.with_terms(theirs)
+        return np.concatenate([subjects, *(equal[is_among(equal, slots)] for slots in others)])
+
+    def _base_at(self, slots: Integers) -> Scores:
+        """BM25 and all bonuses."""
+        found = np.zeros(len(slots), dtype=np.float32)
+        if len(self._matched):
+            places = self._matched[:-1].searchsorted(slots)
+            found += self._base.take(places) * (self._matched.take(places) == slots)
+        if self._dated is not None:
+            found[self._dated.take(slots)] += self._date_bonus
         return found
 
     def _by_words(self) -> Integers:
@@ -350,29 +322,18 @@ class Estimate:
         newest = _top(self._sketch.created.take(slots), NEWEST_COUNT)
         return np.concatenate((slots[_top(scores, BY_WORDS_COUNT)], slots[newest]))
 
-    def _containing(self, term_count: int) -> Integers:
-        """The slots that have each of the first terms."""
-        lists = sorted((slots for slots, _ in self._postings[:term_count]), key=len)
-        found = lists[0] if lists else np.zeros(0, dtype=np.int64)
-        for slots in lists[1:]:
-            found = found[slots.take(slots.searchsorted(found), mode="clip") == found]
+    def _placed(self, slots: Integers, values: NDArray[np.number]) -> NDArray[np.uint16]:
+        found = np.zeros(self._size, dtype=np.uint16)
+        found[slots] = values
         return found
 
-    def _add_bonuses(self, has_all: Integers) -> None:
-        base, question, tier = self._base, self.question, 1 + self._gain
-        base[has_all] += self.config.all_terms_percent / 100 + tier * question.words.is_literal
-        base[self._containing(question.words.identifier_count)] += tier / 2
-        if self.query.is_keyword:
-            return
-        if subjects := self._rows_with([term | 1 for term in question.subjects]):
-            base[np.concatenate(subjects)] += SUBJECT_PERCENT / 100
-        if question.periods:
-            factor = 4 if question.asks_only_when and not question.words.identifier_count else 1
-            base[self._sketch.dated(question.periods, self._size)] += factor * DATE_PERCENT / 100
-
-    def _finish(self, scores: Scores) -> None:
-        scores += self._lift
-        scores *= self._allowed
+    def _finish(self, scores: NDArray[np.uint16]) -> None:
+        """Adds words and dates to the similarities, which are positive."""
+        scores[self._matched] += (self._base * self._steps).astype(np.uint16)
+        if self._dated is not None:
+            scores += self._dated * np.uint16(self._date_bonus * self._steps)
+        if not self._allowed.all():
+            scores *= self._allowed
         self._scores = scores
 
     def _ranked(
@@ -400,10 +361,11 @@ class Estimate:
 
     def _sorted(self, slots: Integers) -> Integers:
         """The slots in descending order of the second estimate."""
-        scores, vector = self._scores[slots], self._vector
-        if vector is not None and len(slots):
-            products = self._sketch.products(slots, vector)
-            scores = self._base[slots] + products * (self._gain / UNIT)
+        if self._vector is not None and len(slots):
+            scores = self._base_at(slots)
+            scores += self._sketch.products(slots, self._vector) * (self._gain / UNIT)
+        else:
+            scores = (self._scores[slots] / self._steps).astype(np.float32)
         if self._spreads:  # short turns of a conversation lose a little
             missing = np.maximum(FULL_LENGTH - self._sketch.lengths.take(slots), 0)
             missing *= self._sketch.previous(slots) != self._sketch.next(slots, self._size)
@@ -426,17 +388,19 @@ def of_orgs(orgs: NDArray[np.integer], is_wanted: Mask) -> Mask:
     return np.isin(orgs, numbers.astype(orgs.dtype), kind="sort")
 
 
-def _top(values: Scores | Integers, count: int) -> Integers:
+def _top(values: NDArray[Any], count: int) -> Integers:
     """The ascending indexes of the `count` highest values, with arbitrary ties."""
     if len(values) <= count:
         return np.arange(len(values))
-    sample, rank = values[::SAMPLE_STEP], 2 * count // SAMPLE_STEP + 8
+    wide = np.promote_types(values.dtype, np.uint32)  # numpy partitions 16 bits slowly
+    sample = values[::SAMPLE_STEP].astype(wide)
+    rank = 2 * count // SAMPLE_STEP + 8
     if len(sample) > 4 * rank:  # a threshold from a sample is far cheaper than a full partition
-        threshold = np.partition(sample, -rank)[-rank]
+        threshold = np.partition(sample, -rank).item(-rank)
         above = np.flatnonzero(values > threshold)
         if len(above) >= count:
-            return np.sort(above[np.argpartition(values[above], -count)[-count:]])
+            return np.sort(above[np.argpartition(values[above].astype(wide), -count)[-count:]])
         tied = np.flatnonzero(values == threshold)[: count - len(above)]
         if len(above) + len(tied) == count:
             return np.sort(np.concatenate((above, tied)))
-    return np.sort(np.argpartition(values, -count)[-count:])
+    return np.sort(np.argpartition(values.astype(wide), -count)[-count:])

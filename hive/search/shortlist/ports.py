@@ -22,6 +22,8 @@ class RowSketch(Protocol):
     """A few bytes of every row, by slot. A query sees only the first `count` slots."""
 
     org_numbers: dict[bytes, int]
+    knows_versions: bool
+    """If false, the backend may still reject a row that the query allows."""
 
     @property
     def orgs(self) -> NDArray[np.integer]: ...
@@ -57,7 +59,7 @@ class RowSketch(Protocol):
     def dated(self, periods: Sequence[Period], count: int) -> Mask:
         """The slots that belong to any of the periods."""
 
-    def without_vectors(self, count: int) -> Integers: ...
+    def lacks_vector(self, slots: Integers) -> Mask: ...
 
     def distances(
         self, vector: NDArray[np.int8], count: int, slots: Integers | None

@@ -20,10 +20,9 @@ class _Shortlisted(Corpus):
         super().__init__(parts, estimate.config)
         self._estimate = estimate
 
-    def names(self, position: int) -> list[int]:
-        names = super().names(position)
-        flags = self._estimate.is_common(names, self.org_ids[self.orgs[position]])
-        return [name for name, is_common in zip(names, flags, strict=True) if not is_common]
+    def linking_names(self, positions: list[int]) -> list[list[int]]:
+        orgs = [self.org_ids[self.orgs[position]] for position in positions]
+        return self._estimate.rare_names(super().linking_names(positions), orgs)
 
 
 def rank_shortlist(

@@ -44,7 +44,7 @@ INSERT_COUNT_MAX: Final = 32
 """For up to so many rows, finding the place of each is faster than going through all rows."""
 SORTED_PER_INSERT: Final = 16
 """In a batch, finding the place of one row takes as long as sorting this many."""
-SPARSE_DIVISOR: Final = 12
+SPARSE_DIVISOR: Final = 4
 """If at most one row in so many is wanted, picking those is faster than a pass over all rows."""
 ID_PREFIX_BYTES: Final = 7
 

@@ -14,7 +14,7 @@ from hive.search.storage.postings import Postings
 from hive.search.storage.signs import Signs, signs_of
 
 DELTA_ID_BYTES = 32
-SCAN_ROWS = 16_384
+SCAN_ROWS = 2_048
 """Vectors gathered at a time when only some slots are compared."""
 FORGOTTEN_TERM = 0
 
@@ -133,6 +133,10 @@ class Contents:
         if self._signs is not None and slot < self._signs.shape[1]:
             self._signs[:, slot] = signs_of(vector[None])[:, 0]
 
+    def without_vectors(self) -> Integers:
+        """The slots whose vector is zero, judged by its first sign bits."""
+        return np.flatnonzero(self.signs[0] == 0)
+
     def vector(self, slot: int) -> NDArray[np.int8]:
         vector: NDArray[np.int8] = self._vectors[slot]
         return vector
@@ -209,7 +213,7 @@ class Contents:
         found, slots = np.zeros(self.count, dtype=np.int32), np.flatnonzero(wanted)
         for start in range(0, len(slots), SCAN_ROWS):
             some = slots[start : start + SCAN_ROWS]
-            found[some] = inner_products(self._vectors[some], vector)
+            found[some] = inner_products(self.vectors_at(some), vector)
         return found
 
 

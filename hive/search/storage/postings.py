@@ -128,11 +128,12 @@ class SealedPostings(NamedTuple):
         return cls(built.terms, starts, slots, built.frequencies)
 
     def lookup(self, wanted: NDArray[np.uint32]) -> Iterator[Piece]:
-        starts = self.starts.take(self.terms.searchsorted(wanted)).tolist()
-        stops = self.starts.take(self.terms.searchsorted(wanted, "right")).tolist()
-        for number, (start, stop) in enumerate(zip(starts, stops, strict=True)):
-            if start < stop:
-                yield number, self.slots[start:stop], self.frequencies[start:stop]
+        places = self.terms.searchsorted(wanted)
+        starts = self.starts.data
+        for number in (self.terms.take(places, mode="clip") == wanted).nonzero()[0].tolist():
+            at = places.item(number)
+            span = slice(starts[at], starts[at + 1])
+            yield number, self.slots[span], self.frequencies[span]
 
 
 def joined_postings(

@@ -1,0 +1,139 @@
+"""The rows that have a question's words, with their BM25. It costs what the postings hold."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+import numpy as np
+from numpy.typing import NDArray
+
+from hive.memory.queries.ranking import inverse_document_frequency
+from hive.search.ranking.scoring import (
+    B_PERCENT,
+    COMMON_COUNT_MIN,
+    COMMON_PERCENT,
+    K1,
+    OCCURRENCE,
+    Statistics,
+    most_frequent,
+)
+from hive.search.shortlist.ports import RowSketch
+from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.postings import Posting
+from hive.search.text.analysis import QueryTerms
+
+Scores = NDArray[np.float32]
+
+_NO_SLOTS = np.zeros(0, dtype=np.int64)
+
+
+class WordMatches:
+    def __init__(
+        self,
+        sketch: RowSketch,
+        allowed: Mask,
+        total_length: int,
+        words: QueryTerms,
+        context_percent: int,
+    ) -> None:
+        self._sketch = sketch
+        self._allowed = allowed
+        self._words = words
+        self._context_percent = context_percent
+        postings = self._term_postings()
+        self.by_term = [slots for slots, _ in postings]
+        """The allowed slots with each term, ascending."""
+        frequencies = list(map(len, self.by_term))
+        self.statistics = Statistics(int(np.count_nonzero(allowed)), total_length, frequencies)
+        self.scored = [self._scored(number, *posting) for number, posting in enumerate(postings)]
+        """The slots that each term reaches, and what it adds to their BM25."""
+
+    def with_terms(self, numbers: Iterable[int]) -> Integers:
+        """The slots that have all of these terms; none if no term is given."""
+        lists = sorted((self.by_term[number] for number in numbers), key=len)
+        found = lists[0] if lists else _NO_SLOTS
+        for slots in lists[1:]:
+            found = found[is_among(found, slots)]
+        return found
+
+    def _term_postings(self) -> list[Posting]:
+        """The allowed postings of each term, joined with those of its variants."""
+        variants = self._words.variants()
+        terms = [*self._words.terms, *(term for _, term in variants)]
+        found = list(map(self._visible, self._sketch.postings(terms, len(self._allowed))))
+        count = len(self._words.terms)
+        pieces = [[posting] for posting in found[:count]]
+        for (number, _), posting in zip(variants, found[count:], strict=True):
+            if len(posting[0]):
+                pieces[number].append(posting)
+        return list(map(_joined, pieces))
+
+    def _visible(self, posting: Posting) -> Posting:
+        slots, occurrences = posting
+        if not len(slots) or (is_allowed := self._allowed.take(slots)).all():
+            return posting
+        return slots[is_allowed], occurrences[is_allowed]
+
+    def _scored(
+        self, number: int, slots: Integers, occurrences: NDArray[np.uint8]
+    ) -> tuple[Integers, Scores]:
+        count = self.statistics.count
+        weight = self._words.weight(number, inverse_document_frequency(count, len(slots)))
+        k1 = K1 / OCCURRENCE
+        b = B_PERCENT / 100
+        ratios = self._sketch.lengths.take(slots).astype(np.float32, copy=False)
+        ratios *= k1 * b * count / self.statistics.total_length
+        ratios += k1 * (1 - b)
+        np.divide(occurrences, ratios, out=ratios)
+        is_rare = len(slots) <= max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
+        if self._context_percent and is_rare:
+            slots, ratios = self._spread(slots, ratios)
+        ratios /= ratios + 1
+        ratios *= max(1, weight)
+        return slots, ratios
+
+    def _spread(self, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
+        """Gives adjacent slots of one source the shares of a term that `Corpus` gives them."""
+        size = len(self._allowed)
+        earlier = self._sketch.previous(slots)
+        later = self._sketch.next(slots, size)
+        parts = [(slots, ratios)]
+        for share, nearer, further in (
+            (1, slots, later),
+            (2 / 3, slots, earlier),
+            (1 / 2, later, self._sketch.next(later, size)),
+            (1 / 2, earlier, self._sketch.previous(earlier)),
+        ):
+            is_linked = (nearer != further) & self._allowed.take(further)
+            amounts = ratios[is_linked] * np.float32(share * self._context_percent / 100)
+            parts.append((further[is_linked], amounts))
+        return summed(parts)
+
+
+def summed(parts: Sequence[tuple[Integers, Scores]]) -> tuple[Integers, Scores]:
+    """The distinct slots in ascending order, each with the sum of its amounts."""
+    # Slot and amount share one integer, because `sort` is much faster than `argsort`.
+    packed = np.concatenate([_NO_SLOTS, *(x << 32 | y.view(np.uint32) for x, y in parts)])
+    packed.sort()
+    amounts = packed.astype(np.uint32).view(np.float32)
+    packed >>= 32
+    is_first = np.ones(len(packed), dtype=np.bool_)
+    np.not_equal(packed[1:], packed[:-1], out=is_first[1:])
+    sums = amounts[is_first]
+    repeats = np.flatnonzero(~is_first)
+    np.add.at(sums, repeats - np.arange(1, len(repeats) + 1), amounts.take(repeats))
+    return packed[is_first], sums
+
+
+def is_among(slots: Integers, ascending: Integers) -> Mask:
+    if not len(ascending):
+        return np.zeros(len(slots), dtype=np.bool_)
+    found: Mask = ascending.take(ascending.searchsorted(slots), mode="clip") == slots
+    return found
+
+
+def _joined(postings: list[Posting]) -> Posting:
+    if len(postings) == 1:
+        return postings[0]
+    slots, occurrences = zip(*postings, strict=True)
+    return most_frequent(np.concatenate(slots), np.concatenate(occurrences))
