@@ -8,9 +8,9 @@ from typing import NamedTuple
 import numpy as np
 
 from hive.search.ranking.scoring import Part
-from hive.search.segments.segment import Segment
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import Contents
+from hive.search.storage.segments.segment import Segment
 
 
 class _Block(NamedTuple):

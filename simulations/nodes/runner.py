@@ -10,8 +10,10 @@ import traceback
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
 from typing import Final
+from unittest.mock import patch
 
 from hive.errors import HiveError
+from hive.search.storage.segments import columns
 
 from ..peers.invariants.guarantees import Violation
 from .features import FAULTS
@@ -43,12 +45,16 @@ ORDERER_RETRY_S: Final = 8
 """The longest pause before a node asks an orderer again. Until then, expiries erase no history."""
 SETTINGS: Final = 'quota_namespace_mib_max = 1\nrefuse_credentials = ["*"]\n'
 """Of every node."""
+SHORT_TAIL_ROWS: Final = 4
+"""With an odd seed, the search index puts even a script's few memories into segments."""
 FEATURE_OF_FAULT: Final = {"offline": "partition", "restore-backup": "backup"}
 
 
 def run_script(seed: int, script: Iterable[Step], *, is_unattended: bool = False) -> Report:
     runner, setup = (UnattendedRunner, None) if is_unattended else (Runner, _set_up)
-    return run_checked(seed, lambda session: runner(session).run(script), setup)
+    tail_rows = SHORT_TAIL_ROWS if seed % 2 else columns.TAIL_ROWS_MAX
+    with patch.object(columns, "TAIL_ROWS_MAX", tail_rows):
+        return run_checked(seed, lambda session: runner(session).run(script), setup)
 
 
 def run_checked(

@@ -17,11 +17,12 @@ from hive.search.deferred import Deferred
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig
 from hive.search.ranking import scoring
-from hive.search.segments import columns, excerpts, segment
-from hive.search.segments.files import MappedFile
 from hive.search.storage import vectors
 from hive.search.storage.catalogue import Catalogue
 from hive.search.storage.hnsw import VectorsConfig
+from hive.search.storage.segments import columns, excerpts, segment
+from hive.search.storage.segments.files import MappedFile
+from hive.search.storage.signs import Probe, planes_of, set_in_planes, signs_of
 from hive.search.text.analysis import terms
 from hive.wire.randomness import Stream
 
@@ -162,6 +163,18 @@ def test_an_update_of_a_cut_off_original_applies_to_its_copy_after_a_restart(tmp
     assert SearchIndex(tmp_path, EMBEDDER).select(["n"], NO_FILTER, 1) == [id_of(30)]
 
 
+@pytest.mark.parametrize("dimensions", [2, 32, 256, 384, 1_536])
+def test_planes_and_sign_words_give_the_same_counts(dimensions):
+    content = hashlib.shake_128(b"vectors").digest(21 * dimensions)
+    rows = np.frombuffer(content, np.int8).reshape(21, -1)
+    probe = Probe(rows[0])
+    blocks = [planes_of(rows[:13]), planes_of(rows[[0, *range(14, 21)]])]
+    set_in_planes(blocks[1], 0, rows[13])
+    first, second = probe.in_planes(blocks)
+    assert [*first[:13], *second] == probe.in_signs(signs_of(rows)).tolist()
+    assert first[0] == probe.bit_count
+
+
 def test_a_batch_is_inserted_into_the_reading_order_where_a_sort_puts_it():
     chance = Chance(1)
     grown = Catalogue()
@@ -201,7 +214,7 @@ def test_a_purge_removes_a_row_from_every_segment(tmp_path, row, restarts):
     rows = entries(1, 84)
     rows[row - 1] = entry(row, SECRET, key="asthma", fields=fields)
     traces = [array.tobytes() for array in (*terms(SECRET), EMBEDDER.embed([SECRET]))]
-    traces += [b"asthma", b"Ilse", np.packbits(EMBEDDER.embed([SECRET]) > 0)[:8].tobytes()]
+    traces += [b"asthma", b"Ilse"]
     index = SearchIndex(tmp_path, EMBEDDER)
     index.feed(rows)
     index.snapshot()
@@ -213,6 +226,8 @@ def test_a_purge_removes_a_row_from_every_segment(tmp_path, row, restarts):
     index.purge()
     assert not any(trace in b"".join(files(tmp_path).values()) for trace in traces)
     assert index.counts(["n"], NO_FILTER) == {"n": 83}
+    planes = [np.unpackbits(x.planes, 1, x.count) for x in index._vectors.columns("n").segments]
+    assert np.flatnonzero(~np.hstack(planes).any(axis=0)).tolist() == [row - 1]
 
 
 def damage_segment_of(folder, row, damage):

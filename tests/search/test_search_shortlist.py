@@ -15,9 +15,9 @@ from hive.search.index import SearchIndex, SearchIndexConfig
 from hive.search.ranking.page import build_page
 from hive.search.ranking.question import read_question
 from hive.search.ranking.scoring import Corpus
-from hive.search.segments import columns
 from hive.search.storage.dictionary import Dictionary
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
+from hive.search.storage.segments import columns
 from hive.testbed.docstrings import docstrings
 from hive.wire.randomness import Stream
 

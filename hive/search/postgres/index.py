@@ -58,7 +58,7 @@ from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_t
 from hive.search.ranking.question import Matcher, Question, read_question, strong_matcher
 from hive.search.ranking.retrieval import rank_all
 from hive.search.ranking.scoring import Corpus
-from hive.search.shortlist.estimate import Estimate, mask_of
+from hive.search.shortlist.estimate import Allowed, Estimate, mask_of
 from hive.search.shortlist.ranking import rank_shortlist
 from hive.search.storage.catalogue import (
     FOREVER,
@@ -259,7 +259,9 @@ class PostgresIndex:
     def _approximate(
         self, shortlist: Shortlist, sketch: Sketch, allowed: Mask, query: Query, question: Question
     ) -> list[Candidate]:
-        estimate = Estimate(sketch, allowed, query, question, self._config.ranking)
+        estimate = Estimate(
+            sketch, Allowed.of(sketch, allowed), query, question, self._config.ranking
+        )
         if estimate.vector is not None and query.is_exact:
             estimate.compare_exactly(*shortlist.products(estimate.vector))
         else:

@@ -25,7 +25,7 @@ from hive.search.storage.postings import (
     SealedPostings,
     joined_postings,
 )
-from hive.search.storage.signs import hamming_distances, sign_words, signs_of
+from hive.search.storage.signs import Probe, sign_words, signs_of
 from hive.search.text.dates import Period
 
 SEGMENT_TERMS: Final = 1 << 20
@@ -62,7 +62,7 @@ def author_label(author: bytes) -> int:
 class Sketch:
     """A `RowSketch`, mostly in row order. Thread-safe for one writer and many readers."""
 
-    knows_versions = False
+    is_complete = False
 
     def __init__(self, dimensions: int) -> None:
         self.last_row = 0
@@ -168,7 +168,7 @@ class Sketch:
                 found[slots] = False
         return found
 
-    def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
+    def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""
         wanted = np.array(terms, dtype=np.uint32)
         with self._lock:
@@ -176,7 +176,7 @@ class Sketch:
             lookups = [(first, list(sealed.lookup(wanted))) for first, sealed in self._sealed]
             lookups.append((self._sealed_count, list(self._recent.lookup(wanted))))
         found = [NO_POSTING] * len(terms)
-        for number, (slots, frequencies) in joined_postings(lookups).items():
+        for number, (slots, frequencies) in joined_postings(lookups, rows_min).items():
             end = slots.searchsorted(count)
             found[number] = slots[:end], frequencies[:end]
         return found
@@ -209,11 +209,9 @@ class Sketch:
         found: Mask = self.signs[0].take(slots) == 0
         return found
 
-    def distances(
-        self, vector: NDArray[np.int8], count: int, slots: Integers | None
-    ) -> NDArray[np.uint16]:
+    def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
         signs = self.signs[:, :count] if slots is None else self.signs.take(slots, axis=1)
-        return hamming_distances(signs, signs_of(vector[None]))
+        return probe.in_signs(signs)
 
     def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
         """The product of the rows' signs with the whole vector."""

@@ -25,11 +25,11 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_document_frequency
 from hive.search.ranking.folding import fingerprint
-from hive.search.segments.columns import AnyColumns, SegmentedColumns
 from hive.search.storage.catalogue import SPARSE_DIVISOR, Integers, Mask
 from hive.search.storage.contents import Contents, Scalar, inner_products
 from hive.search.storage.layout import Layout
 from hive.search.storage.postings import Postings, run_bounds
+from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns
 from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
 from hive.search.text.languages import WITH_VARIANTS
 from hive.search.text.names import name_terms
@@ -85,6 +85,12 @@ def row_terms(text: str, labels: str, subject: str = "") -> NDArray[np.uint32]:
         variants.insert(0, VARIANTS_FOLLOW)
     others = [*name_terms(text), *variants, mark & 0xFFFFFFFF, mark >> 32, len(words)]
     return np.concatenate((words, np.array(others, dtype=np.uint32)))
+
+
+def names_in(terms: list[int]) -> list[int]:
+    """The name terms among a row's terms."""
+    names = terms[terms[-1] : -TRAILER_TERMS]
+    return names[: names.index(VARIANTS_FOLLOW)] if VARIANTS_FOLLOW in names else names
 
 
 @dataclass(frozen=True, slots=True)
@@ -227,9 +233,7 @@ class Corpus:
     def names(self, position: int) -> list[int]:
         """The name terms of a row."""
         part, slot = self.locate(position)
-        terms = part.columns.terms_of(slot)
-        names = terms[terms[-1] : -TRAILER_TERMS]
-        return names[: names.index(VARIANTS_FOLLOW)] if VARIANTS_FOLLOW in names else names
+        return names_in(part.columns.terms_of(slot))
 
     def linking_names(self, positions: list[int]) -> list[list[int]]:
         """The `names` of these rows. Those that are too common for the second hop may be absent."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
-from itertools import accumulate
+from itertools import accumulate, chain
 from typing import Any, Final
 
 import numpy as np
@@ -18,19 +18,22 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import Query
 from hive.search.ranking.question import Question
-from hive.search.ranking.scoring import Part, inverted_indexes
-from hive.search.segments.columns import AnyColumns, SegmentedColumns, split
-from hive.search.segments.excerpts import excerpt
-from hive.search.segments.segment import renumbered
-from hive.search.shortlist.estimate import Estimate, of_orgs
+from hive.search.ranking.retrieval import SEED_COUNT
+from hive.search.ranking.scoring import Part, inverted_indexes, names_in
+from hive.search.shortlist.estimate import Allowed, Estimate, of_orgs
 from hive.search.shortlist.ranking import rank_shortlist
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import inner_products
 from hive.search.storage.layout import Layout, layout_key
 from hive.search.storage.postings import NO_POSTING, Posting, joined_postings
-from hive.search.storage.signs import Signs, hamming_distances, signs_of
+from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns, split
+from hive.search.storage.segments.excerpts import excerpt
+from hive.search.storage.segments.segment import Segment, renumbered
+from hive.search.storage.signs import Probe, Signs, signs_of
 from hive.search.text.dates import Period
 
+SCAN_SEGMENTS: Final = 12
+"""Segments whose planes are added at a time, so that the sums stay in the CPU's cache."""
 GRAPH_COUNT: Final = 512
 """The nearest rows that an HNSW graph proposes."""
 
@@ -55,7 +58,7 @@ class _JoinedColumn:
 class ScopeSketch:
     """The `RowSketch` of some namespaces under one filter. It is valid until the index changes."""
 
-    knows_versions = True
+    is_complete = True
 
     def __init__(
         self,
@@ -72,10 +75,11 @@ class ScopeSketch:
         self._propose = propose
         self._visible = np.concatenate([part.visible for part in self.parts])
         self._indexes = inverted_indexes(self.parts, self.offsets)
-        self._compared: tuple[bytes, NDArray[np.uint16]] | None = None
-        """The last vector and its distances, because flood protection repeats a query."""
-        self._postings: dict[int, Posting] = {}
-        """Those of the last query, for the same reason."""
+        self._compared: tuple[bytes, NDArray[np.uint8]] | None = None
+        """The last vector and its counts, because flood protection repeats a query."""
+        self._postings: dict[int, dict[int, Posting]] = {}
+        """Those of the last query by `rows_min`, for the same reason."""
+        self._narrowed: tuple[tuple[bytes, ...], Allowed] | None = None
         columns = [part.columns for part in self.parts]
         self.org_numbers: dict[bytes, int] = {}
         self.orgs = np.concatenate([_owners(own, self.org_numbers) for own in columns])
@@ -90,20 +94,44 @@ class ScopeSketch:
 
     def candidates(self, query: Query, question: Question, similarity_min: int) -> list[Candidate]:
         """The query's filter is that of the sketch, perhaps with `orgs` added."""
-        allowed = self._visible.copy()
-        if query.filter.orgs:
-            is_wanted = np.array([org in query.filter.orgs for org in self.org_numbers])
-            allowed &= of_orgs(self.orgs, is_wanted)
-        else:
+        if not query.is_narrowed:
             self._postings = {}
-        estimate = Estimate(self, allowed, query, question, self._config)
+        estimate = Estimate(self, self._allowed(query.filter.orgs), query, question, self._config)
         estimate.compare()
-        rows = estimate.best(estimate.depth).rows
+        rows, groups = estimate.best(estimate.depth)
         # Ended memories are ranked apart, so they must not take the places of current ones.
         if self._has_ended(np.array(rows, dtype=np.int64), question.at_ms):
             estimate.pass_over(self._validity[1] <= question.at_ms)
             rows += estimate.best(estimate.depth).rows
+        rows += self._likely_links(estimate, groups)
         return rank_shortlist(estimate, rows, _Excerpts(self), similarity_min)
+
+    def _allowed(self, orgs: tuple[bytes, ...]) -> Allowed:
+        if not orgs:
+            return self._all_allowed
+        if self._narrowed is None or self._narrowed[0] != orgs:
+            is_wanted = np.array([org in orgs for org in self.org_numbers])
+            self._narrowed = orgs, Allowed.of(self, self._visible & of_orgs(self.orgs, is_wanted))
+        return self._narrowed[1]
+
+    @cached_property
+    def _all_allowed(self) -> Allowed:
+        return Allowed.of(self, self._visible)
+
+    def _likely_links(self, estimate: Estimate, groups: list[list[int]]) -> list[int]:
+        """The rows that the final ranking will probably ask for, so that it runs only once."""
+        seeds = np.array(sorted(groups[0][:SEED_COUNT]), dtype=np.int64)
+        names = [
+            names_in(self.parts[number].columns.terms_of(slot))
+            for number, slots in split(seeds, self.offsets)
+            for slot in slots.tolist()
+        ]
+        org_ids = list(self.org_numbers)
+        orgs = [org_ids[number] for number in self.orgs.take(seeds).tolist()]
+        count = estimate.query.count if estimate.query.folds else 0
+        leading = [*groups[0][:count], *(x for group in groups[1:] for x in group[: count // 2])]
+        prints = self.fingerprints.take(np.array(leading, dtype=np.int64)).tolist()
+        return estimate.likely_links(names, orgs, prints)
 
     def _has_ended(self, slots: Integers, at_ms: int) -> bool:
         placed = ((self.parts[number], own) for number, own in split(slots, self.offsets))
@@ -119,16 +147,18 @@ class ScopeSketch:
     def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
         return np.asarray(row_ids, dtype=np.int64)
 
-    def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
-        if missing := sorted(set(terms).difference(self._postings)):
+    def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
+        known = self._postings.setdefault(rows_min, {})
+        if missing := sorted(set(terms).difference(known)):
             wanted = np.array(missing, dtype=np.uint32)
-            found = joined_postings(
+            lookups = (
                 (offset + first, hits)
                 for index, offset in self._indexes
                 for first, hits in index.lookups(wanted)
             )
-            self._postings.update((x, found.get(n, NO_POSTING)) for n, x in enumerate(missing))
-        return [self._postings[term] for term in terms]
+            found = joined_postings(lookups, rows_min)
+            known.update((term, found.get(at, NO_POSTING)) for at, term in enumerate(missing))
+        return [known[term] for term in terms]
 
     def total_length(self, allowed: Mask) -> int:
         return self._length_of_all - int(self.lengths.take(np.flatnonzero(~allowed)).sum())
@@ -204,29 +234,39 @@ class ScopeSketch:
         signs = [x.columns.blocks[0].signs for x in self.parts if not _is_segmented(x)]
         return [np.concatenate(signs, axis=1)] if signs else []
 
-    def distances(
-        self, vector: NDArray[np.int8], count: int, slots: Integers | None
-    ) -> NDArray[np.uint16]:
-        if self._compared is None or self._compared[0] != vector.tobytes():
-            wanted = signs_of(vector[None])
-            found = []
-            for part in filter(_is_segmented, self.parts):
-                found += self._distances_in(part, vector, wanted)
-            found += [hamming_distances(signs, wanted) for signs in self._small_signs]
-            self._compared = vector.tobytes(), np.concatenate(found)
+    def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
+        if self._compared is None or self._compared[0] != probe.vector.tobytes():
+            self._compared = probe.vector.tobytes(), self._compare(probe)
         return self._compared[1] if slots is None else self._compared[1].take(slots)
 
-    def _distances_in(
-        self, part: Part, vector: NDArray[np.int8], wanted: Signs
-    ) -> list[NDArray[np.uint16]]:
-        """With a graph, the rows that it does not propose count as unrelated."""
-        near = self._propose(part.namespace, vector, GRAPH_COUNT)
-        slots = np.flatnonzero(() if near is None else near & part.visible)
+    def _compare(self, probe: Probe) -> NDArray[np.uint8]:
+        large = [(x.columns, self._by_graph(x, probe)) for x in self.parts if _is_segmented(x)]
+        scanned = [block for columns, counts in large if counts is None for block in columns.blocks]
+        planes = [block.planes for block in scanned if isinstance(block, Segment)]
+        by_segment = chain.from_iterable(
+            probe.in_planes(planes[at : at + SCAN_SEGMENTS])
+            for at in range(0, len(planes), SCAN_SEGMENTS)
+        )
+        found = []
+        for columns, counts in large:
+            if counts is None:
+                *segments, tail = columns.blocks
+                found += [next(by_segment)[: segment.count] for segment in segments]
+                counts = probe.in_signs(tail.signs)
+            found.append(counts)
+        return np.concatenate([*found, *map(probe.in_signs, self._small_signs)])
+
+    def _by_graph(self, part: Part, probe: Probe) -> NDArray[np.uint8] | None:
+        """The rows that a graph does not propose count as unrelated. None if no graph can serve."""
+        if (near := self._propose(part.namespace, probe.vector, GRAPH_COUNT)) is None:
+            return None
+        slots = np.flatnonzero(near & part.visible)
         if not GRAPH_COUNT // 2 <= len(slots) <= 8 * GRAPH_COUNT:  # mostly replaced, or far behind
-            return [hamming_distances(block.signs, wanted) for block in part.columns.blocks]
-        found = np.full(part.columns.count, len(vector) // 2, dtype=np.uint16)
-        found[slots] = hamming_distances(signs_of(part.columns.vectors_at(slots)), wanted)
-        return [found]
+            return None
+        counts = probe.in_signs(signs_of(part.columns.vectors_at(slots)))
+        found = np.full(part.columns.count, probe.bit_count // 2, dtype=np.uint8)
+        found[slots] = counts
+        return found
 
     def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
         """As in `Corpus.blend`, a row gains from a more similar neighbour."""

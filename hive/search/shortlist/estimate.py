@@ -1,7 +1,7 @@
 """Estimates the score of every row in the sketch, and picks the rows that are worth fetching.
 
 The estimate follows `retrieval`, in units of the best BM25 score. BM25 and the bonuses are computed
-for every match. Similarity is estimated twice: for all rows from the Hamming distance between sign
+for every match. Similarity is estimated twice: for all rows from their sign
 bits, and for the best of them by `RowSketch.products`. Words also count for adjacent rows of one
 source. The second hop is left to the final ranking.
 """
@@ -9,7 +9,6 @@ source. The second hop is left to the final ranking.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from math import pi
 from typing import Any, Final, NamedTuple
 
 import numpy as np
@@ -37,6 +36,7 @@ from hive.search.ranking.scoring import (
 from hive.search.shortlist.matches import Scores, WordMatches, is_among, summed
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.signs import Probe
 
 POOL_RATIO: Final = 16
 """Rows that get the second estimate, for each row that is fetched."""
@@ -62,13 +62,32 @@ class Choice(NamedTuple):
     groups: list[list[int]]
 
 
+class Allowed(NamedTuple):
+    """The slots that a query may return, with what does not depend on the question."""
+
+    mask: Mask
+    """`keep_only`, `reject` and `compare_exactly` change it."""
+    row_count: int
+    few: Integers | None
+    """The slots, if there are so few that passes over all slots would be wasteful."""
+    total_length: int
+    has_neighbours: bool
+
+    @classmethod
+    def of(cls, sketch: RowSketch, mask: Mask) -> Allowed:
+        count = int(np.count_nonzero(mask))
+        few = np.flatnonzero(mask) if 8 * count < len(mask) else None
+        length = sketch.total_length(mask) if few is None else int(sketch.lengths.take(few).sum())
+        return cls(mask, count, few, max(1, length), sketch.has_neighbours(mask))
+
+
 class Estimate:
     """One question put to the `allowed` slots of a sketch."""
 
     def __init__(
         self,
         sketch: RowSketch,
-        allowed: Mask,
+        allowed: Allowed,
         query: Query,
         question: Question,
         config: RankingConfig,
@@ -76,23 +95,22 @@ class Estimate:
         self.query = query
         self.question = question
         self.config = config
-        self.depth = max(2 * query.count, config.candidates_count)
-        """The statements that a shortlist should have."""
+        self.depth = max(2 * query.count, config.candidates_count // (1 + sketch.is_complete))
+        """The statements that a shortlist should have. Exact similarities halve the margin."""
         self._sketch = sketch
-        self._allowed = allowed
-        self._size = len(allowed)
+        self._allowed = allowed.mask
+        self._size = len(allowed.mask)
         self._gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
         self._steps = STEP_COUNT / (1 + self._gain)
         self._vector: NDArray[np.int8] | None = None
         """The vector for the second estimate, if the first is not exact already."""
         self._slots_by_term: dict[int, Integers] = {}
-        self._few = np.flatnonzero(allowed) if 8 * np.count_nonzero(allowed) < self._size else None
-        """The allowed slots, if there are so few that passes over all slots would be wasteful."""
-        has_context = config.context_percent > 0 and sketch.has_neighbours(allowed)
+        self._few = allowed.few
+        has_context = config.context_percent > 0 and allowed.has_neighbours
         self._spreads = has_context and not query.is_keyword
         context_percent = config.context_percent * self._spreads
         matches = WordMatches(
-            sketch, allowed, self._total_length(), question.words, context_percent
+            sketch, allowed.mask, allowed.row_count, allowed.total_length, question, context_percent
         )
         self.statistics = matches.statistics
         self._witnesses: list[int] = []
@@ -114,21 +132,23 @@ class Estimate:
         """Adds the similarity to `vector`, as estimated from the sign bits."""
         self._vector = self.vector
         if self.vector is None:
-            self._finish(np.ones(self._size, dtype=np.uint16))
+            count = self._size if self._few is None else len(self._few)
+            self._finish(np.ones(count, dtype=np.uint16))
             return
-        # The share of differing bits is the angle, whose cosine is about pi / 2 minus itself.
-        bit_count = len(self.vector)
-        distances = self._sketch.distances(self.vector, self._size, self._few)
-        scores = np.subtract(bit_count + 1, distances, dtype=np.uint16)
-        scores *= max(1, round(self._steps * self._gain * pi / bit_count))
-        self._finish(scores if self._few is None else self._placed(self._few, scores))
+        probe = Probe(self.vector)
+        counts = self._sketch.equal_signs(probe, self._size, self._few)
+        cosine_per_bit = min(probe.cosine_per_bit, 2 / probe.bit_count)
+        scores = counts * np.uint16(round(self._steps * self._gain * cosine_per_bit))
+        scores += 1
+        self._finish(scores)
 
     def compare_exactly(self, row_ids: Integers, products: Scores) -> None:
         """Adds known inner products instead, and allows only their rows. Both are in row order."""
         self._allowed &= mask_of(self._sketch, row_ids, self._size)
         slots = np.flatnonzero(self._allowed)
+        self._few = slots
         known = products[row_ids.searchsorted(self._sketch.rows_at(slots))]
-        self._finish(self._placed(slots, 1 + known.clip(0) * (self._steps * self._gain / UNIT)))
+        self._finish((1 + known.clip(0) * (self._steps * self._gain / UNIT)).astype(np.uint16))
 
     def keep_only(self, row_ids: Sequence[int] | Integers) -> None:
         """Allows no other rows."""
@@ -194,6 +214,16 @@ class Estimate:
             for own, org in zip(names, orgs, strict=True)
         ]
 
+    def likely_links(
+        self, names: list[list[int]], orgs: list[bytes], fingerprints: list[int]
+    ) -> list[int]:
+        """`linked` for the names of the likely seeds and the likely candidates, in one lookup."""
+        self._slots_with([*(name for own in names for name in own if not name & 1), *fingerprints])
+        rare = [name for own in self.rare_names(names, orgs) for name in own]
+        # A row whose subject is a name also has that name, so it needs no lookup of its own.
+        self._slots_by_term.update((name | 1, self._slots_by_term[name]) for name in rare)
+        return self.linked([*rare, *fingerprints])
+
     def _is_rare(self, slots: Integers, org: bytes) -> bool:
         """Only the organisation's own mentions can make a name too common."""
         sketch = self._sketch
@@ -207,7 +237,7 @@ class Estimate:
         ]
         if len(own) > NAME_MENTIONS_MAX:
             return False
-        if not sketch.knows_versions:  # some of the statements may have been replaced
+        if not sketch.is_complete:  # some of the statements may have been replaced
             return True
         return len(set(sketch.fingerprints.take(own).tolist())) <= NAME_ROWS_MAX
 
@@ -235,13 +265,13 @@ class Estimate:
         return found
 
     def _rows_with(self, terms: list[int]) -> list[Integers]:
-        return [slots[self._allowed.take(slots)] for slots in self._slots_with(terms)]
+        return [slots[self._allowed.take(slots)] for slots in self._slots_with(terms) if len(slots)]
 
     def _slots_with(self, terms: list[int]) -> list[Integers]:
-        """The slots with each term, allowed or not."""
+        """The slots with each term, allowed or not. A term of one row links nothing."""
         known = self._slots_by_term
         if missing := [term for term in terms if term not in known]:
-            found = self._sketch.postings(missing, self._size)
+            found = self._sketch.postings(missing, self._size, rows_min=2)
             known.update((term, slots) for term, (slots, _) in zip(missing, found, strict=True))
         return [known[term] for term in terms]
 
@@ -254,11 +284,6 @@ class Estimate:
         if self._vector is None or not len(pool):
             return pool[_top(similarities[pool], count)]
         return pool[_top(self._sketch.products(pool, self._vector), count)]
-
-    def _total_length(self) -> int:
-        if self._few is None:
-            return max(1, self._sketch.total_length(self._allowed))
-        return max(1, int(self._sketch.lengths.take(self._few).sum()))
 
     def _score_words(self, matches: WordMatches) -> None:
         """Sets `_base`: BM25 and the bonuses for words, of the ascending slots in `_matched`."""
@@ -289,9 +314,7 @@ class Estimate:
 
     def _with_subject_bonus(self, matches: WordMatches) -> Integers:
         """The rows about a subject of the question, and those with more of its terms than these."""
-        question = self.question
-        names = [term | 1 for term, span in question.subjects.items() if question.marks_name(*span)]
-        subjects = np.concatenate([np.zeros(0, dtype=np.int64), *self._rows_with(names)])
+        subjects = matches.subjects
         theirs = []
         others = []
         for number, slots in enumerate(matches.by_term if len(subjects) else ()):
@@ -322,19 +345,20 @@ class Estimate:
         newest = _top(self._sketch.created.take(slots), NEWEST_COUNT)
         return np.concatenate((slots[_top(scores, BY_WORDS_COUNT)], slots[newest]))
 
-    def _placed(self, slots: Integers, values: NDArray[np.number]) -> NDArray[np.uint16]:
-        found = np.zeros(self._size, dtype=np.uint16)
-        found[slots] = values
-        return found
-
     def _finish(self, scores: NDArray[np.uint16]) -> None:
-        """Adds words and dates to the similarities, which are positive."""
-        scores[self._matched] += (self._base * self._steps).astype(np.uint16)
+        """Adds words and dates to the positive similarities of the `_few`, or else of all slots."""
         if self._dated is not None:
-            scores += self._dated * np.uint16(self._date_bonus * self._steps)
-        if not self._allowed.all():
-            scores *= self._allowed
-        self._scores = scores
+            is_dated = self._dated if self._few is None else self._dated.take(self._few)
+            scores += is_dated * np.uint16(self._date_bonus * self._steps)
+        if self._few is None:
+            self._scores = scores
+            scores[np.flatnonzero(~self._allowed)] = 0
+        else:
+            self._scores = np.zeros(self._size, dtype=np.uint16)
+            self._scores[self._few] = scores
+        own = self._scores.take(self._matched)
+        own += (self._base * self._steps).astype(np.uint16) * (own > 0)
+        self._scores[self._matched] = own
 
     def _ranked(
         self, among: Integers | None, depth: int, limit: int, with_duplicates: bool
@@ -344,7 +368,7 @@ class Estimate:
         Also the slots kept of each statement that has more, and whether no other slot is left.
         """
         sketch, pool_count = self._sketch, depth * (1 if with_duplicates else POOL_RATIO)
-        scores = self._scores if among is None else self._scores[among]
+        scores = self._scores if among is None else self._scores.take(among)
         while True:
             pool = _top(scores, pool_count)
             pool = pool[scores[pool] > 0]

@@ -8,6 +8,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import inverse_document_frequency
+from hive.search.ranking.question import Question
 from hive.search.ranking.scoring import (
     B_PERCENT,
     COMMON_COUNT_MIN,
@@ -20,7 +21,6 @@ from hive.search.ranking.scoring import (
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
 from hive.search.storage.postings import Posting
-from hive.search.text.analysis import QueryTerms
 
 Scores = NDArray[np.float32]
 
@@ -32,19 +32,25 @@ class WordMatches:
         self,
         sketch: RowSketch,
         allowed: Mask,
+        count: int,
         total_length: int,
-        words: QueryTerms,
+        question: Question,
         context_percent: int,
     ) -> None:
         self._sketch = sketch
         self._allowed = allowed
-        self._words = words
+        self._allows_all = count == len(allowed)
+        self._words = question.words
         self._context_percent = context_percent
-        postings = self._term_postings()
+        names = [term | 1 for term, span in question.subjects.items() if question.marks_name(*span)]
+        postings = self._term_postings(names)
+        about = [postings.pop()[0] for _ in names]
+        self.subjects = np.concatenate([_NO_SLOTS, *about])
+        """The allowed slots whose subject the question names."""
         self.by_term = [slots for slots, _ in postings]
         """The allowed slots with each term, ascending."""
         frequencies = list(map(len, self.by_term))
-        self.statistics = Statistics(int(np.count_nonzero(allowed)), total_length, frequencies)
+        self.statistics = Statistics(count, total_length, frequencies)
         self.scored = [self._scored(number, *posting) for number, posting in enumerate(postings)]
         """The slots that each term reaches, and what it adds to their BM25."""
 
@@ -56,12 +62,12 @@ class WordMatches:
             found = found[is_among(found, slots)]
         return found
 
-    def _term_postings(self) -> list[Posting]:
-        """The allowed postings of each term, joined with those of its variants."""
+    def _term_postings(self, names: list[int]) -> list[Posting]:
+        """The allowed postings of each term with its variants, and then of each name."""
         variants = self._words.variants()
-        terms = [*self._words.terms, *(term for _, term in variants)]
+        terms = [*self._words.terms, *names, *(term for _, term in variants)]
         found = list(map(self._visible, self._sketch.postings(terms, len(self._allowed))))
-        count = len(self._words.terms)
+        count = len(self._words.terms) + len(names)
         pieces = [[posting] for posting in found[:count]]
         for (number, _), posting in zip(variants, found[count:], strict=True):
             if len(posting[0]):
@@ -70,9 +76,10 @@ class WordMatches:
 
     def _visible(self, posting: Posting) -> Posting:
         slots, occurrences = posting
-        if not len(slots) or (is_allowed := self._allowed.take(slots)).all():
+        if self._allows_all or not len(slots) or (is_allowed := self._allowed.take(slots)).all():
             return posting
-        return slots[is_allowed], occurrences[is_allowed]
+        kept = is_allowed.nonzero()[0]
+        return slots.take(kept), occurrences.take(kept)
 
     def _scored(
         self, number: int, slots: Integers, occurrences: NDArray[np.uint8]

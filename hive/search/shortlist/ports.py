@@ -11,6 +11,7 @@ from numpy.typing import NDArray
 from hive.search.ranking.scoring import Part
 from hive.search.storage.catalogue import Integers, Mask
 from hive.search.storage.postings import Posting
+from hive.search.storage.signs import Probe
 from hive.search.text.dates import Period
 
 
@@ -22,8 +23,8 @@ class RowSketch(Protocol):
     """A few bytes of every row, by slot. A query sees only the first `count` slots."""
 
     org_numbers: dict[bytes, int]
-    knows_versions: bool
-    """If false, the backend may still reject a row that the query allows."""
+    is_complete: bool
+    """Whether it knows versions and whole vectors. Then no allowed row is rejected later."""
 
     @property
     def orgs(self) -> NDArray[np.integer]: ...
@@ -43,8 +44,8 @@ class RowSketch(Protocol):
     def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
         """The inverse of `rows_at`. It leaves out unknown rows."""
 
-    def postings(self, terms: Sequence[int], count: int) -> list[Posting]:
-        """The postings of each term, forgotten rows included."""
+    def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
+        """The postings of each term, forgotten rows included. Those of fewer rows may be empty."""
 
     def total_length(self, allowed: Mask) -> int: ...
 
@@ -61,10 +62,8 @@ class RowSketch(Protocol):
 
     def lacks_vector(self, slots: Integers) -> Mask: ...
 
-    def distances(
-        self, vector: NDArray[np.int8], count: int, slots: Integers | None
-    ) -> NDArray[np.uint16]:
-        """The Hamming distance between sign bits, of all slots or of these."""
+    def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
+        """The probe's counts for all slots, or for these."""
 
     def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
         """The best available estimate of the inner products with these ascending slots."""

@@ -425,10 +425,10 @@ class Catalogue:
         self._labels[first:end] = array("q", [0] * (end - first))
 
     def _with_role(self, role: Role) -> Integers:
-        return (self._column(ROLE) == role.value).nonzero()[0]
+        return np.flatnonzero(self._column(ROLE) == role.value)
 
     def _with_next_version(self) -> Integers:
-        return (self._column(NEXT) != NONE).nonzero()[0]
+        return np.flatnonzero(self._column(NEXT) != NONE)
 
     def _authored(self, orgs: Sequence[bytes], authors: Sequence[bytes]) -> Mask:
         allowed = [

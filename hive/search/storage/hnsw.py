@@ -17,7 +17,7 @@ from numpy.typing import NDArray
 from hive.errors import ConfigError
 from hive.files import sync_file
 from hive.lazy_dataclass import dataclass
-from hive.search.segments.columns import AnyColumns
+from hive.search.storage.segments.columns import AnyColumns
 from hive.search.storage.snapshots import SnapshotBroken
 
 

@@ -17,7 +17,9 @@ class Rows(Protocol):
     """What a layout reads of a namespace's `Columns`."""
 
     count: int
-    catalogue: Catalogue
+
+    @property
+    def catalogue(self) -> Catalogue: ...
 
     def word_counts(self, first: int = 0) -> NDArray[np.int32]: ...
 

@@ -6,9 +6,9 @@ from collections import OrderedDict
 from typing import NamedTuple
 
 from hive.errors import StoreError
-from hive.search.segments.columns import AnyColumns, SegmentedColumns, prepare
 from hive.search.storage.columns import Columns, EncodedColumns
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
+from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns, prepare
 
 PACKED_ROWS_MAX = 64
 

@@ -33,12 +33,12 @@ from hive import system
 from hive.files import sync_directory
 from hive.lazy_dataclass import dataclass
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.segments import merging
-from hive.search.segments.columns import AnyColumns, SegmentedColumns, fullness, prepare
-from hive.search.segments.listing import Loss, open_listing
 from hive.search.storage.columns import Candidates, Columns, EncodedColumns, Places
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
 from hive.search.storage.namespace import Namespace, RecentUses, SavedFiles
+from hive.search.storage.segments import merging
+from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns, fullness, prepare
+from hive.search.storage.segments.listing import Loss, open_listing
 from hive.search.storage.snapshots import (
     SnapshotBroken,
     file_digest,

@@ -14,12 +14,12 @@ from itertools import count
 from pathlib import Path
 from typing import Final, TypeAlias
 
-from hive.search.segments import merging
-from hive.search.segments.columns import SegmentedColumns
-from hive.search.segments.listing import encode_listing
 from hive.search.storage.columns import EncodedColumns
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.storage.namespace import Namespace, SavedFiles
+from hive.search.storage.segments import merging
+from hive.search.storage.segments.columns import SegmentedColumns
+from hive.search.storage.segments.listing import encode_listing
 from hive.search.storage.snapshots import file_digest, write_checked, write_side_by_side
 
 Lock: TypeAlias = AbstractContextManager[object]

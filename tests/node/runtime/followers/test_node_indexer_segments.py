@@ -8,8 +8,8 @@ import trio
 from hive.node.runtime.followers.indexer import Indexer
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex
-from hive.search.segments import columns, segment
-from hive.search.segments.files import MappedFile
+from hive.search.storage.segments import columns, segment
+from hive.search.storage.segments.files import MappedFile
 from hive.store.memory_store import MemoryStore
 from tests.store.store_deltas import chain_of, pen, put
 

@@ -14,9 +14,9 @@ from typing import Final
 
 import numpy as np
 
-from hive.search.segments.columns import SEGMENT_TAILS_MAX, SegmentedColumns, fullness
-from hive.search.segments.segment import Segment
 from hive.search.storage.catalogue import Mask
+from hive.search.storage.segments.columns import SEGMENT_TAILS_MAX, SegmentedColumns, fullness
+from hive.search.storage.segments.segment import Segment
 
 FORGOTTEN_DIVISOR: Final = 8
 """Until one row in so many is newly forgotten, a save only lists them."""

@@ -9,10 +9,10 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.memory.queries.filters import RecallFilter
-from hive.search.segments.columns import AnyColumns
 from hive.search.storage.catalogue import Catalogue, Integers, Mask
 from hive.search.storage.columns import Columns
 from hive.search.storage.postings import Postings
+from hive.search.storage.segments.columns import AnyColumns
 
 COPIED_ROWS_MAX: Final = 2_048
 """Up to so many rows, indexing a copy is faster than filtering the namespace's postings."""

@@ -16,7 +16,6 @@ import numpy as np
 
 from hive.memory.queries.where import Clause, Condition
 from hive.search.backend import Attributes, Role, key_from_order, key_order, key_order_end
-from hive.search.segments.segment import Segment, hash_of_key, renumbered
 from hive.search.storage.catalogue import (
     AUTHOR,
     CREATED,
@@ -43,6 +42,7 @@ from hive.search.storage.dictionary import (
     prefix_range,
 )
 from hive.search.storage.fields import clause_mask
+from hive.search.storage.segments.segment import Segment, hash_of_key, renumbered
 
 
 class SegmentedCatalogue(Catalogue):

@@ -16,12 +16,12 @@ from typing import Final, NamedTuple
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.segments.files import Arrays, MappedFile, write_arrays
 from hive.search.storage.catalogue import CREATED, HLC, ID, NONE, Integers, Mask
 from hive.search.storage.contents import FORGOTTEN_TERM, ContentArrays, Contents
 from hive.search.storage.dictionary import Dictionary, Pairs, Prefix
 from hive.search.storage.postings import SealedPostings
-from hive.search.storage.signs import signs_of
+from hive.search.storage.segments.files import Arrays, MappedFile, write_arrays
+from hive.search.storage.signs import Bits, planes_of, set_in_planes
 from hive.search.storage.snapshots import SnapshotBroken
 
 _POSTINGS: Final = ("posting_terms", "posting_starts", "posting_slots", "posting_frequencies")
@@ -47,7 +47,7 @@ class Segment(Contents):
     ) -> None:
         super().__init__(arrays["vectors"].shape[1])
         self._adopt(ContentArrays(*(arrays[name] for name in ContentArrays._fields)))
-        self._signs = arrays["signs"]
+        self.planes: Bits = arrays["planes"]
         self._arrays = arrays
         self._checking = threading.Lock()
         self._unchecked = mapped
@@ -91,7 +91,7 @@ class Segment(Contents):
             "live": live,
             "owners": np.concatenate(owners),
             "table": table,
-            "signs": signs_of(contents.vectors),
+            "planes": planes_of(contents.vectors),
             "id_prefixes": table[ID - HLC].take(by_id),
             "id_slots": by_id.astype(np.uint16),
             **contents._asdict(),
@@ -119,12 +119,14 @@ class Segment(Contents):
 
     def set_vector(self, slot: int, vector: NDArray[np.int8]) -> None:
         super().set_vector(slot, vector)
+        set_in_planes(self.planes, slot, vector)
         self.changed_vectors.append(slot)
         self._without_vectors = None
 
     def without_vectors(self) -> Integers:
         if self._without_vectors is None:
-            self._without_vectors = super().without_vectors()
+            has_any = np.bitwise_or.reduce(self.planes[:64], axis=0)
+            self._without_vectors = np.flatnonzero(np.unpackbits(~has_any, count=self.count))
         return self._without_vectors
 
     def verify(self) -> bool:
@@ -155,7 +157,7 @@ class Segment(Contents):
     def written(self, path: Path) -> Segment:
         """The same rows, mapped from a new file."""
         # Copied, because a vector that arrived during the write would spoil the checksum.
-        changing: Arrays = {"vectors": self._vectors.copy(), "signs": self.signs.copy()}
+        changing: Arrays = {"vectors": self._vectors.copy(), "planes": self.planes.copy()}
         mapped = MappedFile(path.parent, write_arrays(path, self.orgs, self._arrays | changing))
         made = Segment(mapped.orgs, mapped.arrays, mapped)
         made._unchecked = None

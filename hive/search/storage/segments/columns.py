@@ -20,14 +20,14 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.search.backend import NO_ATTRIBUTES, Attributes
-from hive.search.segments.catalogue import SegmentedCatalogue
-from hive.search.segments.segment import Segment, SourceRows, renumbered
 from hive.search.storage.catalogue import INSERT_COUNT_MAX, Integers, Mask
 from hive.search.storage.columns import BaseColumns, Columns, OrgUsage
 from hive.search.storage.contents import ContentArrays, Contents, grown
 from hive.search.storage.dictionary import GrowingDictionary
 from hive.search.storage.fields import estimate_bytes
 from hive.search.storage.postings import Piece, joined_postings
+from hive.search.storage.segments.catalogue import SegmentedCatalogue
+from hive.search.storage.segments.segment import Segment, SourceRows, renumbered
 
 TAIL_ROWS_MAX = 8_192
 TAIL_TERMS_MAX: Final = 1 << 18

@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 import numpy as np
 
-from hive.search.segments.columns import SegmentedColumns
-from hive.search.segments.files import MappedFile, SegmentFile
-from hive.search.segments.segment import Segment
 from hive.search.storage.catalogue import Mask
+from hive.search.storage.segments.columns import SegmentedColumns
+from hive.search.storage.segments.files import MappedFile, SegmentFile
+from hive.search.storage.segments.segment import Segment
 from hive.search.storage.snapshots import SnapshotBroken
 
 
