@@ -43,6 +43,7 @@ from hive.node.outbox.sender import OutboxSender
 from hive.node.relocation.relocator import Relocator
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
+from hive.node.retirement.holdings import HoldingsService
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
@@ -101,6 +102,7 @@ class NodeParts:
     workloads: Workloads
     standbys: Standbys
     kinds: SharedKinds
+    holdings: HoldingsService
 
     # Storage.
     indexer: Indexer

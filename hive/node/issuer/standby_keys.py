@@ -94,7 +94,7 @@ class StandbyKeys:
             keys = [self._keyring.series(name) for name in (ROOT, ORG, ISSUER) if name in held]
         else:
             series = self._keyring.series(ISSUER)
-            current = series.keys[_publics(series).index(issuer_key)]
+            current = series.keys[publics_of(series).index(issuer_key)]
             unused = clocks.entropy(SEED_BYTES)  # a key file has at least two slots
             keys = [KeySeries.of(ISSUER, series.algorithm, (current, unused))]
         agent_key, agent_records = self._default_agent()
@@ -213,13 +213,13 @@ class StandbyKeys:
 
     def _fits(self, series: KeySeries, record: Proposable) -> bool:
         """Whether it has the record's key and, on a person's machine, that key's successor."""
-        publics = _publics(series)
+        publics = publics_of(series)
         has_current = any(key in keys_of(record) for key in publics)
         has_successor = any(key.digest in commitment_of(record)[0] for key in publics)
         return has_current and (has_successor or not self._service.standby_role.stored.personal)
 
 
-def _publics(series: KeySeries) -> list[PublicKey]:
+def publics_of(series: KeySeries) -> list[PublicKey]:
     return [
         key_of(series.algorithm, key).public if isinstance(key, bytes) else key.public
         for key in series.keys

@@ -53,10 +53,10 @@ class Standbys:
         self._relays = relays
         self._addresses = addresses
         self._log = log
-        self._replica = Replica(facades, admit, log)
+        self.replica = Replica(facades, admit, log)
         self.channel = channel
-        self.kinds = self._replica.kinds
-        self.errors = self._replica.errors
+        self.kinds = self.replica.kinds
+        self.errors = self.replica.errors
         self._remotes: dict[bytes, Remote] = {}
         self._nursery: trio.Nursery | None = None
         self._trust_changed = trio.Event()
@@ -96,7 +96,7 @@ class Standbys:
         """Call it once a change of these rows is durable. The push starts at once."""
         if self._remotes:
             keys = list(keys)
-            self._replica.invalidate(kind, keys)
+            self.replica.invalidate(kind, keys)
             for remote in self._remotes.values():
                 remote.changed(kind, keys)
 
@@ -130,7 +130,7 @@ class Standbys:
         session = await connect(
             self.channel, routes, lambda chain: has_standby_mark(chain.capabilities)
         )
-        if not await pull(self.channel, self._replica, session):
+        if not await pull(self.channel, self.replica, session):
             reasons = "; ".join(self.errors.values())
             message = f"the state from {session.peer.name} was not stored: {reasons}"
             raise StoreError(message, hint="see `hive doctor`")
@@ -195,7 +195,7 @@ class Standbys:
         for node in [node for node in self._remotes if node not in members]:
             self._remotes.pop(node).scope.cancel()
         if not self._remotes:  # `changed` does not maintain them then
-            self._replica.drop_indexes()
+            self.replica.drop_indexes()
         for node, chain in members.items():
             if (remote := self._remotes.get(node)) is None:
                 remote = self._new_remote(chain)
@@ -206,10 +206,10 @@ class Standbys:
                 remote.reconnect()
 
     def _new_remote(self, chain: Chain) -> Remote:
-        routes = partial(self._routes_to, _peer_of(chain))
-        return Remote(chain, self.channel, self._replica, routes, self._log)
+        routes = partial(self.routes_to, _peer_of(chain))
+        return Remote(chain, self.channel, self.replica, routes, self._log)
 
-    def _routes_to(self, peer: PeerId) -> list[str]:
+    def routes_to(self, peer: PeerId) -> list[str]:
         """Over a link, through a relay, or by dialling, which works before the first handshake."""
         routes = [str(Route.to_node(relay, peer)) for relay in ("", *self._relays.best())]
         return [*routes, *self._addresses()[:DIALLED_COUNT_MAX]]
@@ -225,21 +225,21 @@ class Standbys:
             return b""
 
     async def _answer_compare(self, session: Session, untrusted: bytes) -> Differences:
-        self._replica.require_standby(session.peer)
+        self.replica.require_standby(session.peer)
         if session.peer.identity not in self._remotes:
             self._follow_members()
         request = Compare.from_body_untrusted(untrusted)
-        reply = await self._replica.differences(session.peer, request)
+        reply = await self.replica.differences(session.peer, request)
         if remote := self._remotes.get(session.peer.identity):
             remote.compared(request, differs=bool(reply.kinds))
         return reply
 
     async def _answer_fetch(self, session: Session, untrusted: bytes) -> Rows:
-        self._replica.require_standby(session.peer)
-        return await self._replica.fetched(session, Fetch.from_body_untrusted(untrusted))
+        self.replica.require_standby(session.peer)
+        return await self.replica.fetched(session, Fetch.from_body_untrusted(untrusted))
 
     async def _answer_rows(self, session: Session, untrusted: bytes) -> Outcome:
-        return Outcome(await self._replica.merge(session.peer, Rows.from_body_untrusted(untrusted)))
+        return Outcome(await self.replica.merge(session.peer, Rows.from_body_untrusted(untrusted)))
 
 
 def _peer_of(chain: Chain) -> PeerId:

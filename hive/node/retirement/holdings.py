@@ -1,0 +1,193 @@
+"""Asks an organisation's nodes which of its namespaces and keys they hold. Nothing is stored."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import accumulate
+from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
+
+import trio
+
+from hive.errors import HiveError
+from hive.lazy_dataclass import dataclass
+from hive.node.retirement.keys import held_keys
+from hive.node.standbys.channel import Session
+from hive.node.standbys.remote import connect
+from hive.protocol.consensus.nodes.members import Member
+from hive.trust.capability import NAMESPACE_BYTES_MAX, covers_namespace
+from hive.trust.records import SEAL_BYTES_MAX
+from hive.wire.codec import Array, Text
+from hive.wire.ids import Inception, peer_id
+from hive.wire.schema import Record, record
+
+if TYPE_CHECKING:
+    from hive.node.assembly.parts import NodeParts
+
+NODE_COUNT_MAX: Final = 64
+"""How many nodes a survey asks."""
+NAME_COUNT_MAX: Final = 512
+REPLY_S: Final = 20
+
+_Names = Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), NAME_COUNT_MAX)]
+
+
+@record("want-holdings", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class WantHoldings(Record):
+    interest: _Names
+
+
+@record("holdings", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Holdings(Record):
+    keys: _Names
+    """See `held_keys`."""
+    interest: _Names
+    others: _Names
+    """The organisation's prefixes that have data here, and that the asker does not replicate."""
+
+
+class Holder(NamedTuple):
+    member: Member
+    holdings: Holdings
+
+
+class Survey:
+    """The answers of the organisation's unrevoked nodes."""
+
+    def __init__(self, node: NodeParts, answered: list[Holder], silent: list[Member]) -> None:
+        self._node = node
+        self.answered = answered
+        """This node comes first."""
+        self.silent = silent
+        """The nodes that are down, out of reach, or older than release 0.9."""
+
+    def find(self, node: bytes) -> Holder | None:
+        return next((holder for holder in self.answered if holder.member.node == node), None)
+
+    def holders(self, namespace: str) -> list[Member]:
+        """The answering nodes that replicate a namespace. They may lag."""
+        return [
+            member
+            for member, holdings in self.answered
+            if namespace in holdings.others
+            or _replicates(self._node, member.region, holdings.interest, namespace)
+        ]
+
+    def possible_holders(self, namespace: str) -> list[Member]:
+        """The silent nodes whose region may hold a namespace."""
+        access = self._node.access
+        return [member for member in self.silent if access.may_be_in((member.region,), namespace)]
+
+    def key_holders(self, key: str) -> list[Member]:
+        return [member for member, holdings in self.answered if key in holdings.keys]
+
+    def elsewhere(self) -> list[str]:
+        """The prefixes that this node does not replicate, and that have or may have data."""
+        node = self._node
+        reported = {name for holder in self.answered for name in holder.holdings.others}
+        unknown = {
+            prefix
+            for prefix in node.access.rules.region_prefixes()
+            if _is_owned(node, prefix) and not node.access.may_be_in((node.own.region,), prefix)
+            if self.possible_holders(prefix)
+        }
+        return sorted(reported | unknown)
+
+    def single_copies(self) -> dict[str, Member]:
+        """The namespaces that no partner holds, and only one node, even if the silent ones run."""
+        node = self._node
+        found = {}
+        for name in (*node.store.namespaces(), *self.elsewhere()):
+            if _is_owned(node, name) and node.access.holders.of(name) == (node.own.org,):
+                holders = [*self.holders(name), *self.possible_holders(name)]
+                if len(holders) == 1:
+                    found[name] = holders[0]
+        return found
+
+
+class HoldingsService:
+    """Available as `node.holdings`."""
+
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+        node.standbys.channel.handlers[WantHoldings.LABEL] = self._answer
+
+    async def survey(self, first: Sequence[bytes] = ()) -> Survey:
+        """Takes about four seconds if a node is silent. A node that is not online asks nobody.
+
+        In a large organisation, it prefers the nodes in `first`, issuers and connected nodes.
+        """
+        node = self._node
+        answers: dict[bytes, Holdings] = {}
+
+        async def ask(member: Member) -> None:
+            request = WantHoldings(self._interest(member.region))
+            try:
+                session = await self.connect(member.node)
+                reply = await node.standbys.channel.ask(session, request, REPLY_S)
+                answers[member.node] = Holdings.from_body_untrusted(reply)
+            except HiveError as error:
+                node.log.write("debug", "holdings_unanswered", peer=member.name, reason=str(error))
+
+        def rank(member: Member) -> tuple[bool, bool, bool, str]:
+            is_connected = node.network.is_connected(peer_id(member.node, member.org))
+            return member.node not in first, not member.may_issue, not is_connected, member.name
+
+        members = (member for member in node.roster.local_members() if member.org == node.own.org)
+        others = sorted((one for one in members if one.node != node.own.inception), key=rank)
+        async with trio.open_nursery() as nursery:
+            for member in others[:NODE_COUNT_MAX] if node.address else ():
+                nursery.start_soon(ask, member)
+        answered = [Holder(one, answers[one.node]) for one in others if one.node in answers]
+        if own := node.roster.find(node.own.inception):
+            holdings = Holdings(held_keys(node), self._interest(node.own.region), ())
+            answered.insert(0, Holder(own.member, holdings))
+        return Survey(node, answered, [member for member in others if member.node not in answers])
+
+    async def connect(self, other: bytes) -> Session:
+        """A session with another node of the organisation. Raises `TransportError`."""
+        node = self._node
+        peer = peer_id(Inception(other), node.own.org)
+        routes = node.standbys.routes_to(peer)
+        if (contact := node.network.contact(peer)) and contact.record:
+            routes.insert(1, node.identity.router.route_to(contact))
+        routes = list(dict.fromkeys(routes))
+        return await connect(node.standbys.channel, routes, lambda chain: chain.identity == other)
+
+    def _interest(self, region: str) -> tuple[str, ...]:
+        node = self._node
+        prefixes = node.network.interest if node.settings.interest else [""]
+        return tuple(name_for(node, region, prefix) for prefix in prefixes[:NAME_COUNT_MAX])
+
+    async def _answer(self, session: Session, untrusted: bytes) -> Holdings:
+        node = self._node
+        region = session.peer.region
+        interest = WantHoldings.from_body_untrusted(untrusted).interest
+        others = {
+            name_for(node, region, name)
+            for name in await trio.to_thread.run_sync(node.store.namespaces)
+            if not _replicates(node, region, interest, name) and _is_owned(node, name)
+            if node.store.heads(name, 1)
+        }
+        listed = sorted(others, key=lambda name: (name.count("/"), name))[:NAME_COUNT_MAX]
+        return Holdings(held_keys(node), self._interest(region), tuple(listed))
+
+
+def name_for(node: NodeParts, region: str, namespace: str) -> str:
+    """What a region may learn of a name: if it may not hold it, only the prefix with that rule."""
+    if not namespace or node.access.may_be_in((region,), namespace):
+        return namespace
+    regions = node.access.rules.regions
+    prefixes = accumulate(namespace.split("/"), "{}/{}".format)
+    return next(prefix for prefix in prefixes if regions(prefix) == regions(namespace))
+
+
+def _replicates(node: NodeParts, region: str, interest: Sequence[str], namespace: str) -> bool:
+    is_wanted = any(not prefix or covers_namespace(prefix, namespace) for prefix in interest)
+    return is_wanted and node.access.may_be_in((region,), namespace)
+
+
+def _is_owned(node: NodeParts, namespace: str) -> bool:
+    is_owner = node.own.org in node.access.holders.owners(namespace)
+    return is_owner and not node.access.policies.is_retired(namespace)
