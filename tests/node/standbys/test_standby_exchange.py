@@ -1,5 +1,6 @@
 """Who may take part in the exchange between standbys, and which rows each node gets."""
 
+from base64 import b64encode
 from dataclasses import replace
 
 import pytest
@@ -207,3 +208,18 @@ def test_agents_are_reported_only_to_a_holder_of_the_issuer_key():
         assert await reports._connect(route_to(world, FIRST))
         with pytest.raises(HiveError, match="takes no reports"):
             await reports._connect(route_to(world, STANDBY))
+
+
+def test_a_standby_with_only_the_issuer_key_gets_no_agents_and_no_reports():
+    @with_outsiders
+    async def scenario(world):
+        key = b64encode(world.node(FIRST).keyring.material("issuer")[0]).decode()
+        assert (await world.call(ORDINARY, "issuer_standby", key=key))["issues"]
+        token = await issue(world, FIRST, "scribe")
+        await issue(world, ORDINARY, "clerk")
+        await world.advance(35)
+        assert not await works(world, ORDINARY, token)
+        assert not world.files_containing(ORDINARY, "scribe")
+        assert "clerk" in await agents(world, FIRST, "other_agents")
+        with pytest.raises(HiveError, match="takes no reports"):
+            await world.node(FIRST).agent_reports._connect(route_to(world, ORDINARY))
