@@ -79,8 +79,7 @@ def _confirm_impact(session: Session, found: Mapping[str, Any], *, is_for_ever: 
         session.say(
             f"These clones of it are revoked too, unless --keep names them: {', '.join(clones)}"
         )
-    for each in found.get("warnings", ()):  # an older node sends none
-        session.say(f"warning: {each}")
+    session.warn(found)
     if not found["stops_here"]:
         if found.get("warnings") and sys.stdin.isatty() and sys.stderr.isatty():
             session.confirm(question)

@@ -36,7 +36,6 @@ def create(session: Session, **options: Any) -> None:
     """
     made = session.call("token_create", **options)
     session.emit(made, made["token"])
-    session.warn(made)
     if not session.is_json:
         session.say(f"Created token {made['id']} for {made['agent']}. It will not be shown again.")
 
@@ -73,7 +72,6 @@ def revoke(session: Session, id: str) -> None:
     """
     done = session.call("token_revoke", id=id)
     session.emit(done, f"Revoked token {done['id']} of {done['agent']}.")
-    session.warn(done)
 
 
 @command("task", example="hive token task nightly-42 --prefix acme/reports --expires-in 10m")

@@ -100,7 +100,6 @@ def add(
     given = {name: value for name, value in options.items() if value not in (None, ())}
     made = session.call("workload_add", capabilities=rights, **given)
     session.emit(made, _shown(made))
-    session.warn(made)
 
 
 @command("list", example="hive workload list")
@@ -108,7 +107,6 @@ def list_(session: Session) -> None:
     """List the rules, with the number of their agents and the state of their keys."""
     found = session.call("workload_list")
     session.emit(found, "\n\n".join(map(_shown, found["rules"])) or "No workload rules.")
-    session.warn(found)
 
 
 @command("remove", example="hive workload remove ci")
@@ -119,7 +117,6 @@ def remove(session: Session, name: str) -> None:
     Its agents and their memories stay. Adding the rule again gives each subject its old agent.
     """
     done = session.call("workload_remove", name=name)
-    session.warn(done)
     session.emit(done, f"Removed rule {done['name']}.")
 
 

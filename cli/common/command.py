@@ -93,6 +93,8 @@ def command(
             except NotYetDurable as error:
                 session.emit({"ids": error.ids, "is_durable": False}, "\n".join(error.ids))
                 raise
+            finally:
+                session.warn({})
             if not session.has_read_passphrase:
                 session.say("Note: --passphrase-fd was not read, because no key needed it.")
 

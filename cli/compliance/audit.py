@@ -99,7 +99,6 @@ def access(session: Session, namespace: str) -> None:
         table([("node (its operator can read)", "region", "state"), *nodes]),
         table([("agent", "can read", "assertions"), *agents]),
     )
-    session.warn(found)
     session.emit(found, "\n\n".join(sections))
     if found["truncated"]:
         session.say(f"Only the first {len(agents):,} agents are listed: name a smaller namespace.")
@@ -107,7 +106,6 @@ def access(session: Session, namespace: str) -> None:
 
 def _emit(session: Session, found: Mapping[str, Any]) -> None:
     head = ("time", "outcome", "reader", "node", "operation", "namespace", "ids")
-    session.warn(found)
     session.emit(found, table([head, *map(_row, found["reads"])]))
     if found["cursor"]:
         session.say(f"There are more. Continue with --cursor {found['cursor']}")

@@ -60,14 +60,14 @@ def leave(
     if abandon_forgets:
         options["abandon_forgets"] = True
     if not yes:
-        checked = _warned(session.call("org_leave", dry_run=True, **options))
+        checked = session.call("org_leave", dry_run=True, **options)
         session.confirm(f"Take {checked['name']} out of the federation? This cannot be undone.")
     if keyring is not None:
-        drafted = _warned(session.call("org_leave", dry_run=True, **options))
+        drafted = session.call("org_leave", dry_run=True, **options)
         if proposal := drafted.get("proposal", "").encode():
             signed = combine_ceremony(proposal, [sign_ceremony(proposal, keyring)], present_ms())
             options["revocation"] = signed.decode()
-    done = _warned(session.call("org_leave", **options))
+    done = session.call("org_leave", **options)
     session.emit(done, f"{done['name']} is no longer a member, and this node holds only its data.")
 
 
@@ -142,12 +142,6 @@ def forget(
     session.emit(done, "\n\n".join([counted, *map(describe_action, done["actions"])]))
     if done["more"]:
         session.say("There are more. Run this again when these are forgotten.")
-
-
-def _warned(result: dict[str, Any]) -> dict[str, Any]:
-    for each in result["warnings"]:
-        warn(each)
-    return result
 
 
 COMMANDS = (leave, expel, forget)

@@ -67,10 +67,8 @@ def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
         if as_owner:
             session.call("policy_diff", source=source)
     data = {"namespace": found.namespace, "settings": found.settings(), "tests": len(found.tests)}
-    data["warnings"] = untested = dead_rules.untested(found)
+    data["warnings"] = dead_rules.untested(found)
     session.emit(data, f"The policy for {found.namespace} is valid. Tests passed: {data['tests']}.")
-    for each in untested:
-        warn(each)
 
 
 @command("test", example="hive policy test eu.toml")

@@ -149,7 +149,6 @@ def _named(options: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _emit_page(session: Session, page: Mapping[str, Any], text: str, if_empty: str) -> None:
-    session.warn(page)
     session.emit(page, text)
     if not session.is_json and not text:
         session.say(if_empty)

@@ -48,7 +48,6 @@ def claim(
         raise click.UsageError("--end and --list take no --renew, --release, --ttl or each other")
     if lists:
         found = session.call("claim_list", **given(options))
-        session.warn(found)
         session.emit(found, _shown(found["claims"]))
         session.say("Claims made through other nodes are not listed.")
         return

@@ -54,5 +54,4 @@ def confirm(session: Session, **options: Any) -> None:
 def _write(session: Session, operation: str, options: dict[str, Any]) -> None:
     check_reach(options)
     written = session.call(operation, **given(options))
-    session.warn(written)
     session.emit(written, written["id"])

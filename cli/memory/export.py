@@ -135,8 +135,7 @@ def _export_lines(
 
     with session.client() as client:
         lines, below, bound, warnings = export_lines(client, ids, namespace)
-    for warning in warnings:
-        session.say(f"Warning: {warning}.")
+    session.warn({"warnings": warnings})
     if not lines:
         holding = f", such as {min(below)}" if below else ": see `hive namespaces`"
         raise StateError("nothing to export", hint=f"name a namespace that has memories{holding}")

@@ -136,7 +136,6 @@ def _show_status(session: Session, id: str) -> None:
         for org in found["orgs_without_known_nodes"]
     ]
     session.emit(found, table([("NODE", "ORG", "ERASURE"), *rows]))
-    session.warn(found)
     session.say(f"{len(found['confirmed'])} of {len(holders)} known holders have confirmed.")
     is_waiting = found["unconfirmed"] or found["orgs_without_known_nodes"]
     if is_waiting and not session.is_node_running():

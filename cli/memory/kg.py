@@ -194,7 +194,6 @@ def split(session: Session, **arguments: Any) -> None:
 
 def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> None:
     written = session.call(operation, **arguments)
-    session.warn(written)
     session.emit(written, written["id"])
 
 

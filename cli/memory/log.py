@@ -39,7 +39,6 @@ def log(session: Session, **options: Any) -> None:
     truncated to 200 characters; use `hive show` to see all of it.
     """
     found = session.call("log", **given(options))
-    session.warn(found)
     session.emit(found, shown(found))
 
 

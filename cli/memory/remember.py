@@ -83,7 +83,6 @@ def remember(session: Session, text: str, **options: Any) -> None:
     hidden = {"indexed": False} if options.pop("unindexed", False) else {}
     text = read_text(text, verbatim=options.get("verbatim", False))
     done = session.call("remember", **_checked(options), **hidden, text=text)
-    session.warn(done)
     session.emit(done, done["id"])
 
 
@@ -110,7 +109,6 @@ def update(session: Session, text: str | None, cleared: tuple[str, ...], **optio
             warn(f"--clear {each} has no effect when a new value is given")
     changes |= typed | ({} if text is None else {"text": read_text(text)})
     done = session.call("update", **changes)
-    session.warn(done)
     session.emit(done, done["id"])
     if done["supersedes"] is None and not session.is_json:
         session.say("Nothing was changed: the memory already has these values.")

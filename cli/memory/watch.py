@@ -56,8 +56,8 @@ def watch(
         while left:
             patience_s = max(0, min(WAIT_S, end_s - _seconds())) if is_started else 0
             page = _poll(session, asked | {"count": min(left, 100)}, patience_s, is_started)
+            session.warn(page)
             if page and not is_started:
-                session.warn(page)
                 say_reach(session, page)
                 session.say("Watching; press Ctrl-C to stop.")
             for change in page.get("changes", ()):

@@ -82,7 +82,6 @@ def restore(session: Session, **options: Any) -> None:
     """
     done = session.call("cut_off_restore", **_given(options))
     session.emit(done, _table(done["entries"]))
-    session.warn(done)
     for each in done["skipped"]:
         session.say(f"Skipped {each['id'][:12]}: {each['reason']}.")
     _conclude(session, done, f"Restored {done['restored_count']} entries.")

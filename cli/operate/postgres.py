@@ -55,7 +55,6 @@ def restore(session: Session, discard_refused: bool) -> None:
         if not session.is_node_running():
             _replace_lost_store(session)
         found = session.call("postgres_restore", discard_refused=discard_refused)
-    session.warn(found)
     session.emit(found, outline({key: found[key] for key in found if key != "warnings"}))
 
 

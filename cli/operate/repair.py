@@ -102,8 +102,7 @@ def repair(
         else:
             found = _repair_stopped(session, arguments, peers, listen, discard)
     shown = ["checked", "damaged", "repaired", "index_faults", "remaining", "rebuilt"]
-    if found.get("recovered"):
-        shown.append("recovered")
+    shown += [key for key in ("recovered", "not_admitted") if found.get(key)]
     lost = [" ".join(each.values()) for each in found["unrepaired"]]
     session.emit(found, "\n".join([outline({key: found[key] for key in shown}), *lost]))
     for step in found["next_steps"]:

@@ -142,7 +142,6 @@ def invite(
     if cancel:
         refuse_flags("with --cancel", *_FOR_NEW_INVITES)
         done = session.call("invite_cancel", name=name, kind=only_kind)
-        session.warn(done)
         session.emit(done, f"Cancelled the invite for {name}. Members that joined with it stay.")
         return
     refuse_flags(f"with --kind {kind}", *_WITHOUT_EFFECT[kind])
@@ -201,7 +200,6 @@ def invite(
         session.say(f"Wrote {output}.")
         made = {**made, "file": str(output)}
     session.emit(made, made["invite"].rstrip() if output is None else "")
-    session.warn(made)
     if kind == "org":
         common = ", ".join(made["shared"])
         session.say(

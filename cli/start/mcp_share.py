@@ -115,5 +115,4 @@ def off(session: Session, undo: bool) -> None:
     found = switch_project(session, repository, is_off=not undo)
     if undo:  # a message that is dated only to this second would count as said while off
         time.sleep(1 - clocks.read().wall_us / 1e6 % 1)
-    session.warn(found)
     session.emit(found, f"hive is {'on' if undo else 'off'} in {repository.name}.")

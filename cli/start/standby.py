@@ -96,7 +96,6 @@ def promote(session: Session, invite: str, *, is_up: bool, is_dry_run: bool) -> 
         session.say("Restart the node to apply them.")
     elif is_up and not was_running:
         done |= start_node(session, session.passphrase(Home(session.home).keys))
-    session.warn(done)
     session.emit(done, f"{done['node']} is a full standby.")
 
 

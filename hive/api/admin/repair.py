@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import ExitStack
 from itertools import chain, islice
@@ -12,11 +13,12 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
-from hive.api.cut_off.recovering import recover
+from hive.api.cut_off.recovering import Recovered, recover
 from hive.errors import ConfigError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
 from hive.node.node import Node
+from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, is_damaged, log_of
 from hive.protocol.commands import Import
 from hive.protocol.persistence.damage import Damage
@@ -31,6 +33,7 @@ PAGE_COUNT: Final = 256
 POLL_S: Final = 0.1
 QUIET_S: Final = 2
 """Without progress for this long, nothing more is expected from a backup or from reconciliation."""
+_NOTHING: Final = Recovered(0, 0, 0)
 
 
 @operation()
@@ -64,13 +67,14 @@ async def repair(
             index_count += scan.index_fault_count
             if _ids(scan.damage).keys() <= before.keys():
                 break
-        recovered_count = await _recover_from(call, source) if source and not dry_run else 0
+        recovered = await _recover_from(call, source) if source and not dry_run else _NOTHING
     remaining = _ids(scan.damage)
     return {
         "checked": scan.damage.checked_count,
         "damaged": len(found),
         "repaired": len(found) - len(remaining),
-        "recovered": recovered_count,
+        "recovered": recovered.admitted_count,
+        "not_admitted": recovered.refused_count,
         "index_faults": index_count,
         "remaining": len(remaining),
         "unrepaired": list(remaining.values())[:LISTED_COUNT_MAX],
@@ -80,12 +84,12 @@ async def repair(
     }
 
 
-async def _recover_from(call: Call, source: LmdbReader) -> int:
-    """Takes the organisation's writes that only the backup has. Returns how many were admitted."""
+async def _recover_from(call: Call, source: LmdbReader) -> Recovered:
+    """Takes the organisation's writes that only the backup has."""
     node = call.node
     if source.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
         call.warnings.append("the backup belongs to another federation")
-        return 0
+        return _NOTHING
 
     was_reset = node.access.policies.last_reset() is not None
 
@@ -105,14 +109,19 @@ async def _recover_from(call: Call, source: LmdbReader) -> int:
         cut_off = (kept.delta for kept in all_cut_offs(source) if kept.delta.body)
         return filter(is_absent, chain(logged, cut_off))
 
+    excluded: Counter[str] = Counter()
+
     async def missing() -> AsyncGenerator[tuple[bytes, ...], None]:
         deltas = absent()
+        excluded.clear()
         while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):
-            if wanted := tuple(delta.to_bytes() for delta in page if _is_wanted(node, delta)):
+            own = [delta for delta in page if _is_wanted(node, delta)]
+            excluded.update(delta.header.namespace for delta in own if _is_excluded(node, delta))
+            if wanted := tuple(delta.to_bytes() for delta in own if not _is_excluded(node, delta)):
                 yield wanted
 
     if await trio.to_thread.run_sync(next, absent(), None) is None:
-        return 0
+        return _NOTHING
     records = (body for id, body in source.records_by_id() if node.store.record(id) is None)
     while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):
         await node.admit(page)
@@ -123,14 +132,25 @@ async def _recover_from(call: Call, source: LmdbReader) -> int:
             "repeat this when the node has reached its peers, or after the date of any that were "
             "written under a wrong clock; `hive doctor` lists the refusals"
         )
-    return recovered.admitted_count
+    if excluded:
+        call.warnings.append(
+            f"{excluded.total():,} of the backup's entries were not admitted, because this node's "
+            f"region or strict interest excludes {listed_names(excluded)}. Keep the backup, and "
+            "repeat this on a node that may hold them"
+        )
+    return recovered._replace(refused_count=recovered.refused_count + excluded.total())
+
+
+def _is_excluded(node: Node, delta: Delta) -> bool:
+    """No forget would reach a copy outside a strict interest."""
+    is_unwanted = node.settings.is_outside_strict_interest(delta.header.namespace)
+    return is_unwanted or node.access.region_refusal(delta.header) is not None
 
 
 def _is_wanted(node: Node, delta: Delta) -> bool:
-    """A partner's writes return from its own nodes, and no forget would reach a copy outside a
-    strict interest. A write of an unknown author is tried, so that its refusal is reported."""
-    name = delta.header.namespace
-    if node.settings.is_outside_strict_interest(name) or node.access.policies.is_retired(name):
+    """A partner's writes return from its own nodes. A write of an unknown author is tried, so that
+    its refusal is reported."""
+    if node.access.policies.is_retired(delta.header.namespace):
         return False
     return node.trust.org_of(RecordId(delta.header.leaf)) in (node.own.org, None)
 
