@@ -89,6 +89,8 @@ class PeerPorts:
     """How far a forgotten body is erased from the node's files."""
     draft_progress: Callable[[bytes], Progress] = lambda action: Progress.NOT_STORED
     """The same for the drafts of a pending write, by the id of its action."""
+    handover_progress: Callable[[str], Progress] = lambda namespace: Progress.PENDING
+    """The same for a whole namespace that the node may no longer hold."""
     has_remnants: Callable[[], bool] = lambda: True
     """Whether the node's files may have content that is in none of its logs."""
     check_edits: Callable[[Token, Held], None] | None = None

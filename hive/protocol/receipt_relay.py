@@ -153,12 +153,20 @@ class ReceiptRelay(Component):
             return False
         return name == request.namespace and may_hold(peer, name, residency)
 
+    def _may_ask(self, target: PeerId, request: Request) -> bool:
+        """The target of an erasure query may also be a former holder."""
+        if isinstance(request, ErasureQuery):
+            held = erasable(self.core.reader, DeltaId(request.target))
+            if held and held.delta.header.namespace == request.namespace:
+                return self.core.access.may_ask_about(target, held.delta.header)
+        return self._may_know(target, request)
+
     def _forward(
         self, asker: PeerId, target: PeerId, request: Request, relays_left: int, now: Now
     ) -> Effects:
         core, org = self.core, self.core.budgets.org_of(asker)
         if target in core.connected:
-            is_able = core.contacts.speaks(target, EXTENSIONS) and self._may_know(target, request)
+            is_able = core.contacts.speaks(target, EXTENSIONS) and self._may_ask(target, request)
             peers, frame = [target] if is_able else [], request.to_body()
         elif relays_left:
             peers = self._next_relays(asker, target, request, now)

@@ -18,7 +18,6 @@ from hive.errors import HiveError
 from hive.memory.deltas.delta import Header
 from hive.memory.reissue import first_signed_ms
 from hive.node.presentation.views import View
-from hive.policy.regions import admits
 from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS, Member
 from hive.protocol.consensus.nodes.roster import NO_RECORD, RosterEntry, Tenure
 from hive.trust.identity.clones import clones_in, sources_of
@@ -57,15 +56,9 @@ class Holders:
 
     def of(self, header: Header) -> list[RosterEntry]:
         """The nodes that were ever allowed a copy, even if a policy has since excluded them."""
-        access, name = self._node.access, header.namespace
-        orgs, policy = access.holders.of(name), access.policies.of(name)
-        epochs = [*header.epochs, *(v.epoch for v in policy.versions if v.epoch > header.epochs[0])]
-        bounds = [policy.at(epoch).regions or header.residency for epoch in epochs]
-        bounds.append(access.rules.regions(name))
 
         def may_hold(member: Member) -> bool:
-            is_resident = any(admits(regions, member.region) for regions in bounds)
-            return is_resident and (member.org in orgs or policy.was_holder(member.org))
+            return self._node.access.was_allowed(member.org, member.region, header)
 
         return [
             each.entry

@@ -408,7 +408,8 @@ async def _ask(call: Call, holder: RosterEntry, held: Held, wait_s: int) -> Hold
         is_holder = member.org in node.access.holders.of(name) and node.access.may_be_in(
             (member.region,), name
         )
-        if call.node.address is None or not is_holder:
+        was_holder = node.access.is_former_holder(member.org, member.region, held.delta.header)
+        if call.node.address is None or not (is_holder or was_holder):
             return HolderAnswer("not_asked")
         if node.network.is_older_than(peer, EXTENSIONS):
             return HolderAnswer("old_protocol")

@@ -37,6 +37,7 @@ from hive.node.runtime.followers.follower import Followers
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.protocol.erasure.receipts import EditsChecked, Progress
 from hive.protocol.gc.collection import CollectRecords, RecordsCollected
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Token
 from hive.protocol.policy.held_outcomes import Drops
 from hive.protocol.policy.retirement import PURGED, SCRUBBED, tombstone, tombstones
@@ -60,6 +61,7 @@ FRESHNESS_WAIT_S: Final = 0.5
 COLLECTED_BYTES: Final = 700
 FREED_DIVISOR: Final = 8
 """A pass also runs once collected trust records, at this size each, were an eighth of the store."""
+EMPTIED_COUNT_MAX: Final = 4_096
 SWEPT_META: Final = "retention-swept"
 
 
@@ -86,6 +88,10 @@ class Eraser:
         self._lock, self._wake = trio.Lock(), trio.Event()
         self._collected_count = 0
         """`Collector.dropped_count` at the last pass."""
+        self._scrubbed_us = 0
+        """When the last complete pass began."""
+        self._emptied_us: BoundedMap[tuple[str, int], int] = BoundedMap(EMPTIED_COUNT_MAX)
+        """When a handed-over namespace was first found empty, by its name and policy epoch."""
         self.failure: HiveError | None = None
         """Why the last automatic pass failed, until a pass succeeds."""
 
@@ -121,6 +127,20 @@ class Eraser:
         progress = self._held_writes.progress(action)
         is_in_old_store = progress is Progress.ERASED and self._home.replaced_stores
         return Progress.OLD_STORE if is_in_old_store else progress
+
+    def handover_progress(self, namespace: str) -> Progress:
+        """Whether a namespace that this node may no longer hold has left its files and Postgres.
+
+        A busy node always has pending erasures, so a pass since the namespace was empty counts too.
+        """
+        key = namespace, self._driver.facades.access.policies.of(namespace).epochs[-1]
+        if (progress := self._places.handover_progress(namespace)) is not Progress.ERASED:
+            self._emptied_us.pop(key)
+            return progress
+        emptied_us = self._emptied_us.get(key) or clocks.read().monotonic_us
+        self._emptied_us.put(key, emptied_us)
+        is_scrubbed = emptied_us < self._scrubbed_us or not self.pending_count
+        return Progress.ERASED if is_scrubbed else Progress.PENDING
 
     async def run(self) -> None:
         """Erases on schedule until cancelled."""
@@ -235,6 +255,7 @@ class Eraser:
         self._driver.log.write("info", "store_rewritten", bytes_before=before, bytes=after)
         await self._scrub_postgres()
         self._due_us, self.failure = began_us + self._delay_us, None
+        self._scrubbed_us = began_us
         return before, after
 
     async def _scrub_postgres(self) -> None:

@@ -42,6 +42,10 @@ class Place:
         """Whether a forgotten or expired body has left this place."""
         return Progress.ERASED
 
+    def handover_progress(self, namespace: str) -> Progress:
+        """Whether a whole namespace has left this place, apart from bytes that await a pass."""
+        return Progress.PENDING if namespace in self.namespaces() else Progress.ERASED
+
     async def has_edits_of(self, erased: Held) -> bool:
         """Whether it has an edit that repeats an erased text, or a draft that builds on it."""
         return False
@@ -76,10 +80,16 @@ class Places:
         return any(each.has_remnants() for each in self._places)
 
     def progress(self, erased: Held) -> Progress:
-        answers = [each.progress(erased) for each in self._places]
-        if Progress.PENDING in answers:
-            return Progress.PENDING
-        return max(answers, default=Progress.PENDING)
+        return _combined([place.progress(erased) for place in self._places])
+
+    def handover_progress(self, namespace: str) -> Progress:
+        return _combined([place.handover_progress(namespace) for place in self._places])
 
     async def has_edits_of(self, erased: Held) -> bool:
         return any([await each.has_edits_of(erased) for each in self._places])
+
+
+def _combined(answers: Sequence[Progress]) -> Progress:
+    if Progress.PENDING in answers:
+        return Progress.PENDING
+    return max(answers, default=Progress.PENDING)

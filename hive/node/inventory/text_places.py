@@ -73,6 +73,9 @@ class Logs(_NodePlace):
     def progress(self, erased: Held) -> Progress:
         return Progress.ERASED if is_scrubbed(self._store, erased.row) else Progress.PENDING
 
+    def handover_progress(self, namespace: str) -> Progress:
+        return Progress.PENDING if self._store.heads(namespace, 1) else Progress.ERASED
+
     async def has_edits_of(self, erased: Held) -> bool:
         """An edit can arrive after the pass that erased its source.
 
@@ -200,6 +203,9 @@ class ImportHistory(_NodePlace):
         return int(is_only_reason and self._has_names())
 
     def progress(self, erased: Held) -> Progress:
+        return self.handover_progress(erased.delta.header.namespace)
+
+    def handover_progress(self, namespace: str) -> Progress:
         return Progress.PENDING if self._has_names() else Progress.ERASED
 
 
@@ -212,6 +218,9 @@ class Postgres(_NodePlace):
         return max(0, erasure_backlog(store) - unscrubbed_count(store)) if is_used else 0
 
     def progress(self, erased: Held) -> Progress:
+        return self.handover_progress(erased.delta.header.namespace)
+
+    def handover_progress(self, namespace: str) -> Progress:
         follower = self._node.storage.postgres
         is_behind = self.pending_count() or (follower and not follower.has_last_pass)
         return Progress.PENDING if is_behind else Progress.ERASED
@@ -225,6 +234,9 @@ class OldStores(_NodePlace):
         return bool(self._node.home.replaced_stores)
 
     def progress(self, erased: Held) -> Progress:
+        return self.handover_progress(erased.delta.header.namespace)
+
+    def handover_progress(self, namespace: str) -> Progress:
         return Progress.OLD_STORE if self.has_remnants() else Progress.ERASED
 
 

@@ -10,6 +10,10 @@ and forget on every node.
 A node that answers that it neither replicates nor stores the namespace, because of its `interest`,
 is not a holder and is not listed. It answers `not_stored` instead while it has a pass pending,
 cut-off entries or an old store.
+
+A node that a policy has excluded gets no more forgets: it hands the namespace over and erases it.
+It is asked only about deltas that it was once allowed, and signs once no trace of the namespace is
+left in its files.
 """
 
 from __future__ import annotations
@@ -28,6 +32,7 @@ from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import Check, Sign, Token, earliest
+from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.protocol.state.stalls import Work
 from hive.trust.capability import NAMESPACE_BYTES_MAX
@@ -152,9 +157,11 @@ class ErasureReceipts(Component):
         wants: Callable[[str], bool] = lambda namespace: True,
         has_remnants: Callable[[], bool] = lambda: True,
         relay: Relay | None = None,
+        of_handover: Callable[[str], Progress] = lambda namespace: Progress.PENDING,
     ) -> None:
         super().__init__(core)
         self._relay = relay
+        self._of_handover = of_handover
         self.on_disk = on_disk
         self._requests, self._of_drafts = RequestTracker[RequestId](pins, DELAYS), of_drafts
         self._check_edits, self._wants, self._has_remnants = check_edits, wants, has_remnants
@@ -241,7 +248,9 @@ class ErasureReceipts(Component):
             )
         if self._relay and ask.peer != core.own.peer and ask.peer not in core.connected:
             return self._relay.ask(ask.peer, query, now)
-        return self._deliver(ask.peer, query, now) if self._may_know(ask.peer, ask.held) else []
+        if ask.peer == core.own.peer or core.access.may_ask_about(ask.peer, ask.held.delta.header):
+            return self._deliver(ask.peer, query, now)
+        return []
 
     def _check(self, request: RequestId, report: ErasureReport, sender: PeerId) -> Effects:
         core, state = self.core, Progress(report.progress).name.lower()
@@ -304,6 +313,8 @@ class ErasureReceipts(Component):
 
     def _answer(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
         core = self.core
+        if sender != core.own.peer and self._is_excluded_from(query.namespace):
+            return self._answer_as_former_holder(query, sender, now)
         if sender != core.own.peer and not core.access.may_hold(sender, query.namespace):
             return []
         held = erasable(core.reader, DeltaId(query.target))
@@ -324,6 +335,24 @@ class ErasureReceipts(Component):
             self._checking[token := core.tokens.fresh()] = sender, query.target
             self._check_edits(token, held)
         return []
+
+    def _is_excluded_from(self, namespace: str) -> bool:
+        policies = self.core.policies
+        if policies.is_incomplete() or policies.is_retired(namespace):
+            return False
+        return must_leave(self.core, namespace)
+
+    def _answer_as_former_holder(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
+        core = self.core
+        is_holder = core.contacts.org_of(sender) in core.access.holders.of(query.namespace)
+        if not (is_holder and core.access.may_reside(sender, query.namespace)):
+            return []
+        held = erasable(core.reader, DeltaId(query.target))
+        if held and held.delta.header.namespace != query.namespace:
+            progress = Progress.PENDING
+        elif (progress := self._of_drafts(query.target)) is Progress.NOT_STORED:
+            progress = self._of_handover(query.namespace)
+        return self._report(sender, query.target, progress, now)
 
     def _may_have(self, namespace: str) -> bool:
         """Whether this node may have content of the namespace, or be about to receive some."""
