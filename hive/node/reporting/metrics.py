@@ -34,6 +34,8 @@ class Metrics:
         """By the name of a declared operation."""
         self.failed_read: FailedRead | None = None
         """The latest read that failed because of this node, not its caller."""
+        self.http_certificate_ms: tuple[int, int] | None = None
+        """The start and end of the HTTPS certificate in use. Its file may have a newer one."""
         self.next_trial_us: dict[str, int] = {}
         """By dependency, the monotonic time from which a probe or a scrape may try it again."""
         self.arrivals: deque[tuple[bytes, int]] = deque(maxlen=ARRIVAL_COUNT_MAX)

@@ -26,7 +26,6 @@ from starlette.types import ASGIApp
 from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
-from hive.node.config import NodeConfig
 from hive.node.node import Node
 from hive.server.control import BACKLOG_COUNT, LAST_ANSWERS_S
 from hive.server.hangup import drop_unreachable_clients
@@ -34,7 +33,7 @@ from hive.server.http.app import open_app
 from hive.server.http.connection import Connection, server_class
 from hive.server.pending import PendingClients
 from hive.transport.addresses import format_address, parse_address
-from hive.trust.identity.tls import is_pem_valid_at
+from hive.trust.identity.tls import pem_validity_ms
 
 IDLE_S: Final = 5
 """For the TLS handshake, and from a response to the end of the next request's headers."""
@@ -44,7 +43,7 @@ AppContext = AbstractAsyncContextManager[ASGIApp]
 
 async def serve(node: Node, address: str = "", *, task_status: trio.TaskStatus[str]) -> None:
     """Serves at `address`, by default the `http` setting, until cancelled. Reports its URL."""
-    tls = _tls_context(node.settings, node.home.path)
+    tls = _tls_context(node)
     await serve_app(node, address or node.settings.http, open_app(Api(node)), tls, task_status)
 
 
@@ -96,7 +95,7 @@ class _Server:
         """New connections get the certificate in the files now, unless that one is unusable."""
         now_ms = clocks.read().wall_us // 1_000
         try:
-            self._tls = _tls_context(node.settings, node.home.path, valid_at_ms=now_ms)
+            self._tls = _tls_context(node, valid_at_ms=now_ms)
         except ConfigError as error:
             hint = f"the previous certificate stays in use; {error.hint}"
             self._log.write("error", "http_certificate_refused", reason=str(error), hint=hint)
@@ -168,9 +167,10 @@ def _listen(address: str, is_protected: bool) -> socket.socket:
     return bound
 
 
-def _tls_context(
-    settings: NodeConfig, home: Path, valid_at_ms: int | None = None
-) -> ssl.SSLContext | None:
+def _tls_context(node: Node, valid_at_ms: int | None = None) -> ssl.SSLContext | None:
+    """Loads the certificate, and records its validity for the health checks."""
+    settings = node.settings
+    home = node.home.path
     if not (settings.http_cert_file or settings.http_key_file):
         return None
     certificate = home / Path(settings.http_cert_file).expanduser()
@@ -178,7 +178,8 @@ def _tls_context(
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(certificate, key, password="")  # never prompt
-        if valid_at_ms is not None and not is_pem_valid_at(certificate.read_bytes(), valid_at_ms):
+        validity = pem_validity_ms(certificate.read_bytes())
+        if valid_at_ms is not None and not (validity and validity[0] <= valid_at_ms <= validity[1]):
             hint = "install a current certificate, or correct this machine's clock"
             raise ConfigError(f"the certificate {certificate} is not valid now", hint=hint)
     except OSError as error:
@@ -186,4 +187,5 @@ def _tls_context(
             f"cannot load the certificate {certificate} with the key {key}: {error.strerror}",
             hint="http_cert_file and http_key_file must be matching, unencrypted PEM files",
         ) from None
+    node.metrics.http_certificate_ms = validity
     return context

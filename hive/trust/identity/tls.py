@@ -376,13 +376,12 @@ def _from_hex(text: str) -> bytes:
     return octets
 
 
-def is_pem_valid_at(pem: bytes, at_ms: int) -> bool:
-    """Whether the first certificate in a PEM file is within its validity period."""
+def pem_validity_ms(pem: bytes) -> tuple[int, int] | None:
+    """The start and end of the first certificate in a PEM file; None if it cannot be parsed."""
     from cryptography import x509
 
     try:
-        certificate = x509.load_pem_x509_certificate(pem)
+        first, last = _validity_of(x509.load_pem_x509_certificate(pem))
     except ValueError:
-        return False
-    first, last = certificate.not_valid_before_utc, certificate.not_valid_after_utc
-    return first.timestamp() <= at_ms / 1_000 <= last.timestamp()
+        return None
+    return int(first.timestamp()) * 1_000, int(last.timestamp()) * 1_000

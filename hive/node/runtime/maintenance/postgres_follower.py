@@ -103,6 +103,11 @@ class PostgresFollower(StoreFollower):
             remove_index(home.recall)  # erasures would no longer reach it
 
     @property
+    def backlog_count(self) -> int:
+        """The stored rows that Postgres is not known to have, also while it is unreachable."""
+        return max(0, self._store.last_row() - self.row)
+
+    @property
     def unscrubbed_count(self) -> int:
         """How many erased rows may still have bytes in the tables' files."""
         return erasure_backlog(self._store)
