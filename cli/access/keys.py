@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 import click
 
 from hive.custody.folder import is_keyring
-from hive.errors import StateError
+from hive.errors import HiveError, StateError, StoreError
 
 from ..common.backups import BACKUP_FD
 from ..common.command import command, group
@@ -24,6 +24,8 @@ from ..common.times import moment
 if TYPE_CHECKING:
     from hive.custody.file import FileKeyring
     from hive.custody.keyfile import KeySeries
+
+SURVEY_WAIT_S: Final = 60
 
 _DIRECTORY = click.option(
     "--dir",
@@ -142,13 +144,42 @@ def backup(
     keyring = _opened(session, directory)
     secret = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
     names = keyring.backup(file, secret, only=only, derived=_derived(session, keyring, only))
-    data = {"file": str(file), "keys": list(names)}
+    data: dict[str, object] = {"file": str(file), "keys": list(names)}
+    _record_backup(session, directory, keyring, names)
+    if not (directory or only) and (warnings := _missing_key_warnings(session, names)):
+        data["warnings"] = warnings
     session.emit(data, f"{file}: {', '.join(names)}")
     if outside := sorted({k["name"] for k in keyring.describe() if k["uri"]} & set(names)):
         session.say(
             f"The backup holds only references to the device keys of {', '.join(outside)}. "
             "Back up the device with its own tools."
         )
+
+
+def _record_backup(
+    session: Session, directory: Path | None, keyring: FileKeyring, names: Sequence[str]
+) -> None:
+    from hive.custody.backup_record import record_backup
+
+    try:
+        record_backup(directory or session.home / "keys", keyring, names)
+    except StoreError as error:
+        session.warn({"warnings": [f"`hive doctor` will not know of this key backup: {error}"]})
+
+
+def _missing_key_warnings(session: Session, names: Sequence[str]) -> list[str]:
+    """Only a running node can ask the others. Opening a restored store would change its keys."""
+    from hive.node.home import ISSUER, ORG
+
+    if session.is_node_running():
+        try:
+            found = session.call_node("keys", SURVEY_WAIT_S, with_missing=True)
+        except HiveError as error:
+            return [f"cannot tell which keys this backup lacks: {error}"]
+        return list(found.get("warnings", ()))
+    if missing := ", ".join(name for name in (ORG, ISSUER) if name not in names):
+        return [f"this backup lacks these keys: {missing}. Start the node to see who has them"]
+    return []
 
 
 def _derived(session: Session, keyring: FileKeyring, names: Sequence[str]) -> list[KeySeries]:
@@ -201,6 +232,7 @@ def recover(
     with rolled_back(directory or session.home / "keys"):
         keyring = _opened(session, directory, is_made=True)
         names = keyring.recover(file, secret, only)
+    _record_backup(session, directory, keyring, names)
     rotations = {} if directory else _rotations_since(session, keyring, names)
     data = {"file": str(file), "recovered": list(names), "rotations_since": rotations}
     session.emit(data, ", ".join(names))

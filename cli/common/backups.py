@@ -34,7 +34,9 @@ def staging(home: Path) -> Iterator[Path]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             hint = "wait for it to finish"
-            raise StateError("another command is using an encrypted backup", hint=hint) from None
+            raise StateError(
+                "another command is using an encrypted backup, or trying one", hint=hint
+            ) from None
         for stale in home.glob(f"{STAGING}*"):
             shutil.rmtree(stale)
         try:

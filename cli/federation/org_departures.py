@@ -92,9 +92,7 @@ def expel(session: Session, name: str, reason: str, wait: int | None, yes: bool)
     options = {"wait_s": wait} if wait else {}
     if not yes:
         try:
-            plan = _warned(
-                session.call("org_expel", name=name, reason=reason, dry_run=True, **options)
-            )
+            plan = session.call("org_expel", name=name, reason=reason, dry_run=True, **options)
         except ConfigError as error:
             if not is_unknown_to_node(error):
                 raise

@@ -32,7 +32,8 @@ def backup(
     """Back up the store to a new directory and verify the copy.
 
     The node can keep running. The backup includes the settings and import history, but not the
-    keys: use `hive keys backup` for those.
+    keys: use `hive keys backup` for those. It names the organisation's namespaces and keys that
+    this node lacks, and the nodes that have them.
 
     An encrypted backup needs room for a temporary copy of the store in the home. It cannot be
     restored without its passphrase.
@@ -51,7 +52,10 @@ def backup(
         done |= {"path": str(directory.absolute()), "encrypted": True}
     else:
         done = _back_up(session, directory, allow_damage)
-    session.emit(done, outline(done))
+    shown = {key: value for key, value in done.items() if key not in ("lacks", "warnings")}
+    if missing := (done.get("lacks") or {}).get("namespaces"):
+        shown["lacks"] = [gap["name"] for gap in missing]
+    session.emit(done, outline(shown))
 
 
 def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:

@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 import click
@@ -14,9 +16,9 @@ from hive.importers.local_history import request_recheck
 from hive.importers.marks import Marks, marks_file
 from hive.store.import_log import ImportLog
 
-from ..common.backups import BACKUP_FD, plain_backup
+from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
-from ..common.output import outline
+from ..common.output import outline, unbroken
 from ..common.partial_writes import rolled_back
 from ..common.session import Session
 
@@ -27,12 +29,16 @@ if TYPE_CHECKING:
 @command("restore", example="hive restore /backups/hive-monday")
 @click.argument("directory", type=click.Path(path_type=Path, file_okay=False, exists=True))
 @click.option("--allow-damage", is_flag=True, help="Accept a backup with damaged entries.")
+@click.option(
+    "--dry-run", is_flag=True, help="Only try the backup: change nothing, and contact no node."
+)
 @BACKUP_FD
 def restore(
     session: Session,
     directory: Path,
     allow_damage: bool = False,
     backup_passphrase_fd: int | None = None,
+    dry_run: bool = False,
 ) -> None:
     """Replace this home's store with a verified backup.
 
@@ -43,9 +49,15 @@ def restore(
 
     In an empty home the settings are restored too; recover the keys with `hive keys recover`.
     Importing the same files again adds what the backup lacks, except for forgotten memories.
+
+    A restored node joins the federation when it starts, so test backups with --dry-run. That
+    restores into a temporary folder in the home, and opens it with the home's keys.
     """
     from hive.node.inventory.restoring import restore_files, stage_backup, swap_in_staged
 
+    if dry_run:
+        _try_backup(session, directory, allow_damage, backup_passphrase_fd)
+        return
     home = session.home
     if session.is_node_running():
         raise StateError("the node is running", hint="stop it first: `hive down`")
@@ -66,6 +78,27 @@ def restore(
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}
     session.emit(data, outline(data))
+
+
+def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: int | None) -> None:
+    from hive.node.home import Home
+    from hive.node.monitoring.backup_trial import try_backup
+
+    home = Home(session.home)
+    # With another `home`, the session also prompts for the keyring of a running node.
+    passphrase = replace(session, home=home.keys).passphrase(home.keys)
+    with ExitStack() as stack:
+        if not (home.path.exists() and any(home.path.iterdir())):  # it must stay empty
+            parent = next(path for path in (home.path, *home.path.parents) if path.exists())
+            folder = stack.enter_context(TemporaryDirectory(prefix="hive-trial-", dir=parent))
+            session = replace(session, home=Path(folder))
+        plain = stack.enter_context(plain_backup(session, backup, descriptor))
+        scratch = stack.enter_context(staging(session.home)) if plain == backup else plain / "trial"
+        found = try_backup(plain, home, Home(scratch), passphrase, allow_damage=allow_damage)
+    shown = {key: found[key] for key in ("deltas", "bytes", "verified", "keys_checked")}
+    rows = [f"  {unbroken(name)}: {count}" for name, count in found["namespaces"].items()]
+    heading = "deltas by namespace:" if rows else "deltas by namespace: none"
+    session.emit(found, "\n".join([outline(shown), heading, *rows]))
 
 
 def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:

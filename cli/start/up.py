@@ -152,8 +152,8 @@ def run(
             builds.record(session.home, build)
             pid_file.write_text(f"{os.getpid()}\n", encoding="ascii")
         found = _described(node, session.home) | ({"http": url} if url else {})
-        if node.started_as_copy:
-            found["warnings"] = [_COPY_WARNING]
+        if warnings := _start_warnings(node):
+            found["warnings"] = warnings
         is_told = True
         announce(node, "ready", "READY=1", f"STATUS={_shown(found)[1].splitlines()[0]}")
         if ready_fd is None:
@@ -178,6 +178,12 @@ def run(
         raise error from None
     finally:
         _remove_own(pid_file)
+
+
+def _start_warnings(node: Node) -> list[str]:
+    from hive.node.monitoring.resources.key_backups import signing_warnings
+
+    return ([_COPY_WARNING] if node.started_as_copy else []) + signing_warnings(node)
 
 
 def _remove_own(pid_file: Path) -> None:

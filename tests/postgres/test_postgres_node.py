@@ -71,6 +71,8 @@ def test_a_server_killed_in_mid_write_loses_no_acknowledged_write(
                 await found(node, "otter")
             reports = str([await node.call("doctor"), await node.call("status")])
             assert "postgres_failed" in reports
+            metrics = (await node.call("exposition"))["text"]
+            assert 'hive_index_backlog_rows{index="postgres"} 2' in metrics
             with pytest.raises(NotYetDurable):
                 await node.call(
                     "wait_durable", ids=[*acknowledged], durability="audit", timeout_s=1

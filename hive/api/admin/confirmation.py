@@ -28,4 +28,6 @@ async def confirm_revocations(call: Call, dry_run: bool = False) -> Unconfirmed:
     was_unconfirmed = bool(nodes or orgs) or node.access.confirmation.is_in_doubt(node.own.org)
     if not dry_run and not isinstance(await node.driver.ask(ConfirmRevocations()), Done):
         raise StoreError("the confirmation could not be stored", hint="run `hive doctor`")
+    if not dry_run:
+        node.networking.first_catch_up.stop_awaiting_partners()
     return {"was_unconfirmed": was_unconfirmed, "nodes": nodes, "orgs": orgs}

@@ -16,9 +16,12 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import from_base64, paced_map
-from hive.errors import ConfigError, StateError
+from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.node.hosts.aliases import real_namespace
+from hive.node.monitoring.federation import copies
+from hive.node.monitoring.resources import key_backups
+from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, absent_count
 from hive.protocol.commands import Import, Imported
 from hive.store.backups.backup import back_up
@@ -111,7 +114,8 @@ async def backup(
     path: str,
     allow_damage: Annotated[bool, "Keep the copy although some entries are damaged."] = False,
 ) -> View:
-    """Write a consistent copy of the running store, and verify it."""
+    """Write a consistent copy of the running store, verify it, and say what it lacks."""
+    call.warnings += copies.lag_warnings(call.node)
     await record_copy(call, "backup", await call.node.places.namespaces())
     contents = await trio.to_thread.run_sync(
         partial(back_up, call.node.store, Path(path), allow_damage=allow_damage)
@@ -123,4 +127,22 @@ async def backup(
         "bytes": contents.file_bytes,
         "verified": not contents.damage,
         **({"damage": list(contents.damage)} if contents.damage else {}),
+        "lacks": await _lacks(call),
     }
+
+
+async def _lacks(call: Call) -> View | None:
+    """None if a damaged key file or store prevents the check, which must not fail the backup."""
+    node = call.node
+    try:
+        survey = await copies.take_survey(node)
+    except HiveError as error:
+        call.warnings.append(f"cannot tell what this backup lacks: {error}")
+        return None
+    keys = copies.missing_keys(node, survey)
+    call.warnings += copies.data_warnings(node, survey) + copies.key_warnings(keys)
+    if outdated := await trio.to_thread.run_sync(key_backups.outdated_keys, node):
+        call.warnings.append(
+            f"the key backup is outdated ({listed_names(outdated)}): run `hive keys backup FILE`"
+        )
+    return {"namespaces": copies.missing_namespaces(survey), "keys": keys}

@@ -18,6 +18,7 @@ from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import Founded, founded_of, lineage, read_federation
 from hive.federation.renewal import ENROL_ANEW, revoked_issuers
 from hive.node.home import ISSUER, ORG, ROOT
+from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources.custody import status
 from hive.node.presentation.views import View
 from hive.node.trust import signing
@@ -37,14 +38,23 @@ def changing_keys(call: Call, custody: str) -> trio.Lock:
 
 
 @operation(read_only=True)
-async def keys(call: Call) -> View:
+async def keys(
+    call: Call,
+    with_missing: Annotated[
+        bool, "Also ask which nodes have the keys that this one lacks."
+    ] = False,
+) -> View:
     """List this node's keys with their custody, and the state of their devices."""
     outside = call.node.signers.outside
     listed = call.node.keyring.describe()
     for name in outside.names():
         for role, key in (("current", outside.signer(name)), ("next", outside.next_signer(name))):
             listed.append({**device.describe(name, key), "role": role})
-    return {"keys": listed, "devices": status(call.node)}
+    found: View = {"keys": listed, "devices": status(call.node)}
+    if with_missing:
+        found["missing"] = copies.missing_keys(call.node, await copies.take_survey(call.node))
+        call.warnings += copies.key_warnings(found["missing"])
+    return found
 
 
 @operation()

@@ -16,8 +16,8 @@ from hive.node.monitoring import (
 )
 from hive.node.monitoring import status as reports
 from hive.node.monitoring.doctor import diagnose
-from hive.node.monitoring.federation import fleet, partners, renewals, standby_roles
-from hive.node.monitoring.resources import custody
+from hive.node.monitoring.federation import copies, fleet, partners, renewals, standby_roles
+from hive.node.monitoring.resources import custody, key_backups
 from hive.node.monitoring.resources.embedder import embedder_advice
 from hive.node.monitoring.writes import await_first_lease
 from hive.node.presentation.views import View
@@ -60,6 +60,7 @@ async def status(call: Call) -> View:
     held = await trio.to_thread.run_sync(reports.held, call.node)
     shared = await trio.to_thread.run_sync(reports.shared, call.node, held)
     await await_first_lease(call.node)
+    call.warnings += key_backups.signing_warnings(call.node)
     rows = await replication_status(call.node.driver)
     return {**reports.status(call.node, held), "shared_digest": shared.hex(), "replication": rows}
 
@@ -96,7 +97,9 @@ async def doctor(call: Call) -> View:
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
     advice += custody.advice(call.node) + standby_roles.advice(call.node)
-    found = await diagnose(call.node)
+    single_copies, backup_advice = await copies.single_copy_report(call.node)
+    advice += backup_advice
+    found = await diagnose(call.node, single_copies)
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 

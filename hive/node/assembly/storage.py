@@ -85,7 +85,7 @@ def build_life_cycle(node: NodeParts) -> None:
     node.lives = Lives(node.graph, node.retention, node.key_order)
     node.outbox = Outbox(node, node.federation)
     node.held_review = HeldReview(node, node.outbox.follow_action)
-    node.projects = Projects(node, lambda: node.networking.first_catch_up.is_pending())
+    node.projects = Projects(node, lambda: node.networking.first_catch_up.is_new())
     node.deliveries = Deliveries(node, node.networking.servers)
     node.relocator = Relocator(node)
     node.outbox_sender = OutboxSender(node, node.relocator.holds_back)

@@ -20,6 +20,7 @@ from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import (
     disk,
     embedder,
+    key_backups,
     search,
     store,
 )
@@ -30,13 +31,13 @@ from hive.protocol import refusals
 _SEVERITIES: Final = ("error", "warning", "info")
 
 
-async def diagnose(node: Node) -> View:
-    """Every finding, worst first."""
+async def diagnose(node: Node, surveyed: Sequence[View] = ()) -> View:
+    """Every finding, worst first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)
     await trio.to_thread.run_sync(disk.try_write, node)
     common = health.common_findings(node, write_findings(node))
-    return await trio.to_thread.run_sync(_report, node, common)
+    return await trio.to_thread.run_sync(_report, node, [*common, *surveyed])
 
 
 def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
@@ -52,6 +53,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
 def _report(node: Node, common: Sequence[View]) -> View:
     findings = [
         *common,
+        *key_backups.backup_findings(node),
         *store.scan_findings(node),
         *node.facades.diagnostics.holder_findings(),
         *recovery.cut_off_findings(node),

@@ -51,6 +51,7 @@ from hive.node.monitoring.resources import (
     embedder,
     erasure,
     http_certificate,
+    key_backups,
     postgres,
     search,
     shares,
@@ -96,6 +97,7 @@ def findings(node: Node) -> list[View]:
     """What a scrape reports. Where `hive doctor` scans, this has a bounded check instead."""
     found = [
         *common_findings(node, write_findings(node, all_agents=False)),
+        *key_backups.backup_findings(node, all_agents=False),
         *store.known_damage_findings(node),
         *node.facades.diagnostics.fork_findings(),
         *recovery.cut_off_findings(node, CUT_OFF_COUNT_MAX),
@@ -125,6 +127,7 @@ def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
         *http_certificate.findings(node, now_ms),
         *erasure.findings(node),
         *custody.findings(node),
+        *key_backups.signing_findings(node),
         *policy_checks.findings(node),
         *policy_checks.held_findings(node),
         *clones.findings(node),

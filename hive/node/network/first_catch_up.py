@@ -1,7 +1,11 @@
-"""Tracks whether a new node has fetched the memories that were written before it joined.
+"""Tracks whether a new node has fetched the memories that were written before it joined, and a
+restored node those that were written after its backup.
 
 The state is stored, because a node that restarts halfway has data but is not complete. Later
 catch-ups are not tracked: a node with data keeps serving, as in any partition.
+
+A restored node does not tell its peers that it is catching up. If a whole organisation is restored,
+its nodes would otherwise wait for each other.
 """
 
 from __future__ import annotations
@@ -15,14 +19,19 @@ from hive.node import clocks
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
 from hive.protocol.connections.new_peers import DONE, FIRST_CATCH_UP_META, PENDING
+from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import PutMeta
+from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.identity.clones import clones_in, sources_of
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import PeerId
+from hive.wire.ids import PeerId, peer_id
 
 POLL_S: Final = 0.2
 STALLED_US: Final = 30 * SECOND_US
 """Once one source has nothing more, peers that deliver nothing for this long are not awaited."""
+AFTER_RESTORE: Final = b"restored"
+"""The stored state of a restored node. Release 0.8 takes it for `DONE`."""
 NOTICE: Final = "This node has not finished its first catch-up, so this answer may be incomplete."
 
 
@@ -40,10 +49,14 @@ class FirstCatchUp:
         self._facades, self._store, self._log = facades, store, log
         self._is_issuer, self._is_founder = is_issuer, is_founder
         state = store.meta(FIRST_CATCH_UP_META)
+        if store.meta(RESTORED) and state in (None, DONE) and not store.is_read_only:
+            state = AFTER_RESTORE
+            store.apply([PutMeta(FIRST_CATCH_UP_META, state)])
+        self.is_after_restore = state == AFTER_RESTORE
         is_new = state is None and not store.last_row() and (has_seeds or not is_founder)
         if is_new and not store.is_read_only:
             store.apply([PutMeta(FIRST_CATCH_UP_META, PENDING)])
-        self._is_done = not (is_new or state == PENDING)
+        self._is_done = not (is_new or state in (PENDING, AFTER_RESTORE))
         self._fetched_from: list[PeerId] = []
         """The linked peers that have had nothing more to give at some moment. Under steady writes,
         that may never be true of all at once."""
@@ -51,15 +64,75 @@ class FirstCatchUp:
         self._progressed_us = 0
 
     def is_pending(self) -> bool:
-        """False on a founder without a link, which may be the first node to start.
+        """False on a new founder without a link, which may be the first node to start.
 
         Call it on the event loop.
         """
         if not self._is_done and self._has_caught_up():
-            self._is_done = True
-            self._store.submit([PutMeta(FIRST_CATCH_UP_META, DONE)], self._saved)
+            self._finish()
+        if self.is_after_restore:
+            return not self._is_done
         is_first = self._is_founder and not self._facades.network.connected_count
         return not (self._is_done or is_first)
+
+    def is_new(self) -> bool:
+        """Whether the catch-up of a node that has just joined is pending."""
+        return not self.is_after_restore and self.is_pending()
+
+    def awaited(self) -> list[str]:
+        """After a restore: the nodes or partners that could supply what is still missing.
+
+        The organisation's data needs one of its other nodes, and so does each prefix that is
+        restricted to regions. An organisation's only node needs any partner.
+        """
+        facades = self._facades
+        access = facades.access
+        members = self._other_members()
+        own = [member for member in members if member.org == facades.own.org]
+        if not own:
+            if self._fetched_from or facades.trust.own_exits():
+                return []
+            unknown = facades.governance.orgs_without(facades.roster.local_members())
+            return [member.name for member in members] + unknown
+        groups = [own] + [
+            [member for member in own if access.may_be_in((member.region,), prefix)]
+            for prefix in access.rules.region_prefixes()
+            if access.may_hold(facades.own.peer, prefix)
+        ]
+        return [
+            member.name
+            for group in groups
+            if not any(self._has_supplied(member) for member in group)
+            for member in group
+        ]
+
+    def stop_awaiting_partners(self) -> None:
+        """For a restored node that is its organisation's only one, and reaches no partner."""
+        facades = self._facades
+        if self.is_after_restore and not (self._is_done or facades.network.connected_count):
+            orgs = [member.org for member in self._other_members()]
+            if facades.own.org not in orgs:
+                self._finish()
+
+    def _other_members(self) -> list[Member]:
+        """Leaves out the identities that a restore has replaced, unless they are linked."""
+        facades = self._facades
+        clones = clones_in(facades.trust, facades.own.org)
+        replaced = {source.inception for clone in clones for source in sources_of(clone)}
+        return [
+            member
+            for member in facades.roster.local_members()
+            if member.node != facades.own.inception
+            if member.node not in replaced
+            or facades.network.is_connected(peer_id(member.node, member.org))
+        ]
+
+    def _has_supplied(self, member: Member) -> bool:
+        return peer_id(member.node, member.org) in self._fetched_from
+
+    def _finish(self) -> None:
+        self._is_done = True
+        self._store.submit([PutMeta(FIRST_CATCH_UP_META, DONE)], self._saved)
 
     async def run(self) -> None:
         """Notices the end even if nobody asks."""
@@ -75,10 +148,16 @@ class FirstCatchUp:
         network, now_us = self._facades.network, clocks.read().monotonic_us
         # In a new federation every node is new, so the founders must not wait for the others.
         linked = network.linked_peers() if self._is_founder else network.caught_up_peers()
+        if self.is_after_restore:  # nothing is compared with a peer that may have been revoked
+            is_withheld = self._facades.access.is_withheld_from
+            linked = [peer for peer in network.caught_up_peers() if not is_withheld(peer)]
         self._fetched_from = [
             peer for peer in linked if peer in self._fetched_from or network.has_fetched_from(peer)
         ]
-        has_source = any(map(self._is_source, self._fetched_from))
+        if self.is_after_restore:
+            has_source = not self.awaited()
+        else:
+            has_source = any(map(self._is_source, self._fetched_from))
         if (progress := (network.catch_up()[0], has_source)) != self._progress:
             self._progress, self._progressed_us = progress, now_us
         if not has_source or self._facades.governance.status().is_catching_up:

@@ -6,8 +6,10 @@ import signal
 import socket
 import subprocess
 from contextlib import ExitStack
+from dataclasses import replace
 from datetime import datetime
 from ipaddress import ip_address
+from types import SimpleNamespace
 
 import pytest
 from cryptography import x509
@@ -19,6 +21,9 @@ from server_world import HIVE, bearer, serving, status_on
 from hive import ConfigError, DeltaTooLarge, TransportError, connect, initialise
 from hive.node import config
 from hive.node.concurrency import connections
+from hive.node.home import Home
+from hive.node.monitoring import health
+from hive.node.monitoring.resources import http_certificate
 from hive.server.http import connection, guard, listener
 
 GOOD = b'{"text": "x"}'
@@ -190,8 +195,9 @@ def test_settings_are_checked(tmp_path):
             config.load(file, {f"HIVE_HTTP{name}": value})
     with pytest.raises(ConfigError, match="connections_max"):
         config.load(file, {"HIVE_CONNECTIONS_MAX": "3"})
+    settings = config.NodeConfig(http_cert_file=file.name)
     with pytest.raises(ConfigError, match="cannot load"):
-        listener._tls_context(config.NodeConfig(http_cert_file=file.name), tmp_path)
+        listener._tls_context(SimpleNamespace(settings=settings, home=Home(tmp_path)))
 
 
 def write_certificate(path, until=2120):
@@ -247,3 +253,24 @@ def test_hive_up_serves_https_reloads_and_stops_with_a_connection_open(tmp_path,
         finally:
             subprocess.run([*HIVE, "down"], check=True)
     assert "Traceback" not in (tmp_path / "node.log").read_text()
+
+
+def test_the_certificate_in_use_is_reported_before_and_after_it_expires(in_world):
+    async def scenario(world):
+        node = world.node("acme-1")
+        node.settings = replace(node.settings, http_cert_file="http.pem")
+
+        def codes(findings):
+            return [finding["code"] for finding in findings if "certificate" in finding["code"]]
+
+        write_certificate(node.home.path / "http.pem", until=2021)
+        listener._tls_context(node)
+        write_certificate(node.home.path / "http.pem")
+        assert codes(health.findings(node)) == ["http_certificate_invalid"]
+        listener._tls_context(node)
+        assert codes(health.findings(node)) == []
+        end_ms = node.metrics.http_certificate_ms[1]
+        for days, expected in ((15, []), (13, ["http_certificate_expiring"])):
+            assert codes(http_certificate.findings(node, end_ms - days * 86_400_000)) == expected
+
+    in_world(scenario, names=("acme-1",))

@@ -30,7 +30,8 @@ def findings(node: Node) -> list[View]:
         )
         since_ms = getattr(first.record if first else copy, "not_before_ms", 0)
         is_own = copy.inception == node.own.inception
-        if is_own and (absent := absent_holders(node)):
+        is_original_up = _is_up(node, node.own.org, inception)
+        if is_own and not is_original_up and (absent := absent_holders(node)):
             keep = "" if node.identity.issuer_service.is_open else f" --keep {new}"
             found.append(_incomplete(old, keep, absent))
             continue
@@ -40,9 +41,7 @@ def findings(node: Node) -> list[View]:
                 "step": 9,
                 "severity": "info" if is_own else "warning",
                 "cause": "A copied or restored home was given a node identity of its own.",
-                "remedy": f"On the issuer's node: if it replaces the original, run `hive revoke "
-                f"{old} --reason retired --keep {new}`. If you did not expect it, run `hive "
-                f"revoke {old}`, which ends both.",
+                "remedy": _remedy(old, new, is_original_up=is_original_up),
                 "detail": f"{'this node, ' if is_own else ''}{new} enrolled from a copy of {old} "
                 f"at {iso_time(since_ms)}",
             }
@@ -50,16 +49,36 @@ def findings(node: Node) -> list[View]:
     return found
 
 
+def _remedy(old: str, new: str, *, is_original_up: bool) -> str:
+    """A running original was probably not replaced, so removing only the copy comes first."""
+    replaced = (
+        f"If it replaces the original, run `hive revoke {old} --reason retired --keep {new}`."
+    )
+    tried = (
+        f"If it only tested a backup, run `hive revoke {new} --reason retired` and delete its home."
+    )
+    steps = f"{tried} {replaced}" if is_original_up else f"{replaced} {tried}"
+    return (
+        f"Go to the issuer's node. {steps} If you did not expect it, run `hive revoke {old}`, "
+        "which ends both."
+    )
+
+
+def _is_up(node: Node, org: Inception, inception: Inception) -> bool:
+    peer = peer_id(inception, org)
+    is_linked = peer == node.own.peer or node.network.is_connected(peer)
+    return is_linked or state_of(node, peer) == "alive"
+
+
 def absent_holders(node: Node) -> list[str]:
     """The nodes out of contact, and the organisations of which no node is known."""
-    known, absent = node.roster.local_members(), []
-    for each in known:
-        peer = peer_id(each.node, each.org)
-        if each.node == node.own.inception:
-            continue
-        is_up = node.network.is_connected(peer) or state_of(node, peer) == "alive"
-        if not is_up and not is_replaced(node, each.org, each.node):
-            absent.append(each.name)
+    known = node.roster.local_members()
+    absent = [
+        member.name
+        for member in known
+        if not _is_up(node, member.org, member.node)
+        and not is_replaced(node, member.org, member.node)
+    ]
     return absent + node.governance.orgs_without(known)
 
 
@@ -72,7 +91,8 @@ def _incomplete(old: str, keep: str, absent: list[str]) -> View:
         "lack later writes, and show text that was forgotten since.",
         "remedy": "Start those nodes and this one (`hive up`), then run `hive doctor` again. If "
         "they are gone for good, "
-        f"run `hive revoke {old} --reason retired{keep}` on the issuer's node.",
+        f"run `hive revoke {old} --reason retired{keep}` on the issuer's node. If you only "
+        "tested a backup, stop this node and delete its home instead.",
         "detail": f"this node enrolled from a copy of {old}; absent: {listed_names(absent)}",
     }
 

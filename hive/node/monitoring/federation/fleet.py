@@ -153,6 +153,8 @@ def outage_findings(node: Node) -> list[View]:
         return [stopping(found, READS, WRITES)]
     if not node.networking.first_catch_up.is_pending():
         return []
+    if node.networking.first_catch_up.is_after_restore:
+        return [stopping(_restore_finding(node), READS)]
     found = _finding(
         "first_catch_up",
         "warning",
@@ -163,6 +165,20 @@ def outage_findings(node: Node) -> list[View]:
         f"linked peers that have caught up: {len(node.network.caught_up_peers())}",
     )
     return [stopping(found, READS)]
+
+
+def _restore_finding(node: Node) -> View:
+    awaited = node.networking.first_catch_up.awaited()
+    return _finding(
+        "first_catch_up",
+        "warning",
+        "This node was restored and has not caught up. It is not ready: reads may lack later "
+        "writes, and show text that was forgotten since.",
+        "`hive status` shows the progress. If there is none, start a node that it waits for. "
+        "Retire those of yours that are lost: `hive retire NAME`. If no partner can be reached, "
+        "repeat the revocations since the backup, and run `hive confirm-revocations`.",
+        f"waits for: {listed_names(awaited)}" if awaited else "",
+    )
 
 
 def _voter_findings(node: Node) -> list[View]:

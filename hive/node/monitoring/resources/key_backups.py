@@ -1,0 +1,97 @@
+"""Findings about a key backup that is outdated, and about keys that came from such a backup."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from hive.custody.backup_record import BackupRecord, load_record
+from hive.errors import HiveError
+from hive.node.home import AGENT_PREFIX, DATAGRAM, ORG, ROOT, SESSION_PREFIX
+from hive.node.monitoring.findings import warning
+from hive.node.node import Node
+from hive.node.presentation.labels import listed_names
+from hive.node.presentation.views import View
+from hive.node.retirement.keys import held_keys
+from hive.trust.identity.clones import sources_of
+from hive.trust.records import NodeRecord
+
+_RECOVER: Final = (
+    "If you have a newer key backup, stop the node, move keys/{0}.key out of its home, and run "
+    "`hive keys recover BACKUP --only {0}`."
+)
+
+
+def outdated_keys(node: Node, *, all_agents: bool = True) -> list[str]:
+    """The keys that have changed since their last backup; none if no backup is known.
+
+    A scrape cannot afford `all_agents`. Datagram and session keys are replaced after any restore.
+    """
+    if (record := load_record(node.home.keys)) is None:
+        return []
+    return [
+        name
+        for name in node.keyring.names()
+        if name != DATAGRAM and not name.startswith(SESSION_PREFIX)
+        if all_agents or not name.startswith(AGENT_PREFIX)
+        if _is_outdated(node, record, name)
+    ]
+
+
+def _is_outdated(node: Node, record: BackupRecord, name: str) -> bool:
+    try:
+        return record.lacks(node.keyring, name)
+    except HiveError:  # the file is damaged, so the backup is needed and must not be replaced
+        return False
+
+
+def backup_findings(node: Node, *, all_agents: bool = True) -> list[View]:
+    if not (names := outdated_keys(node, all_agents=all_agents)):
+        return []
+    cause = "Keys were added or changed since the last key backup, so a restore would lack them."
+    remedy = "Run `hive keys backup FILE` and `hive backup DIRECTORY`."
+    return [warning("key_backup_outdated", cause, remedy, listed_names(names))]
+
+
+def signing_findings(node: Node) -> list[View]:
+    """Reports a root or organisation key file that predates the key's last change."""
+    own = node.trust.chain_of(node.own.record)
+    root = node.trust.root
+    if own is None or root is None or not _is_restored(node) or node.trust.own_exits():
+        return []
+    try:
+        held = held_keys(node)
+        fetched = node.identity.standby_keys.outdated()  # `standby_key_missing` reports those
+    except HiveError:  # `key_file_unusable` reports it
+        return []
+    names = [name for name in node.keyring.names() if name not in fetched]
+    is_holder = ROOT in held or any(key.holder == own.org_name for key in root.record.keys)
+    found = []
+    if is_holder and ROOT in names and f"next {ROOT}" not in held:
+        found.append(_root_finding(len(root.record.keys) > root.record.threshold, ROOT in held))
+    if ORG in names and f"next {ORG}" not in held:
+        effect = "rotate that key" if ORG in held else "sign for the organisation"
+        cause = f"The restored organisation key is outdated, so this node cannot {effect}."
+        found.append(warning("org_key_outdated", cause, _RECOVER.format(ORG)))
+    return found
+
+
+def signing_warnings(node: Node) -> list[str]:
+    return [f"{finding['cause']} {finding['remedy']}" for finding in signing_findings(node)]
+
+
+def _root_finding(can_others_sign: bool, has_current: bool) -> View:
+    effect = "sign a renewal or a change of the root" if has_current else "sign for the root"
+    if can_others_sign:
+        fallback = (
+            "the other holders must remove this one with `hive org holders`, and add it again"
+        )
+    else:
+        fallback = "move to a new federation before the root expires: `hive init --move`"
+    cause = f"The restored root key is outdated, so this node cannot {effect}."
+    return warning("root_key_outdated", cause, f"{_RECOVER.format(ROOT)} Otherwise {fallback}.")
+
+
+def _is_restored(node: Node) -> bool:
+    own = node.trust.signed(node.own.record)
+    is_clone = own and isinstance(own.record, NodeRecord) and sources_of(own.record)
+    return node.is_copy or bool(is_clone)
