@@ -32,7 +32,6 @@ from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import Check, Sign, Token, earliest
-from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.protocol.state.stalls import Work
 from hive.trust.capability import NAMESPACE_BYTES_MAX
@@ -158,10 +157,12 @@ class ErasureReceipts(Component):
         has_remnants: Callable[[], bool] = lambda: True,
         relay: Relay | None = None,
         of_handover: Callable[[str], Progress] = lambda namespace: Progress.PENDING,
+        must_leave: Callable[[str], bool] = lambda namespace: False,
     ) -> None:
         super().__init__(core)
         self._relay = relay
         self._of_handover = of_handover
+        self._must_leave = must_leave
         self.on_disk = on_disk
         self._requests, self._of_drafts = RequestTracker[RequestId](pins, DELAYS), of_drafts
         self._check_edits, self._wants, self._has_remnants = check_edits, wants, has_remnants
@@ -340,7 +341,7 @@ class ErasureReceipts(Component):
         policies = self.core.policies
         if policies.is_incomplete() or policies.is_retired(namespace):
             return False
-        return must_leave(self.core, namespace)
+        return self._must_leave(namespace)
 
     def _answer_as_former_holder(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
         core = self.core
