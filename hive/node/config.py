@@ -109,7 +109,7 @@ class NodeConfig:
     """Preset for timers and rate limits: `lan` or `internet`. Use `internet` when peers have public
     addresses: it adds limits per subnet, and detects failures slightly later."""
     map_mib_max: int = 65_536
-    """Maximum size of the store in MiB. The file grows as needed, and the in-memory search index
+    """Maximum size of the store in MiB. The file grows as needed, and the search index
     can be several times as large. Typical: 64–1,048,576."""
     quota_namespace_mib_max: int = 1 << 20
     """MiB per organisation and namespace. Data over the quota stays missing from this replica.

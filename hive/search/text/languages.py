@@ -142,7 +142,7 @@ def _main_script(text: str) -> str:
     return max(weights, key=weights.__getitem__, default=_LATIN)
 
 
-@lru_cache(maxsize=8_192)
+@lru_cache(maxsize=32_768)
 def _votes(word: str) -> tuple[str, ...]:
     word = word.strip(PUNCTUATION)
     if not (word.isalpha() and word.islower()):

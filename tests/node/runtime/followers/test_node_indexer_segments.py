@@ -80,3 +80,16 @@ def test_a_private_write_is_found_during_slow_work(store, tmp_path, monkeypatch,
         assert len(hits) == 1
 
     trio.run(main)
+
+
+def test_bulk_writes_leave_a_backlog_of_at_most_one_request(in_world, monkeypatch):
+    monkeypatch.setattr("hive.node.runtime.followers.indexer.PACED_COUNT", 20)
+
+    @in_world
+    async def _(world):
+        await world.call("acme-1", "remember", text="pump", namespace="acme/notes")
+        await world.call("acme-1", "recall", text="pump")
+        for request in range(4):
+            items = [{"text": f"pump {request} {number}"} for number in range(100)]
+            await world.call("acme-1", "remember_many", items=items, namespace="acme/notes")
+            assert world.node("acme-1").indexer.backlog_count < 120
