@@ -59,6 +59,7 @@ SECTIONS: Final[dict[str, tuple[str, ...]]] = {
         "outbox",
         "cut-off",
         "compact",
+        "retire",
         "purge",
         "postgres",
     ),

@@ -57,6 +57,9 @@ def revoke(
     start a new generation on a node that holds both its keys and the issuer key. If this home
     depends on NAME, the command lists what will stop working and asks for confirmation.
 
+    For a node that was not stolen, prefer `hive retire`. `--reason retired` drains a running node
+    too, but hands over none of its roles, and only warns of what depends on it.
+
     Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.
     Revoking a node as compromised cancels the reusable invite with which it joined.

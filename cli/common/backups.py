@@ -49,13 +49,21 @@ def staging(home: Path) -> Iterator[Path]:
 @contextmanager
 def plain_backup(session: Session, backup: Path, descriptor: int | None) -> Iterator[Path]:
     """The backup itself, or its decrypted copy if it is encrypted."""
-    from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, decrypt, is_encrypted
+    from hive.store.backups.encrypted_backup import is_encrypted
 
     if not is_encrypted(backup):
         warn_ignored("because the backup is not encrypted", "--backup-passphrase-fd")
         yield backup
         return
-    passphrase = session.secret(descriptor, "Backup passphrase")
+    with decrypted(session, backup, session.secret(descriptor, "Backup passphrase")) as plain:
+        yield plain
+
+
+@contextmanager
+def decrypted(session: Session, backup: Path, passphrase: bytes) -> Iterator[Path]:
+    """A temporary copy of an encrypted backup, inside the home."""
+    from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, decrypt
+
     with staging(session.home) as plain:
         plain.mkdir(mode=0o700)
         try:

@@ -33,9 +33,9 @@ REMEDIES: Final = {
     "not_forgotten": "that holder has not received the forget yet",
     "pending": "that holder confirms after its next erasure pass, or after `hive compact` there",
     "no_answer": "that holder must be running and reachable. If it is lost or was replaced, run "
-    "`hive revoke NAME --reason retired` on its issuer's node",
-    "revoked": "that holder cannot confirm. Have its disk wiped, then run `hive revoke NAME "
-    "--reason retired` on its issuer's node",
+    "`hive retire NAME` on its issuer's node",
+    "revoked": "that holder cannot confirm. Have its disk wiped, then run `hive retire NAME` "
+    "on its issuer's node",
     "kept_by_former_member": "it keeps what it wrote; ask it to delete its home and its exports",
 }
 """What to do about each state that keeps a certificate incomplete."""

@@ -117,9 +117,11 @@ def approve(
 ) -> None:
     """Approve a request, as one of the root's holders.
 
-    NAME is an organisation, or `root` for a change of holders. Get the fingerprint from the
-    request's author, by a channel other than the invite's. Without --fingerprint, a terminal shows
-    the request and asks you to compare. The last approval needed puts the request into effect.
+    NAME is an organisation, `root` for a change of holders, or `voters` for a retiring voter.
+
+    Get the fingerprint from the request's author, by a channel other than the invite's. Without
+    --fingerprint, a terminal shows the request and asks you to compare. The last approval needed
+    puts the request into effect.
     """
     from ..common.keyrings import opened
 

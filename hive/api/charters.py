@@ -81,6 +81,29 @@ def draft_upgrade(node: Node) -> CharterFile:
     return file.signed_by(node.keyring, now_ms) or file
 
 
+def describe_change(node: Node, charter: Charter) -> dict[str, object]:
+    """All that a charter changes in this node's log, for a root holder to review."""
+    target = node.governance.status().target
+    orgs = org_names(node)
+
+    def missing(voters: Sequence[Voter], others: Sequence[Voter]) -> list[str]:
+        return [
+            f"{orgs.get(voter.org)}/{full_label(voter.name, voter.node)} in {voter.region}"
+            for voter in voters
+            if voter not in others
+        ]
+
+    change: dict[str, object] = {
+        "removes_voters": missing(target.voters, charter.voters),
+        "adds_voters": missing(charter.voters, target.voters),
+    }
+    if charter.faults != target.faults:
+        change["faults"] = charter.faults
+    if charter.issuers != target.issuers:
+        change["new_freshness_issuers"] = [issuer.hex()[:16] for issuer in charter.issuers]
+    return change
+
+
 def org_names(node: Node) -> dict[bytes, str]:
     """The name of each organisation."""
     records = (each.record for each in node.trust.records_of(OrgRecord))

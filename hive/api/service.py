@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
@@ -56,6 +57,8 @@ SLOW_CALL_S: Final = 1.0
 _SHARED: Final[WeakKeyDictionary[Node, SharedState]] = WeakKeyDictionary()
 _COPYING: Final = ("backup", "repair")
 """What a read-only home serves besides reads. `repair` is refused unless it is a dry run."""
+_CREATING: Final = ("agent_issue", "agent_issue_many", "invite", "org_invite", "token_create")
+"""What a draining node refuses besides agents' writes, because it would end with that node."""
 _AGENT_POSITION: Final = {
     **dict.fromkeys(("destination", "remembered"), 0),
     **dict.fromkeys(("remember", "remember_many", "recall", "forget"), 1),
@@ -163,7 +166,9 @@ class Api:
             # The operator's own operations, such as `status` and `stop`, never queue.
             if found.agents and turns.current() is None:
                 turn = await self._take_turn(found, named, caller, patience)
-            result = await self._run_audited(found, arguments, caller)
+            is_change = not found.read_only and (found.agents or found.name in _CREATING)
+            with self.node.retirement.gate.writing() if is_change else nullcontext():
+                result = await self._run_audited(found, arguments, caller)
         except Exception as error:
             self._observe(found, named, caller, began_at, error)
             raise

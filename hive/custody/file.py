@@ -314,10 +314,8 @@ class FileKeyring:
         A backup older than a rotation holds an older key under a name: `KeyExists`, and nothing
         at all is written.
         """
-        sealed = parse_file(path, read_private(path))
-        keys = Lock.of(passphrase, sealed.salt, sealed.cost).open(path, sealed)
         names = self.names()
-        entries = _chosen(unpack(keys), only)
+        entries = _chosen(read_backup(path, passphrase), only)
         for entry in entries:
             if check_name(entry.name) in names and self._read(entry.name) != entry:
                 raise KeyExists(
@@ -371,6 +369,12 @@ def require_keyring(directory: Path) -> None:
             hint="recover it with `hive keys recover BACKUP`, or make a new node with "
             "`hive init --upgraded`",
         )
+
+
+def read_backup(path: Path, passphrase: bytes) -> tuple[KeySeries, ...]:
+    """The keys in a key backup."""
+    sealed = parse_file(path, read_private(path))
+    return tuple(unpack(Lock.of(passphrase, sealed.salt, sealed.cost).open(path, sealed)))
 
 
 def _chosen(entries: Sequence[KeySeries], only: Sequence[str]) -> list[KeySeries]:

@@ -35,11 +35,14 @@ from hive.federation.file import (
     require_living_root,
     what_rests_under,
 )
+from hive.federation.governance_files import CharterFile, roots_of
 from hive.federation.invites import Names, Namespaces
 from hive.federation.renewal import propose_succession, require_committed, require_holders
 from hive.federation.rights import CoOwnership, read_grant
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.protocol.consensus.charter import Charter, SignedCharter, check_voters
+from hive.protocol.consensus.entries import Endorsement
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES, is_sound, verify
@@ -50,11 +53,13 @@ from hive.trust.records import DAY_MS, KEY_COUNT_MAX, OrgRecord, RevocationRecor
 from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.trust.roots import Partial
 from hive.wire.clock import iso_time
-from hive.wire.codec import Array, Integer, Octets, Text, encode
+from hive.wire.codec import Array, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES, Digest, Inception, digest
 from hive.wire.schema import Many, Part, Record, part, record
 
 JOIN, RENEW, GRANT, EXPEL, ROOT = KINDS = ("join", "renew", "grant", "expel", "root")
+VOTERS: Final = "voters"
+"""A request whose terms are a charter. Its author applies that once it is approved."""
 PENDING, APPROVED, REJECTED, EXPIRED = "pending", "approved", "rejected", "expired"
 REQUEST_LIFE_MS: Final = 7 * DAY_MS
 CLOCK_SKEW_MS_MAX: Final = 300_000
@@ -91,7 +96,7 @@ class Request(Record):
     """The proposal's date."""
     expires_ms: Annotated[int, Integer()]
     card: Annotated[bytes, Octets(0, TERMS_BYTES_MAX)] = b""
-    """The newcomer's `Card`, the terms of a grant, or the draft `Ceremony` of an expulsion."""
+    """The newcomer's `Card`, a grant's terms, a `Charter`, or an expulsion's draft `Ceremony`."""
     shared: Namespaces = ()
     holders: Names = ()
     threshold: Annotated[int, Integer(0, KEY_COUNT_MAX)] = 0
@@ -259,6 +264,11 @@ class Tally:
 
     def vote(self, voter: str, keyring: Keyring, entropy: Entropy) -> Vote:
         """Approves the present round. The signer may be slow."""
+        if self.request.kind == VOTERS:
+            file = CharterFile.read(self.proposal).signed_by(keyring, self.request.at_ms)
+            endorsements = file.signed.signatures if file else ()
+            signatures = tuple(encode(endorsement.to_plain()) for endorsement in endorsements)
+            return Vote(request=self.request.id, signatures=signatures)
         if self.proposal:
             signature = sign_ceremony(self.proposal, keyring)
             return Vote(request=self.request.id, signatures=(signature,))
@@ -298,6 +308,8 @@ class Tally:
         request, founded = self.request, self._founded
         if request.kind == ROOT:
             return self._propose_root()
+        if request.kind == VOTERS and not request.holders:
+            return self._propose_charter()
         if request.holders or request.kind not in KINDS:
             raise MalformedFrame("the request is of an unknown kind", hint="upgrade this node")
         if request.kind == EXPEL:
@@ -317,6 +329,14 @@ class Tally:
             hint = "join with a new home, which has new keys"
             raise NotPermitted("the card belongs to another organisation", hint=hint)
         return propose_enrolment(card, founded, request.at_ms)
+
+    def _propose_charter(self) -> bytes:
+        request = self.request
+        charter = Charter.from_body_untrusted(request.card)
+        if (request.name, charter.action, charter.root) != (VOTERS, VOTERS, request.root):
+            raise MalformedFrame("the charter is no change of the voters", hint="reject it")
+        check_voters(charter.voters, charter.faults)
+        return CharterFile(SignedCharter(charter), roots_of(self._founded.state)).to_text()
 
     def _propose_expulsion(self, sponsor: str) -> bytes:
         """Takes the seal and the reason from the draft, and all else from our own records."""
@@ -377,6 +397,11 @@ class Tally:
 
     def _signer_of(self, untrusted: bytes) -> str:
         """The holder who signed the proposal with all of its root keys, and with no other key."""
+        if self.request.kind == VOTERS:
+            signed = charter_of(replace(self.request, signatures=(untrusted,)))
+            if not (holders := signed.holders(self._root)):
+                raise NotPermitted("this is not a root holder's signature of the charter")
+            return holders[0]
         signature = CeremonySignature.from_body_untrusted(unarmour(SIGNATURE, untrusted))
         if self.proposal and signature.ceremony == Ceremony.id_of(
             unarmour(PROPOSAL, self.proposal, SEALED_ARMOUR_BYTES_MAX)
@@ -404,10 +429,22 @@ def fingerprint_of(request: Request, founded: Founded) -> str:
     """What the holders compare before they approve."""
     if request.kind == ROOT:
         return _fingerprint(encode((request.root, request.holders, request.threshold)))
+    if request.kind == VOTERS:
+        return _fingerprint(encode((request.kind, request.card)))
     if request.kind in (GRANT, EXPEL):
         org = member(founded, request.name).record.inception
         return _fingerprint(encode((founded.state.federation, request.kind, org, request.card)))
     return org_fingerprint(founded.state.federation, org_of(request, founded))
+
+
+def charter_of(request: Request) -> SignedCharter:
+    """The charter of a request to change the voters, with the signatures so far."""
+    endorsements = (
+        decode_untrusted(signature, Endorsement.SHAPE, bytes_max=SIGNATURE_FILE_BYTES_MAX)
+        for signature in request.signatures
+    )
+    charter = SignedCharter(Charter.from_body_untrusted(request.card))
+    return charter.merged(map(Endorsement.from_plain, endorsements))
 
 
 def expulsion_of(request: Request) -> RevocationRecord:

@@ -142,6 +142,8 @@ class Authoring(Component):
         self._unconfirmed: dict[_Request, int] = {}
         """The stored requests whose reply waits for a lease, and until when."""
         self._queued = 0
+        self.drain_refusal: Callable[[], Refusal | None] = lambda: None
+        """Refuses all new writes while the node is being retired."""
 
     @property
     def queued_count(self) -> int:
@@ -278,6 +280,8 @@ class Authoring(Component):
         if (leaf := self._leaf(command.agent, now)) is None:
             held = [leaves[command.agent] for leaves in self._leaves if command.agent in leaves]
             return self.core.lack_of_leaf(held)
+        if draining := self.drain_refusal():
+            return draining
         if departed := self.core.access.exit_refusal(command.namespace):
             return departed
         if self._queued + len(command.drafts) > self._config.queued_draft_count_max:

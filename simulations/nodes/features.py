@@ -57,6 +57,8 @@ class ClientSettings:
     """The script changes shared state at two issuer nodes, and then destroys one."""
     pool: bool = False
     """The script disrupts a pool of three nodes, while concurrent clients use it."""
+    retirements: bool = False
+    """The script replaces nodes in each role with `retire`, while agents write."""
     unattended_days: int = 0
     """If above 0, the script is `length` absences of organisations, spread over this many days."""
     guests: int = 0
@@ -100,6 +102,8 @@ class ClientSettings:
             raise ConfigError("standbys can be combined only with length")
         if self.pool and replace(self, pool=False) != ClientSettings(length=self.length):
             raise ConfigError("pool can be combined only with length")
+        if self.retirements and replace(self, retirements=False, length=0) != ClientSettings():
+            raise ConfigError("retirements can be combined only with length")
         if unknown := [name for name in self.without if name not in OPTIONAL_FEATURES]:
             hint = f"one of: {', '.join(OPTIONAL_FEATURES)}"
             raise ConfigError(f"without: cannot leave out {unknown[0]}", hint=hint)
@@ -108,7 +112,7 @@ class ClientSettings:
     def has_every_feature(self) -> bool:
         is_other = self.coordinated or self.unattended_days or self.revocations or self.slow_links
         is_other = is_other or self.captures or self.floods or self.relays or self.standbys
-        return self.length > 0 and not (self.without or self.pool or is_other)
+        return self.length > 0 and not (self.without or self.pool or self.retirements or is_other)
 
 
 def pairs_of(features: Iterable[str]) -> list[str]:

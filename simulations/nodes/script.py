@@ -63,6 +63,8 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "proof": ("yes",),
     "outage": ("crash", "partition", "cut", "stop"),
     "victim": ("primary", "follower", "both"),
+    "post": ("first", "standby", "writer", "partner"),
+    "kill": ("nobody", "old", "new", "disk"),
     "flow": ("join", "enrol", "grant", "holders", "renew"),
     "topic": (
         *("agent", "token", "rule", "invite", "request"),
@@ -144,6 +146,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "limit-index": ("mib", ""),
     "flood": ("load kib", ""),
     "disrupt": ("outage victim ms seconds", ""),
+    "hand-over": ("post kill ms", ""),
     "forget-flood": ("", ""),
     "bulk": ("count bytes", ""),
     "capture": ("project about", ""),

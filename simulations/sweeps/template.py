@@ -174,6 +174,7 @@ COMMENTS: Final[dict[str, str]] = {
     "clients.captures": "If true, the script captures conversations and shares namespaces.",
     "clients.pool": "If true, the script disrupts a pool of three nodes while clients use it.",
     "clients.relays": "If true, the script has requests between nodes that only dial out.",
+    "clients.retirements": "If true, the script replaces nodes in each role while agents write.",
     "clients.standbys": "If true, two issuer nodes change shared state, and one is destroyed.",
     "clients.slow_links": "If true, the script has only slow lines, crashes and bulk writes.",
     "clients.coordinated": "If true, the script has only faults, while concurrent workers use a "

@@ -44,6 +44,7 @@ from ..nodes.generator import draw_script
 from ..nodes.link_faults import draw_link_script
 from ..nodes.pools.generator import draw_pool_script
 from ..nodes.relays.generator import draw_relay_script
+from ..nodes.retirements.generator import draw_retirement_script
 from ..nodes.revocations.script import draw_revocation_script
 from ..nodes.script import Step, is_sharing, parse_script
 from ..nodes.standbys.generator import draw_standby_script
@@ -264,6 +265,7 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_relay_script if scenario.clients.relays else draw
         draw = draw_standby_script if scenario.clients.standbys else draw
         draw = draw_pool_script if scenario.clients.pool else draw
+        draw = draw_retirement_script if scenario.clients.retirements else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     scope = fault_scope(scenario, seed)
@@ -719,6 +721,7 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.floods.runner import run_floods
     from ..nodes.pools.runner import run_pool
     from ..nodes.relays.runner import run_relays
+    from ..nodes.retirements.runner import run_retirements
     from ..nodes.revocations.runner import run_revocations
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
     from ..nodes.sharing.runner import run_sharing
@@ -738,6 +741,8 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
         report = run_floods(case.seed, script)
     elif case.scenario.clients.pool:
         report = run_pool(case.seed, script)
+    elif case.scenario.clients.retirements:
+        report = run_retirements(case.seed, script)
     elif case.scenario.clients.relays:
         report = run_relays(case.seed, script)
     elif case.scenario.clients.standbys:

@@ -55,3 +55,20 @@ def test_a_restore_after_the_retirement_keeps_audited_writes(tmp_path, postgres_
         hive("cut-off restore --all --home new")
         eventually(lambda: len(hive("list --home first")["memories"]) == 2)
         assert hive(f"get {sold} --home new")["text"] == "Sold 40 lots"
+
+
+def test_retire_collects_from_postgres_before_it_seals(tmp_path, postgres_url, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    hive(f"init --upgraded --listen {free_addresses(1)[0]} --home first")
+    with Federation(tmp_path, {}) as nodes:
+        nodes.start("first")
+        invite = hive("invite lost --standby --home first")["invite"]
+        hive(f"join {shlex.quote(invite)} --listen {free_addresses(1)[0]} --home lost")
+    config.amend(tmp_path / "lost" / "config.toml", postgres_url=postgres_url)
+    sold = hive("remember 'Sold 40 lots' --home lost")["id"]
+    hive("postgres sync --home lost")
+
+    assert "What may be lost" in Laptop(tmp_path / "first").type("retire", "lost").stderr
+    done = hive(f"retire lost --from {shlex.quote(postgres_url)} --yes --home first")
+    assert done["state"] == "retired"
+    assert hive(f"get {sold} --home first")["text"] == "Sold 40 lots"

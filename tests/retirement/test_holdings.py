@@ -18,7 +18,7 @@ def test_a_survey_names_other_regions_data_only_by_its_policy(in_world):
         await world.call("acme-1", "remember", text="Pump seven leaks", namespace="acme")
 
         survey = await world.node("acme-1").holdings.survey()
-        assert survey.elsewhere() == list(survey.single_copies()) == ["acme/eu"]
+        assert survey.elsewhere() == ["acme/eu"]
         assert [member.name for member in survey.holders("acme/eu")] == ["acme-2"]
         assert [member.name for member in survey.key_holders("next issuer")] == ["acme-1"]
         assert len(survey.key_holders("issuer")) == 2
@@ -26,6 +26,6 @@ def test_a_survey_names_other_regions_data_only_by_its_policy(in_world):
         await world.stop("acme-2")
         survey = await world.node("acme-1").holdings.survey()
         assert survey.holders("acme/eu") == []
-        assert survey.single_copies()["acme/eu"].name == "acme-2"
+        assert [member.name for member in survey.possible_holders("acme/eu")] == ["acme-2"]
 
     in_world(scenario, names=("acme-1",))

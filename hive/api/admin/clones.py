@@ -24,6 +24,7 @@ async def revoke(
     *,
     is_dry_run: bool,
     wait_s: int = WAIT_S,
+    is_drained: bool = False,
 ) -> View:
     """The subject goes first, so that no further clone can enrol. This node is always kept."""
     async with node.identity.clone_watch.lock:
@@ -33,7 +34,13 @@ async def revoke(
         kept = [_require_clone(node, subject, reason, each) for each in keep]
         kept += revocations.own_if_clone(node, subject, reason)
         done = await revocations.revoke(
-            node, subject.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
+            node,
+            subject.inception.hex(),
+            reason,
+            is_dry_run=is_dry_run,
+            kept=kept,
+            wait_s=wait_s,
+            is_drained=is_drained,
         )
         done["warnings"] += warnings
         clones = _clones_of(node, subject, reason, kept)

@@ -14,6 +14,7 @@ from hive.api.admin.revocations import cut_off_count
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
+from hive.api.charters import describe_change
 from hive.api.hosts.invites import warn_of_personal_memories
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError, MalformedFrame, NotFound, NotPermitted, StateError
@@ -30,9 +31,11 @@ from hive.federation.requests import (
     REJECTED,
     RENEW,
     ROOT,
+    VOTERS,
     Request,
     Tally,
     Vote,
+    charter_of,
     expulsion_of,
     fingerprint_of,
     is_same_fingerprint,
@@ -439,6 +442,8 @@ def _view(node: Node, located: Located) -> View:
         return view | {"problem": str(error)}
     if request.kind == ROOT:
         view["round"] = 2 if tally.proposal else 1
+    elif request.kind == VOTERS:
+        view |= describe_change(node, charter_of(request).charter)
     elif request.kind == EXPEL:
         draft, subject = expulsion_of(request), member(founded, request.name).record
         view["cause"] = draft.reason

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import AsyncGenerator
+from contextlib import closing
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -24,7 +25,8 @@ from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
     from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
-    from hive.store.postgres.mirror import Position
+    from hive.store.postgres.database import Database
+    from hive.store.postgres.mirror import Mirror, Position
 
 
 @operation()
@@ -54,9 +56,11 @@ async def postgres_restore(
         )
     async with follower.paused():
         count, last_row = await trio.to_thread.run_sync(follower.mirror.begin_restore)
-        await _restore_records(call, follower)
+        await _restore_records(call, follower.database)
         await _restore_governance(call, follower, discard_refused)
-        admitted, cut_off, absent = await recover(call, partial(_missing_pages, call, follower))
+        admitted, cut_off, absent = await recover(
+            call, partial(_missing_pages, call, follower.mirror)
+        )
         if absent and not discard_refused:
             raise StateError(
                 f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
@@ -119,25 +123,44 @@ async def follow_archived_log(call: Call) -> None:
         return
     try:
         async with follower.paused():
-            await _restore_records(call, follower)
+            await _restore_records(call, follower.database)
             await _restore_governance(call, follower, may_discard=False)
     except (StateError, StoreError) as error:
         call.warnings.append(f"this reset drops any later entries that only Postgres has: {error}")
 
 
-async def _restore_records(call: Call, follower: PostgresFollower) -> None:
+async def recover_from_database(call: Call, url: str) -> int:
+    """Takes the deltas that only a lost node's database has. Returns how many were admitted."""
+    try:
+        from hive.store.postgres.database import Database
+        from hive.store.postgres.mirror import Mirror
+    except ImportError:
+        raise ConfigError("psycopg is missing", hint="install hive's extra `postgres`") from None
+
+    with closing(Database(url, call.node.own.org)) as database:
+        mirror = Mirror(database, call.node.store, call.node.governance.archive_page)
+        await trio.to_thread.run_sync(mirror.begin_restore)
+        await _restore_records(call, database)
+        recovered = await recover(call, partial(_missing_pages, call, mirror))
+    if recovered.refused_count:
+        call.warnings.append(
+            f"{recovered.refused_count:,} of the deltas in Postgres were not admitted. Keep the "
+            "database, and repeat this on a node that may hold them"
+        )
+    return recovered.admitted_count
+
+
+async def _restore_records(call: Call, database: Database) -> None:
     from hive.store.postgres.mirror import record_pages
 
-    pages = record_pages(follower.database)
+    pages = record_pages(database)
     while records := await trio.to_thread.run_sync(lambda: next(pages, None)):
         await call.node.admit(records)
 
 
-async def _missing_pages(
-    call: Call, follower: PostgresFollower
-) -> AsyncGenerator[tuple[bytes, ...], None]:
+async def _missing_pages(call: Call, mirror: Mirror) -> AsyncGenerator[tuple[bytes, ...], None]:
     position: Position = (-1, b"")
-    while page := await trio.to_thread.run_sync(follower.mirror.deltas_after, position):
+    while page := await trio.to_thread.run_sync(mirror.deltas_after, position):
         if missing := await trio.to_thread.run_sync(_missing, call.node.store, page):
             yield missing
         position = page[-1][0]

@@ -67,7 +67,7 @@ async def repair(
             index_count += scan.index_fault_count
             if _ids(scan.damage).keys() <= before.keys():
                 break
-        recovered = await _recover_from(call, source) if source and not dry_run else _NOTHING
+        recovered = await recover_from(call, source) if source and not dry_run else _NOTHING
     remaining = _ids(scan.damage)
     return {
         "checked": scan.damage.checked_count,
@@ -84,7 +84,7 @@ async def repair(
     }
 
 
-async def _recover_from(call: Call, source: LmdbReader) -> Recovered:
+async def recover_from(call: Call, source: LmdbReader) -> Recovered:
     """Takes the organisation's writes that only the backup has."""
     node = call.node
     if source.record(RecordId(bytes.fromhex(node.settings.federation))) is None:

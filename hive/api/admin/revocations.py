@@ -92,6 +92,7 @@ async def revoke(
     is_dry_run: bool,
     kept: Sequence[bytes] = (),
     wait_s: int = WAIT_S,
+    is_drained: bool = False,
 ) -> View:
     """Ends one agent or node of this organisation. `kept` are clones of it that stay valid."""
     _require_reason(reason)
@@ -110,7 +111,10 @@ async def revoke(
         "stops_here": _what_stops_here(node, subject) + _unseen(node, collected),
         **node.identity.head_collector.report(collected),
     }
-    shown["warnings"] += await sized(len(seal), lambda: _unreplicated(node, subject, collected))
+    if not is_drained:
+        shown["warnings"] += await sized(len(seal), lambda: _unreplicated(node, subject, collected))
+    elif any(member.node == subject.inception for member in collected.answered):
+        shown["warnings"] = []  # no absent holder has more of its logs than the node itself
     if is_dry_run:
         return shown
     signed = await signing.run(sign_record, revocation, held)

@@ -8,8 +8,7 @@ from typing import Annotated, Any, Final, NotRequired, TypedDict
 
 import trio
 
-from hive.api.admin import agents, clones, identities, revocations
-from hive.api.admin.invites import cancel_exposed_invites
+from hive.api.admin import agents, identities, revocations
 from hive.api.admin.keys import Custody, changing_keys
 from hive.api.admin.revocation_warnings import remaining_access, require_current_name
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
@@ -44,7 +43,6 @@ from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import ED25519, P256, SEED_BYTES, PublicKey
 from hive.trust.envelope import parse_untrusted
 from hive.trust.identity.invite_ledger import USES_MAX
-from hive.trust.revocation import COMPROMISED
 from hive.wire.ids import Inception
 
 Grants = Annotated[Sequence[Mapping[str, Any]], "Each with prefix, actions, regions, assertions."]
@@ -304,26 +302,6 @@ async def rotate(call: Call, name: str, ssh_key: str = "", custody: Custody = ""
         await require_listed_key(call.node)
     async with changing_keys(call, custody):
         return await identities.rotate(call.node, name, ssh_key, custody)
-
-
-@operation(destructive=True)
-async def revoke(
-    call: Call,
-    name: str,
-    reason: str = "compromised",
-    dry_run: bool = False,
-    keep: Annotated[Sequence[str], "Clones of the node that stay valid."] = (),
-    wait_s: Wait = WAIT_S,
-) -> View:
-    """Revoke an identity's current key, or retire it. What it signed before stays valid.
-
-    Identities that enrolled from a copy of a node's disk are revoked with it.
-    """
-    standbys = {member.identity.hex(): member.name for member in call.node.standbys.members()}
-    done = await clones.revoke(call.node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s)
-    if reason == COMPROMISED and (stolen := standbys.get(done["subject"])):
-        await cancel_exposed_invites(call, stolen, is_dry_run=dry_run)
-    return done
 
 
 @operation(read_only=True)

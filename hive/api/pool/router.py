@@ -100,7 +100,7 @@ class Router:
         pool = self._pool
         request = Request(operation.name, arguments, caller, patience, idempotency_key)
         deadline = trio.current_time() + WAIT_S
-        with pool.running_call():
+        with pool.running_call(), self._node.retirement.gate.writing():
             while True:
                 leader = pool.membership.leader
                 with suppress(NotPrimary):

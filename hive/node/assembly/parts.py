@@ -44,6 +44,7 @@ from hive.node.relocation.relocator import Relocator
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
 from hive.node.retirement.holdings import HoldingsService
+from hive.node.retirement.service import RetirementService
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
@@ -103,6 +104,7 @@ class NodeParts:
     standbys: Standbys
     kinds: SharedKinds
     holdings: HoldingsService
+    retirement: RetirementService
 
     # Storage.
     indexer: Indexer

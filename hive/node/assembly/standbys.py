@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from hive.node.assembly.parts import NodeParts
 from hive.node.retirement.holdings import HoldingsService
+from hive.node.retirement.service import RetirementService
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
 from hive.node.standbys.agents.reports import AgentReports
@@ -31,6 +32,7 @@ def build_exchange(node: NodeParts) -> None:
     node.standbys.add(SharedMembers(node.trust, node.own.org))
     _share_agents(node)
     node.holdings = HoldingsService(node)
+    node.retirement = RetirementService(node)
 
 
 def _share_agents(node: NodeParts) -> None:

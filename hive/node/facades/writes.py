@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import lru_cache, partial
 from typing import Final, NamedTuple
 
 from hive.memory.deltas.authoring import Draft, Unsigned
 from hive.memory.deltas.log import Head
+from hive.memory.durability import Copy
 from hive.memory.proofs.bundle import needed_records
 from hive.node import clocks
 from hive.node.concurrency import turns
@@ -45,6 +46,18 @@ class Writes:
         now = clocks.read()
         refusal = self._authoring.dry_run(agent, namespace, now)
         return refusal or self._lag.refusal(CheckWrite(namespace, ""), now)
+
+    def refuse_while(self, refusal: Callable[[], Refusal | None]) -> None:
+        """Refuses every new write, also the node's own, whenever `refusal` returns one."""
+        self._authoring.drain_refusal = refusal
+
+    def is_idle(self) -> bool:
+        """Whether no local write is queued or on its way to the disk."""
+        return not (self._authoring.queued_count or self._authoring.in_flight())
+
+    def possible_copies(self, namespace: str) -> list[Copy]:
+        """The stores that would count for a durability class if all nodes were up."""
+        return list(self._placement.possible_copies(namespace, clocks.read()))
 
     def exceeded_quota(self, agent: Chain, namespace: str, kinds: Sequence[int], size: int) -> str:
         """The limit that some drafts would exceed together, if any. `size` lacks their headers."""

@@ -520,6 +520,16 @@ class Agents:
             await self._sign_all_again(is_wanted, *issuer)
             await self.table.set_note(_UNDER_ISSUER, b"1")
 
+    async def adopt_from(self, node: bytes) -> None:
+        """Re-signs the agents that a retiring node issued, once their keys are here."""
+
+        def is_wanted(chain: Chain) -> bool:
+            is_revoked = self._core.trust.is_locally_revoked(chain)
+            return chain.subjects[-2].inception == node and not is_revoked
+
+        async with self._adopting:
+            await self._sign_all_again(is_wanted, *self._issuer.require_agent_parent())
+
     async def _sign_all_again(
         self, is_wanted: Callable[[Chain], bool], parent: _Parent, key: StoredKey
     ) -> None:

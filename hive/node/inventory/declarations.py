@@ -186,6 +186,15 @@ INVENTORY: Final = (
         meta=("standby-issuer", "standby-role"),
     ),
     Item(
+        "Until when a retiring node refuses writes",
+        Scope.OWN,
+        Backup.COPIED,
+        Restore.REVERTED,
+        Move.DROPPED,
+        Erasure.NO_TEXT,
+        meta=("draining-until",),
+    ),
+    Item(
         "Unfinished key rotations",
         Scope.OWN,
         Backup.COPIED,

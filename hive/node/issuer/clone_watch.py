@@ -26,7 +26,7 @@ from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.identity.clones import clones_in, keeping, kept_by, sources_of
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.trust.revocation import make_revocation
-from hive.wire.ids import Inception
+from hive.wire.ids import Inception, RecordId
 
 GATHER_S: Final = 1.0
 RETRIES: Final = delays_s(15, 60)
@@ -90,29 +90,32 @@ class CloneWatch:
     async def _check(self) -> None:
         self.log_new()
         for clone, cause in self._facades.records.clones_to_revoke():
-            await self._revoke(clone, cause)
+            if self._issuer_service.is_open:
+                await self.revoke_node(clone, cause.reason, kept_by(cause))
+                label = full_label(clone.name, clone.inception)
+                self._log.write("warning", "copy_revoked", identity=label)
         await self._adopt_agents()
 
-    async def _revoke(self, clone: NodeRecord, cause: RevocationRecord) -> None:
-        if (issuer := self._issuer_service.issuer()) is None:
-            return
-        facades, (signer, key) = self._facades, issuer
-        collected = await self._heads.collect(clone, cause.reason, kept=tuple(kept_by(cause)))
-        seal = await facades.seals.make(clone, collected)
+    async def revoke_node(self, node: NodeRecord, reason: str, kept: Sequence[bytes]) -> RecordId:
+        """Revokes a node without an operator here. The caller holds `lock`."""
+        facades = self._facades
+        signer, key = self._issuer_service.require_issuer()
+        collected = await self._heads.collect(node, reason, kept=kept)
+        seal = await facades.seals.make(node, collected)
         draft = partial(
             make_revocation,
             federation=facades.federation,
             org=facades.own.org,
             signer_record=signer.id,
-            subject=Inception(clone.inception),
-            generation=clone.generation,
-            reason=cause.reason,
+            subject=Inception(node.inception),
+            generation=node.generation,
+            reason=reason,
             at_ms=signing.now_ms(),
-            seal=[*seal, *keeping(kept_by(cause))],
+            seal=[*seal, *keeping(kept)],
         )
         revocation, pages = await sized(len(seal), lambda: facades.seals.fitted(draft()))
         signed = await signing.run(sign_record, revocation, key)
         carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
         if (outcomes := (await self._admit([signed.to_bytes(), *carried]))[:1]) != ("admitted",):
             raise StateError(f"the revocation was refused: {outcomes}", hint="run `hive doctor`")
-        self._log.write("warning", "copy_revoked", identity=full_label(clone.name, clone.inception))
+        return signed.id

@@ -25,7 +25,7 @@ from hive.trust.records import (
 from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.seals.head_tree import HeadPage
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import Inception
+from hive.wire.ids import Inception, peer_id
 
 WAIT_S: Final = 5
 POLL_S: Final = 0.05
@@ -62,6 +62,7 @@ class HeadCollector:
             is_key_safe=reason in (RETIRED, ROTATED),
             kept=tuple(kept),
             total_us_max=wait_s_max * SECOND_US,
+            asks_subject=reason == RETIRED and self._is_running(subject),
         )
         answer = await self._driver.ask(command)
         if not isinstance(answer, CollectedHeads):
@@ -72,6 +73,13 @@ class HeadCollector:
                 "warning", "seal_incomplete", subject=subject_id, reason=warnings
             )
         return answer
+
+    def _is_running(self, subject: object) -> bool:
+        """Whether it is a node with a link to this one."""
+        facades = self._driver.facades
+        if not isinstance(subject, NodeRecord):
+            return False
+        return facades.network.is_connected(peer_id(Inception(subject.inception), facades.own.org))
 
     async def seal(
         self,

@@ -339,7 +339,7 @@ class IssuerService:
         if count >= org.node_quota:
             raise NotPermitted(
                 f"the node quota is full: {count} of {org.node_quota} nodes",
-                hint="on the issuer's node, run `hive revoke NODE --reason retired` or "
+                hint="on the issuer's node, run `hive retire NODE` or "
                 f"`hive org grant {org.name} --nodes {count + 1}`",
             )
 

@@ -2,7 +2,7 @@
 
 Keys pass only between a node and those that it invited, in both directions. A mark in a node record
 is not enough, because a thief of the issuer key can mark any node and would then get the next key
-too. For the same reason, the role is never shared with other nodes.
+too. For the same reason, the role passes only to the successor of a retiring first node.
 """
 
 from __future__ import annotations
@@ -78,6 +78,12 @@ class StandbyRole:
         others = (recipient for recipient in self.stored.recipients if recipient.node != node)
         recipients = (*others, KeyRecipient(node, bool(personal)))[-ENTRY_COUNT_MAX:]
         self.stored = replace(self.stored, personal=personal, recipients=recipients)
+        return self.stored.write()
+
+    def add_recipients(self, inherited: Sequence[KeyRecipient], own: bytes) -> PutMeta:
+        """Those of a retiring first node, which now fetch their keys here."""
+        known = {one.node: one for one in (*self.stored.recipients, *inherited) if one.node != own}
+        self.stored = replace(self.stored, recipients=tuple(known.values())[-ENTRY_COUNT_MAX:])
         return self.stored.write()
 
     def set_redeemed(self, invite: bytes) -> PutMeta:

@@ -59,6 +59,7 @@ from hive.node.monitoring.resources import (
 )
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.retirement import gate
 from hive.wire.clock import SECOND_US
 
 DEPENDENCIES: Final[Mapping[str, tuple[str, ...]]] = {
@@ -180,7 +181,9 @@ def _read_checks(node: Node) -> list[View]:
     """The checks that can stop reads."""
     found = [*fleet.outage_findings(node), *postgres.findings(node), *search.outage_findings(node)]
     found += pool.outage_findings(node)
-    if node.stop.is_set():
+    if node.retirement.gate.is_closed:
+        found.append(stopping(warning("stopping", gate.CAUSE, gate.REMEDY), READS, WRITES))
+    elif node.stop.is_set():
         finding = warning("stopping", "This node is stopping.", "Use another node.")
         found.append(stopping(finding, READS, WRITES))
     return found

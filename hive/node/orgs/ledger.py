@@ -32,6 +32,7 @@ from hive.federation.requests import (
     REQUEST_BYTES_MAX,
     REQUEST_LIFE_MS,
     ROOT,
+    VOTERS,
     Request,
     Tally,
     Vote,
@@ -202,7 +203,7 @@ class RequestLedger:
             if self.is_in_force(request):
                 return replace(request, state=APPROVED)
             is_new_root = request.root != root.id
-            if now_ms() > request.expires_ms or (request.kind == ROOT and is_new_root):
+            if now_ms() > request.expires_ms or (request.kind in (ROOT, VOTERS) and is_new_root):
                 return replace(request, state=EXPIRED)
             if is_new_root or self._is_overtaken(request):
                 request = replace(request, root=root.id, at_ms=now_ms(), signatures=())
@@ -217,7 +218,7 @@ class RequestLedger:
         """Whether a record that was signed since requires a new proposal and new signatures."""
         if request.kind == ROOT:
             return is_overtaken(request, self.founded)
-        if request.kind == JOIN:
+        if request.kind in (JOIN, VOTERS):
             return False
         org = member(self.founded, request.name).record
         if request.kind == GRANT and org.not_before_ms >= request.at_ms:
@@ -230,6 +231,8 @@ class RequestLedger:
 
     def is_in_force(self, request: Request) -> bool:
         """Whether this node has the record that the request asks for."""
+        if request.kind == VOTERS:
+            return False
         if request.kind == EXPEL:
             gone = departures(self._core.trust).values()
             return any(each.name == request.name for each in gone)
@@ -298,7 +301,8 @@ class RequestLedger:
         # An admitted record stays in force here even if its commit fails, and is then not gossiped.
         # So a full disk must fail the vote before that.
         await self._save(entries)
-        await self.enact(tally)
+        if request.kind != VOTERS:
+            await self.enact(tally)
         return replace(tally.request, state=APPROVED)
 
     async def enact(self, tally: Tally) -> None:

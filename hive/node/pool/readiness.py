@@ -20,7 +20,7 @@ ELECTION_GRACE_US: Final = 7 * SECOND_US
 would take all nodes out of the balancer at once."""
 LOST_REMEDY: Final = (
     "Start the missing nodes, or repair the network. Remove one that is lost for good with "
-    "`hive revoke NAME --reason retired`."
+    "`hive retire NAME`."
 )
 
 

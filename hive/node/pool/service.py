@@ -174,6 +174,11 @@ class Pool:
             await trio.sleep_until(began_s + NOTICE_S)
         await self.changed.until(lambda: not self._call_count, began_s + FINISH_S + TRANSFER_S)
 
+    def resume(self) -> None:
+        """Undoes `drain`, after an abandoned retirement."""
+        if self.membership.phase == Phase.STOPPING:
+            self.voting.set_phase(Phase.UNREADY)
+
     def leave(self) -> None:
         """Gives up the read lease, so that no write waits for its end."""
         self.voting.set_phase(Phase.STOPPED)

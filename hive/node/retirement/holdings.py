@@ -10,13 +10,14 @@ import trio
 
 from hive.errors import HiveError
 from hive.lazy_dataclass import dataclass
+from hive.node.concurrency.waiting import until
 from hive.node.retirement.keys import held_keys
 from hive.node.standbys.channel import Session
 from hive.node.standbys.remote import connect
 from hive.protocol.consensus.nodes.members import Member
 from hive.trust.capability import NAMESPACE_BYTES_MAX, covers_namespace
 from hive.trust.records import SEAL_BYTES_MAX
-from hive.wire.codec import Array, Text
+from hive.wire.codec import Array, Flag, Text
 from hive.wire.ids import Inception, peer_id
 from hive.wire.schema import Record, record
 
@@ -27,6 +28,9 @@ NODE_COUNT_MAX: Final = 64
 """How many nodes a survey asks."""
 NAME_COUNT_MAX: Final = 512
 REPLY_S: Final = 20
+GREETING_S: Final = 3
+"""How long a node that has just joined or started may take to become known."""
+POLL_S: Final = 0.1
 
 _Names = Annotated[tuple[str, ...], Array(Text(NAMESPACE_BYTES_MAX), NAME_COUNT_MAX)]
 
@@ -45,6 +49,7 @@ class Holdings(Record):
     interest: _Names
     others: _Names
     """The organisation's prefixes that have data here, and that the asker does not replicate."""
+    is_draining: Annotated[bool, Flag()] = False
 
 
 class Holder(NamedTuple):
@@ -94,17 +99,6 @@ class Survey:
         }
         return sorted(reported | unknown)
 
-    def single_copies(self) -> dict[str, Member]:
-        """The namespaces that no partner holds, and only one node, even if the silent ones run."""
-        node = self._node
-        found = {}
-        for name in (*node.store.namespaces(), *self.elsewhere()):
-            if _is_owned(node, name) and node.access.holders.of(name) == (node.own.org,):
-                holders = [*self.holders(name), *self.possible_holders(name)]
-                if len(holders) == 1:
-                    found[name] = holders[0]
-        return found
-
 
 class HoldingsService:
     """Available as `node.holdings`."""
@@ -113,10 +107,13 @@ class HoldingsService:
         self._node = node
         node.standbys.channel.handlers[WantHoldings.LABEL] = self._answer
 
-    async def survey(self, first: Sequence[bytes] = ()) -> Survey:
-        """Takes about four seconds if a node is silent. A node that is not online asks nobody.
+    async def survey(
+        self, first: Sequence[bytes] = (), among: Sequence[bytes] | None = None
+    ) -> Survey:
+        """Takes up to seven seconds if a node is silent. An offline node asks nobody.
 
         In a large organisation, it prefers the nodes in `first`, issuers and connected nodes.
+        With `among`, all others count as silent.
         """
         node = self._node
         answers: dict[bytes, Holdings] = {}
@@ -134,10 +131,13 @@ class HoldingsService:
             is_connected = node.network.is_connected(peer_id(member.node, member.org))
             return member.node not in first, not member.may_issue, not is_connected, member.name
 
+        expected = [Inception(other) for other in among or ()]
+        await until(lambda: all(map(node.roster.find, expected)), POLL_S, GREETING_S)
         members = (member for member in node.roster.local_members() if member.org == node.own.org)
         others = sorted((one for one in members if one.node != node.own.inception), key=rank)
         async with trio.open_nursery() as nursery:
-            for member in others[:NODE_COUNT_MAX] if node.address else ():
+            asked = [member for member in others if among is None or member.node in among]
+            for member in asked[:NODE_COUNT_MAX] if node.address else ():
                 nursery.start_soon(ask, member)
         answered = [Holder(one, answers[one.node]) for one in others if one.node in answers]
         if own := node.roster.find(node.own.inception):
@@ -149,6 +149,7 @@ class HoldingsService:
         """A session with another node of the organisation. Raises `TransportError`."""
         node = self._node
         peer = peer_id(Inception(other), node.own.org)
+        await until(lambda: node.network.contact(peer), POLL_S, GREETING_S)
         routes = node.standbys.routes_to(peer)
         if (contact := node.network.contact(peer)) and contact.record:
             routes.insert(1, node.identity.router.route_to(contact))
@@ -171,7 +172,9 @@ class HoldingsService:
             if node.store.heads(name, 1)
         }
         listed = sorted(others, key=lambda name: (name.count("/"), name))[:NAME_COUNT_MAX]
-        return Holdings(held_keys(node), self._interest(region), tuple(listed))
+        return Holdings(
+            held_keys(node), self._interest(region), tuple(listed), node.retirement.gate.is_closed
+        )
 
 
 def name_for(node: NodeParts, region: str, namespace: str) -> str:

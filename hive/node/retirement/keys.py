@@ -36,7 +36,7 @@ def key_files(node: NodeParts) -> tuple[KeySeries, ...]:
 
 def role_of(node: NodeParts, name: str, key: PublicKey) -> str:
     """`NAME` if the newest record has the key, `next NAME` if it commits to it, or else ""."""
-    record = _newest_record(node, name)
+    record = newest_record(node, name)
     if record and key in keys_of(record):
         return name
     return f"next {name}" if record and key.digest in commitment_of(record)[0] else ""
@@ -72,7 +72,7 @@ def _roles_in(node: NodeParts, series: KeySeries) -> list[str]:
     return list(dict.fromkeys(filter(None, roles)))
 
 
-def _newest_record(node: NodeParts, name: str) -> Proposable | None:
+def newest_record(node: NodeParts, name: str) -> Proposable | None:
     trust = node.trust
     own = trust.chain_of(node.own.record)
     if own is None or trust.root is None or name not in KEY_FILES:

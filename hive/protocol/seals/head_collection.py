@@ -21,8 +21,8 @@ slice of its logs for it. So neither a frame nor a pause grows with the number o
 While holders keep answering, a collection may take up to 5 ms per log longer than its deadline. An
 issuer that countersigns another node's rotation collects heads for about 30 s at most.
 
-The revoked node, its clones and the nodes of an expelled organisation are not asked. The node that
-a revoked agent wrote through is asked like any other.
+The revoked node, its clones and the nodes of an expelled organisation are not asked, except for a
+running node that retires. The node that a revoked agent wrote through is asked like any other.
 """
 
 from __future__ import annotations
@@ -168,6 +168,8 @@ class CollectHeads(BackgroundCommand):
     """Clones of the subject node that are not being revoked, and so are asked too."""
     total_us_max: int = 3_600 * SECOND_US
     """The limit on extensions of the timeout for a subject with many logs."""
+    asks_subject: bool = False
+    """The subject is a running node that retires, so its own heads count too."""
 
 
 class Unanswered(NamedTuple):
@@ -464,7 +466,9 @@ class HeadCollection(Component):
 
     def _is_subject(self, member: Member, command: CollectHeads) -> bool:
         """True for the revoked node, its clones, and the nodes of an expelled organisation."""
-        if member.node == command.subject or member.org == command.subject != self.core.own.org:
+        if member.node == command.subject:
+            return not command.asks_subject
+        if member.org == command.subject != self.core.own.org:
             return True
         signed = self.core.trust.recalled(RecordId(member.record))
         if signed is None or not isinstance(signed.record, NodeRecord):

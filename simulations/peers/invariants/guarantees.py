@@ -74,6 +74,7 @@ PROMISES: Final[dict[str, str]] = {
     "N1": "a backlog shrinks while a link is up, and bulk data does not starve claims",
     "N2": "nodes that only dial out can join, vote and renew through one reachable member",
     "S1": "a standby has all shared state, and nothing that was ended returns",
+    "S2": "a retirement loses no acknowledged write, vote, key or token",
     "L1": "whole nodes answer as the reference model of a memory's life cycle does",
 }
 NOT_BUILT: Final[tuple[str, ...]] = ()

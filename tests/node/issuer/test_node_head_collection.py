@@ -166,7 +166,7 @@ def test_a_seal_includes_only_log_heads_that_are_verified_or_confirmed_by_a_seco
             rotated = await web.call("rotate", name="scribe")
             assert rotated["holders_answered"] + len(rotated["holders_unanswered"]) == 2
             done = await issuer.call("revoke", name="web", reason="retired", wait_s=60)
-            assert (done["sealed_chains"], done["holders_answered"]) == (2, 1), "web is not asked"
+            assert (done["sealed_chains"], done["holders_answered"]) == (2, 2), "web is asked too"
             id = bytes.fromhex(done["revocation"])
             await until(lambda: db.node.store.record(id), "the revocation arrives")
             assert len(parse_untrusted(db.node.store.record(id)).record.seal) == 2

@@ -219,7 +219,7 @@ def _absence_findings(members: list[View], org_name: str) -> list[View]:
             "This node has no contact with some members. Durable writes, policies and erasure "
             "certificates may wait for them.",
             "Start them, or check the route; `hive peers` lists them all. Retire one that is gone "
-            "for good on its organisation's issuer: `hive revoke NAME --reason retired`. If you "
+            "for good on its organisation's issuer: `hive retire NAME`. If you "
             "will restore it from a backup, do that first.",
             listed_names(f"{each['org_name']}/{each['label']}" for each in members),
         )
@@ -260,7 +260,7 @@ def _quota_findings(use: QuotaUse) -> list[View]:
             "node_quota_filling",
             "warning",
             f"This organisation's node quota is {state}. The issuer admits no node beyond it.",
-            "Retire the nodes that are gone (`hive revoke NAME --reason retired`), or ask the root "
+            "Retire the nodes that are gone (`hive retire NAME`), or ask the root "
             f"holders for more: `hive org grant {use.org_name} --nodes {2 * use.limit}`.",
             f"{use.used} of {use.limit} nodes",
         )

@@ -69,6 +69,10 @@ class SharedAgents(Kind):
             raise record_refused(refused)
 
 
+def custody_in(row: Row) -> str:
+    return str(decode_untrusted(row.value, _VALUE, bytes_max=8_192)[0])
+
+
 def _row_of(agent: AgentRow) -> Row:
     return Row(agent.inception, encode((agent.custody, agent.origin)))
 

@@ -138,6 +138,12 @@ class SharedKeyFiles(Kind):
         self._signers.refresh()
 
 
+def has_secrets(row: Row) -> bool:
+    """False for keys in a device or in ssh-agent."""
+    series, _ = _decode(row.value)
+    return series is not None and all(isinstance(key, bytes) for key in series.keys)
+
+
 def _decode(untrusted: bytes) -> tuple[KeySeries | None, list[PublicKey]]:
     in_keyring, outside = decode_untrusted(untrusted, _VALUE, bytes_max=16_384)
     if not in_keyring:

@@ -39,6 +39,11 @@ class SharedTokens(Kind):
             await self._table.add(*tokens)
 
 
+def agent_of(row: Row) -> bytes:
+    """The inception that an unrevoked token names."""
+    return bytes.fromhex(_token_of(row)["inception"])
+
+
 def _row_of(token: StoredToken) -> Row:
     agent = token["agent"], bytes.fromhex(token["inception"])
     fields = *agent, token["label"], token["created_at_ms"], token["expires_at_ms"]

@@ -1,0 +1,255 @@
+"""Decides what a retirement does, what stands in its way, and what it may lose."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from hive.api.retirement.names import clones_of, label_of, named
+from hive.errors import ConfigError, StateError
+from hive.memory.durability import shortfall
+from hive.node import clocks
+from hive.node.home import ISSUER, ORG, ROOT
+from hive.node.node import Node
+from hive.node.presentation.labels import NodeLabels, listed_names
+from hive.node.retirement.holdings import Holder, Survey
+from hive.node.retirement.messages import Action, Step
+from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.quorum import quorum_size
+from hive.trust.identity.standbys import has_standby_mark, is_full_standby
+from hive.wire.ids import Inception, peer_id
+from hive.wire.version import POOLS
+
+
+class Plan:
+    """`to` names the successor; "" chooses one. With None, nothing is handed over."""
+
+    def __init__(self, node: Node, subject: Member, survey: Survey, to: str | None) -> None:
+        self.node = node
+        self.subject = subject
+        self.name = self.label(subject)
+        self._survey = survey
+        self._log = node.governance.status()
+        self.target = self._log.target
+        self._others = [
+            holder
+            for holder in survey.answered
+            if holder.member.node != subject.node and not holder.holdings.is_draining
+        ]
+        answer = survey.find(subject.node)
+        self.is_running = answer is not None
+        self.is_own = subject.node == node.own.inception
+        self.is_voter = self._votes(subject)
+        self.is_standby = self._has_mark(subject)
+        self.standbys = [member for member, _ in self._others if self._is_standby(member)]
+        self.issuers = [member for member, held in self._others if ISSUER in held.keys]
+        self._keys = set(answer.holdings.keys if answer else ())
+        self._sole_keys = self._keys.difference(*(held.keys for _, held in self._others))
+        self._to = to
+        self.successor = self._named_successor(to) if to else self._default_successor()
+        self.moves_agents = False
+        self.obstacles: list[str] = []
+        self.step = Step(
+            attempt=clocks.entropy(16),
+            subject=subject.node,
+            successor=self.successor.node if self.successor else b"",
+            running=tuple(member.node for member, _ in self._others),
+            kept=tuple(clones_of(node, subject)),
+        )
+
+    def label(self, member: Member) -> str:
+        return NodeLabels(self.node.trust).label(member.org, member.name, member.node)
+
+    # The successor.
+
+    def _named_successor(self, to: str) -> Member:
+        nodes = {entry.member.node for entry in named(self.node, to)} - {self.subject.node}
+        if not nodes:
+            raise ConfigError(f"{self.name} cannot succeed itself", hint="name another with --to")
+        found = [member for member, _ in self._others if member.node in nodes]
+        if not found:
+            hint = "a successor must be running, unrevoked and of release 0.9 or later"
+            raise StateError(f"{to} does not answer", hint=hint)
+        if len(found) > 1:
+            hint = f"give a label: {', '.join(map(label_of, found))}"
+            raise StateError(f"{len(found)} nodes are named {to}", hint=hint)
+        return found[0]
+
+    def _default_successor(self) -> Member | None:
+        """Keys go unasked only to a standby that this node invited: a thief can mark others."""
+        subject = self.subject
+        role = self.node.identity.issuer_service.standby_role.stored
+        invited = [recipient.node for recipient in role.recipients]
+
+        def may_succeed(holder: Holder) -> bool:
+            if self._sole_keys and self.is_own:
+                return holder.member in self.standbys and holder.member.node in invited
+            return holder.member in self.issuers or holder.member.name == subject.name
+
+        def rank(member: Member) -> tuple[bool, bool, bool, str]:
+            # It prefers a node that can take the vote and, in a repeat, one that has taken it.
+            is_misfit = self._votes(member) == self.is_voter
+            is_remote = member.region != subject.region
+            return member.name != subject.name, is_misfit, is_remote, member.name
+
+        candidates = (holder.member for holder in self._others if may_succeed(holder))
+        return None if self._to is None else min(candidates, key=rank, default=None)
+
+    def _votes(self, member: Member) -> bool:
+        return any(voter.node == member.node for voter in self.target.voters)
+
+    def _has_mark(self, member: Member) -> bool:
+        chain = self.node.trust.node_chain(member.node)
+        return chain is not None and has_standby_mark(chain.capabilities)
+
+    def _is_standby(self, member: Member) -> bool:
+        return is_full_standby(self.node.trust, member.org, member.node)
+
+    @property
+    def new_voters(self) -> list[Inception]:
+        nodes = [voter.node for voter in self.target.voters if voter.node != self.subject.node]
+        if self.successor and not self._votes(self.successor):
+            nodes.append(self.successor.node)
+        return nodes
+
+    @property
+    def moves_keys(self) -> bool:
+        return self.is_own and bool(self._keys - {ISSUER}) and self._successor_takes_keys()
+
+    def _successor_takes_keys(self) -> bool:
+        return self.successor in self.standbys and bool(self._sole_keys or self._to)
+
+    def steps(self) -> Iterator[str]:
+        successor = self.label(self.successor) if self.successor else ""
+        if self.is_voter and len(self.new_voters) < len(self.target.voters):
+            yield f"Remove its vote, which leaves {len(self.new_voters)} voters"
+        elif self.is_voter:
+            yield f"Give its vote to {successor}"
+        if (entry := self.node.roster.find(self.subject.node)) and entry.is_retired:
+            return
+        if self.is_running:
+            yield "Stop its writes, and wait until other nodes have all its data"
+        else:
+            yield "Collect its writes from the running holders"
+        if self.is_running and self.is_standby and self.standbys:
+            yield f"Update the agents and tokens on {listed_names(map(self.label, self.standbys))}"
+        if self.moves_agents:
+            yield f"Move its agents and tokens to {successor}"
+        if self.moves_keys:
+            yield f"Give its keys ({_key_names(self._keys)}) to {successor}"
+        clones = ", but not the nodes that were restored from it" if self.step.kept else ""
+        yield f"Revoke it for good{clones}"
+
+    # Obstacles.
+
+    async def check(self) -> None:
+        """Fills `obstacles`, also with those that only the retiring node knows."""
+        node = self.node
+        self.obstacles = [*self._key_obstacles(), *self._vote_obstacles()]
+        peer = peer_id(self.subject.node, self.subject.org)
+        if self.is_running:
+            self.obstacles += self._durability_gaps()
+            found = await node.retirement.run(self.subject.node, Action.CHECK, self.step)
+            self.obstacles += found.notes
+            has_agents = found.has_agents or bool(self._to)
+            self.moves_agents = has_agents and not self.is_standby and self.successor is not None
+        elif node.network.is_connected(peer):
+            is_old = node.network.is_older_than(peer, POOLS)
+            remedy = "upgrade or stop it" if is_old else "try again in a minute, or stop it"
+            self.obstacles.append(f"{self.name} is connected, but cannot be drained: {remedy}")
+
+    def _key_obstacles(self) -> Iterator[str]:
+        invite = "start a standby or add one with `hive invite NAME --standby`"
+        only = f"no other running node has these keys of {self.name}: {_key_names(self._sole_keys)}"
+        if self._sole_keys and (not self.is_own or self._to is None):
+            to = self._to or ("STANDBY" if self.is_own else self.label(self._others[0].member))
+            command = f"hive retire {self.name} --to {to}"
+            yield f"{only}. Only its own operator can hand them over: run `{command}` there"
+        elif self._sole_keys and not (self.moves_keys and self.issuers):
+            yield f"{only}. To hand them over, {invite}, and name it with --to"
+        elif self.is_running and self.is_standby and not self.standbys:
+            yield f"no other running node has the agents and tokens of {self.name}: {invite}"
+
+    def _vote_obstacles(self) -> Iterator[str]:
+        if not self.is_voter:
+            return
+        log = self._log
+        up = [voter.peer for voter in log.voters if self._is_up(voter.node)]
+        down = [
+            voter.name
+            for voter in log.voters
+            if voter.peer not in up and voter.node != self.subject.node
+        ]
+        start = f"start {listed_names(down)}, or " if down else ""
+        voters = self.new_voters
+        needed = quorum_size(len(log.voters if self._to is None else voters), log.target.faults)
+        if not log.configuration.is_quorum(up):
+            yield f"the voters have no quorum: {start}recover it with `hive governance reset`"
+        elif sum(map(self._is_up, voters)) < needed or len(voters) <= 3 * log.target.faults:
+            yield (
+                f"the running voters would be no quorum without {self.name}: {start}give its vote "
+                f"to a node that has none, with `hive retire {self.name} --to NODE`"
+            )
+        elif self._to is None:
+            yield f"{self.name} stays a voter until `hive retire {self.name}` moves its vote"
+
+    def _is_up(self, other: bytes) -> bool:
+        node = self.node
+        entry = node.roster.find(Inception(other))
+        if answer := self._survey.find(other):
+            return other == self.subject.node or not answer.holdings.is_draining
+        if entry is None or entry.is_removed:
+            return False
+        is_asked = entry.member.org == node.own.org
+        if is_asked and not node.network.is_older_than(entry.peer, POOLS):
+            return False
+        contact = node.network.contact(entry.peer)
+        return node.network.is_connected(entry.peer) or bool(contact and not contact.is_dead)
+
+    def _durability_gaps(self) -> Iterator[str]:
+        writes = self.node.writes
+        for prefix in self.node.access.policies.prefixes:
+            classes = writes.durability_classes(prefix)
+            copies = writes.possible_copies(prefix) if classes else []
+            rest = [copy for copy in copies if copy.node != self.subject.node]
+            gap = shortfall(classes, (copy for copy in rest if self._is_up(copy.node)))
+            if gap and len(rest) < len(copies):
+                yield (
+                    f"without {self.name}, {prefix} cannot meet its durability class ({gap}): "
+                    "start or add another holder"
+                )
+
+    # Losses.
+
+    def losses(self) -> Iterator[str]:
+        """What may exist only on a node that does not answer."""
+        node = self.node
+        if self.is_running:
+            return
+        for prefix in self._survey.elsewhere():
+            is_holder = node.access.may_be_in((self.subject.region,), prefix)
+            if is_holder and not self._survey.holders(prefix):
+                yield f"no running node of this organisation holds {prefix}"
+        if missing := self._missing_keys():
+            yield (
+                f"no running node has these keys: {_key_names(missing)}. Unless they are kept "
+                "elsewhere, pass a key backup to `hive retire --from`"
+            )
+        if not (self.is_standby or self.step.kept):
+            yield f"the agents and tokens that only {self.name} has end with it"
+        for prefix in node.governance.orderers():
+            replicas = [member.node for member in node.governance.orderer_lease(prefix).replicas]
+            if self.subject.node in replicas and not any(map(self._is_up, replicas)):
+                yield f"no running node has the claims and the order of keys in {prefix}"
+        yield from self._durability_gaps()
+
+    def _missing_keys(self) -> set[str]:
+        ledger = self.node.identity.org_requests.ledger
+        keys = {ORG, f"next {ORG}", f"next {ISSUER}"}
+        if any(entry.holder == ledger.org_name for entry in ledger.founded.root.record.keys):
+            keys |= {ROOT, f"next {ROOT}"}
+        return {key for key in keys if self.subject.may_issue and not self._survey.key_holders(key)}
+
+
+def _key_names(keys: set[str]) -> str:
+    """Names a next key only if its current one is not listed."""
+    return ", ".join(sorted(keys - {f"next {key}" for key in keys}))

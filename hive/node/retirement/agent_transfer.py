@@ -1,0 +1,117 @@
+"""Takes over the agents, tokens and histories of a retiring node that is no standby.
+
+That node has fewer rights than its successor. So a token is accepted only for an agent that is new
+here, and whose key or record comes from that node. Device locations are never accepted.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from hive.errors import NotPermitted
+from hive.node.identity.agent_table import DERIVED
+from hive.node.presentation.labels import listed_names
+from hive.node.retirement.holdings import REPLY_S
+from hive.node.retirement.messages import WantRows
+from hive.node.standbys.agents.identities import SharedAgents, custody_in
+from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds, has_secrets
+from hive.node.standbys.agents.tokens import SharedTokens, agent_of
+from hive.node.standbys.channel import Session
+from hive.node.standbys.kind import Row
+from hive.node.standbys.messages import Rows
+from hive.node.standbys.replica import admit_all
+from hive.wire.ids import DIGEST_BYTES, Inception
+
+if TYPE_CHECKING:
+    from hive.node.assembly.parts import NodeParts
+
+
+def _histories(node: NodeParts) -> tuple[str, ...]:
+    kinds = node.kinds
+    return kinds.cases.name, kinds.receipts.name, kinds.captures.name, kinds.imports.name
+
+
+async def answer_rows(node: NodeParts, session: Session, request: WantRows) -> Rows:
+    """The caller has checked that the peer is the successor."""
+    credentials = SharedSeeds.name, SharedKeyFiles.name, SharedAgents.name, SharedTokens.name
+    if request.kind not in (*credentials, *_histories(node)):
+        raise NotPermitted("this state is not handed over")
+    kind = node.standbys.kinds[request.kind]
+    await kind.revision()
+    keys = sorted(row.key for row in kind.rows() if row.key >= request.start)
+    page, count = node.standbys.replica.page(session, kind.name, keys)
+    return Rows(page.kind, page.rows, page.records, keys[count] if count < len(keys) else b"")
+
+
+class AgentTransfer:
+    def __init__(self, node: NodeParts, session: Session) -> None:
+        self._node = node
+        self._session = session
+
+    async def run(self) -> list[str]:
+        """Returns warnings. It can be repeated after an interruption."""
+        agents = self._node.agents
+        files = await self._fetch(SharedKeyFiles.name)
+        rows = await self._fetch(SharedAgents.name)
+        names = await self._new_agents([row.key for row in (*files, *rows)])
+        rows = [row for row in rows if row.key in names and self._may_take(row)]
+        if rows:
+            await self._merge(SharedSeeds.name, await self._fetch(SharedSeeds.name))
+        files = [row for row in files if row.key in names and has_secrets(row)]
+        await self._merge(SharedKeyFiles.name, files)
+        await self._merge(SharedAgents.name, rows)
+        taken = {agent for agent in names if agents.record_of(agent)}
+        await agents.adopt_from(self._session.peer.identity)
+        tokens = await self._fetch(SharedTokens.name)
+        await self._merge(
+            SharedTokens.name, [row for row in tokens if not row.value or agent_of(row) in taken]
+        )
+        for kind in _histories(self._node):
+            await self._merge(kind, await self._fetch(kind))
+        await self._node.standbys.flush()
+        if left := [name for agent, name in names.items() if agent not in taken]:
+            return [f"keys in a device or ssh-agent did not move: issue {listed_names(left)} again"]
+        return []
+
+    async def _new_agents(self, offered: Sequence[bytes]) -> dict[Inception, str]:
+        """The unrevoked agents that this node lacked before its first attempt, with their names."""
+        node = self._node
+        note = f"taken-from/{self._session.peer.identity.hex()}"
+        stored = node.agents.table.note(note)
+        earlier = {stored[at : at + DIGEST_BYTES] for at in range(0, len(stored), DIGEST_BYTES)}
+        names = {
+            agent: signed.record.name
+            for agent in map(Inception, offered)
+            if agent in earlier or not node.agents.record_of(agent)
+            if (signed := node.agents.newest_record(agent))
+            if not node.records.is_revoked(signed.id)
+        }
+        await node.agents.table.set_note(note, b"".join(names))
+        return names
+
+    def _may_take(self, row: Row) -> bool:
+        """A derived key works only with its seed. Any other agent must be that node's own."""
+        node = self._node
+        signed = node.agents.newest_record(Inception(row.key))
+        chain = node.trust.chain_of(signed.id) if signed else None
+        is_own = chain is not None and chain.subjects[-2].inception == self._session.peer.identity
+        return is_own or custody_in(row) == DERIVED
+
+    async def _fetch(self, kind: str) -> list[Row]:
+        node = self._node
+        rows: list[Row] = []
+        start = b""
+        while True:
+            reply = await node.standbys.channel.ask(self._session, WantRows(kind, start), REPLY_S)
+            page = Rows.from_body_untrusted(reply)
+            await admit_all(node.admit, page.records)
+            rows += (Row(*fields) for fields in page.rows)
+            if page.next <= start:
+                return rows
+            start = page.next
+
+    async def _merge(self, kind: str, rows: Sequence[Row]) -> None:
+        if rows:
+            await self._node.standbys.kinds[kind].merge(rows)
+            self._node.standbys.changed(kind, [row.key for row in rows])

@@ -1,0 +1,206 @@
+"""Carries out the steps of a retirement on this node, and asks other nodes for theirs.
+
+A step may take long, so it runs as a job that the requester polls. Every step can be repeated, and
+a node that has restarted simply starts it again. A request needs a signature by the issuer key,
+whose holder could revoke the node anyway.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+import trio
+
+from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError, TransportError
+from hive.node.home import ISSUER
+from hive.node.identity.agent_table import AgentFilter
+from hive.node.retirement.agent_transfer import AgentTransfer, answer_rows
+from hive.node.retirement.draining import Drain, answer_lengths
+from hive.node.retirement.gate import WriteGate
+from hive.node.retirement.holdings import REPLY_S
+from hive.node.retirement.key_transfer import receive_keys
+from hive.node.retirement.keys import newest_record
+from hive.node.retirement.messages import Action, KeyTransfer, LogLengths, Progress, Step, WantRows
+from hive.node.standbys.channel import Session
+from hive.node.standbys.messages import Rows
+from hive.node.trust import signing
+from hive.protocol.limits.bounded import BoundedMap
+from hive.trust.crypto.keys import verify
+from hive.trust.identity.standbys import has_standby_mark
+from hive.trust.links import keys_of
+from hive.trust.records import NodeRecord
+from hive.trust.revocation import RETIRED
+from hive.wire.ids import Inception, digest
+
+if TYPE_CHECKING:
+    from hive.node.assembly.parts import NodeParts
+
+JOB_COUNT_MAX: Final = 64
+POLL_S: Final = 2
+AGE_MS_MAX: Final = 300_000
+"""A relay could otherwise repeat a request much later."""
+ERROR_CHARACTERS_MAX: Final = 2_000
+
+
+class _Job:
+    def __init__(self) -> None:
+        self.progress = Progress(is_done=False)
+        self.finished = trio.Event()
+
+
+class RetirementService:
+    """Available as `node.retirement`."""
+
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+        self.gate = WriteGate(node)
+        self._jobs: BoundedMap[tuple[bytes, str], _Job] = BoundedMap(JOB_COUNT_MAX)
+        self._drain: Step | None = None
+        """The latest request to drain this node."""
+        handlers = node.standbys.channel.handlers
+        handlers[Step.LABEL] = self._answer_step
+        handlers[LogLengths.LABEL] = self._answer_lengths
+        handlers[WantRows.LABEL] = self._answer_rows
+        handlers[KeyTransfer.LABEL] = self._answer_keys
+
+    async def run(self, at: bytes, action: Action, step: Step) -> Progress:
+        """Has a node, perhaps this one, finish a step. Raises a `HiveError` that names it."""
+        entry = self._node.roster.find(Inception(at))
+        name = entry.member.name if entry else at.hex()
+        try:
+            progress = await self._run(at, replace(step, action=str(action)))
+        except (TransportError, MalformedFrame) as error:
+            raise TransportError(f"{name} stopped answering: {error}") from None
+        if progress.error:
+            raise StateError(f"{name}: {progress.error}")
+        return progress
+
+    async def _run(self, at: bytes, step: Step) -> Progress:
+        node = self._node
+        progress = Progress(is_done=False)
+        if at == node.own.inception:
+            while not progress.is_done:
+                progress = await self._poll(step, node.own.region)
+            return progress
+        session = await node.holdings.connect(at)
+        _, key = node.identity.issuer_service.require_issuer()
+        signature = await signing.in_thread(key.sign, Step.LABEL, digest(Step.LABEL, session.key))
+        while not progress.is_done:
+            request = replace(step, at_ms=signing.now_ms(), signature=signature)
+            reply = await node.standbys.channel.ask(session, request, REPLY_S)
+            progress = Progress.from_body_untrusted(reply)
+        return progress
+
+    # Requests from other nodes.
+
+    async def _answer_step(self, session: Session, untrusted: bytes) -> Progress:
+        step = Step.from_body_untrusted(untrusted)
+        issuer = newest_record(self._node, ISSUER)
+        subject = digest(Step.LABEL, session.key)
+        if not (issuer and verify(keys_of(issuer)[0], Step.LABEL, subject, step.signature)):
+            return Progress(error="the request is not signed with the current issuer key")
+        if abs(signing.now_ms() - step.at_ms) > AGE_MS_MAX:
+            return Progress(error="the request is too old; compare the nodes' clocks")
+        try:
+            return await self._poll(step, session.peer.region)
+        except HiveError as error:
+            return _failure(error)
+
+    async def _answer_lengths(self, session: Session, untrusted: bytes) -> LogLengths:
+        return answer_lengths(self._node, untrusted)
+
+    async def _answer_rows(self, session: Session, untrusted: bytes) -> Rows:
+        successor = self._drain.successor if self._drain and self.gate.is_closed else b""
+        if session.peer.identity != successor or self._node.standbys.is_member:
+            raise NotPermitted("the requester is not this node's successor")
+        return await answer_rows(self._node, session, WantRows.from_body_untrusted(untrusted))
+
+    async def _answer_keys(self, session: Session, untrusted: bytes) -> Progress:
+        try:
+            await receive_keys(self._node, session, untrusted)
+        except (HiveError, OSError) as error:
+            return _failure(error)
+        return Progress()
+
+    # Jobs.
+
+    async def _poll(self, step: Step, region: str) -> Progress:
+        key = step.attempt, step.action
+        if step.action == Action.DRAIN:
+            if not self.gate.is_closed:  # it may have taken writes since
+                self._jobs.pop(key)
+            self._drain = step
+            await self.gate.renew()
+        if (job := self._jobs.get(key)) is None:
+            job = _Job()
+            self._jobs.put(key, job)
+            self._node.nursery.start_soon(self._work, job, step, region)
+        with trio.move_on_after(POLL_S):
+            await job.finished.wait()
+        return job.progress
+
+    async def _work(self, job: _Job, step: Step, region: str) -> None:
+        try:
+            job.progress = await self._perform(step, region)
+        except (HiveError, OSError) as error:
+            job.progress = _failure(error)
+        self._node.log.write("info", "retirement_step", step=step.action, reason=job.progress.error)
+        job.finished.set()
+
+    async def _perform(self, step: Step, region: str) -> Progress:
+        node = self._node
+        match step.action:
+            case Action.CHECK:
+                drain = Drain(node, await node.holdings.survey(among=step.running), region)
+                agents, _ = await node.agents.page(AgentFilter(), 2)
+                has_agents = len(agents) > 1 or bool(node.tokens.all(count=1))
+                return Progress(notes=tuple(await drain.obstacles()), has_agents=has_agents)
+            case Action.DRAIN:
+                await self.gate.close()
+                drain = Drain(node, await node.holdings.survey(among=step.running), region)
+                await drain.await_copies(step.successor)
+                await drain.await_backup_orderers()
+                return Progress(notes=tuple(await drain.obstacles()))
+            case Action.RELEASE:
+                if self._drain is None or self._drain.attempt == step.attempt:
+                    await self.gate.open()
+            case Action.TAKE_STATE:
+                return Progress(notes=tuple(await self._take_state(step.subject)))
+            case Action.REVOKE:
+                await self._revoke(step)
+            case _:
+                raise MalformedFrame("the step is unknown", hint="upgrade that node")
+        return Progress()
+
+    def _require_staying(self) -> None:
+        """Two nodes that retire at once must not count on each other."""
+        if self.gate.is_closed:
+            raise StateError("it is being retired too")
+
+    async def _take_state(self, subject: bytes) -> list[str]:
+        node = self._node
+        self._require_staying()
+        session = await node.holdings.connect(subject)
+        if not has_standby_mark(session.peer.capabilities):
+            return await AgentTransfer(node, session).run()
+        await node.standbys.pull_from([session.route])
+        return []
+
+    async def _revoke(self, step: Step) -> None:
+        node = self._node
+        self._require_staying()
+        chain = node.trust.node_chain(Inception(step.subject))
+        signed = node.trust.recalled(chain.leaf) if chain and chain.org == node.own.org else None
+        if signed is None or not isinstance(signed.record, NodeRecord):
+            raise StateError("it does not know the retiring node")
+        watch = node.identity.clone_watch
+        async with watch.lock:
+            revocation = await watch.revoke_node(signed.record, RETIRED, step.kept)
+        for warning in await node.secure_seal(revocation):
+            node.log.write("warning", "seal_not_copied", reason=warning)
+
+
+def _failure(error: Exception) -> Progress:
+    hint = f" ({error.hint})" if isinstance(error, HiveError) and error.hint else ""
+    return Progress(error=f"{error}{hint}"[:ERROR_CHARACTERS_MAX])
