@@ -249,6 +249,11 @@ async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) 
     report = node.identity.head_collector.report(collected.get(key_name, NOT_COLLECTED))
     if (new := member(node, key_name)) and (revocation := end_of(node.trust, new.record)):
         report["warnings"] += await node.secure_seal(revocation)
+    elif name != NODE and node.standbys.members():
+        report["warnings"].append(
+            "the old key stays valid until every standby has reported its writes; "
+            "start those that `hive doctor` names, or revoke them"
+        )
     return {
         "name": name,
         "key": revealed.public.octets.hex(),

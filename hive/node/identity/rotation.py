@@ -39,6 +39,7 @@ from hive.protocol.seals.head_collection import CollectedHeads
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import Signed, page_envelopes, sign_record
 from hive.trust.identity.rotation import end_of_former
+from hive.trust.identity.standbys import marked_nodes
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import ROTATED
 from hive.trust.seals.head_tree import HeadPage
@@ -231,6 +232,9 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
     if name == NODE:
         await node.agents.follow_node_rotation()
     collected = await node.identity.head_collector.collect(new.record, ROTATED)
+    if name != NODE and (absent := _absent_standbys(node, collected)):
+        message = f"{', '.join(absent)} did not answer, and may still write with the old key"
+        raise StateError(message, hint="start that standby, or revoke it")
     await node.driver.wait_for_writes()
     seals = node.driver.facades.seals
     seal = await seals.make(new.record, collected)
@@ -245,3 +249,16 @@ async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> Collect
     reply = await signed_by_issuer(node, new.record, node.signers.named(name), make, pages)
     await node.admit(reply.records)
     return collected
+
+
+def _absent_standbys(node: Rotating, collected: CollectedHeads) -> list[str]:
+    """They serve the same agents, so a seal without their log heads would cut off their writes.
+
+    This node's identity from before a restore has the same name, and never answers.
+    """
+    own = node.own
+    marked = {bytes(chain.identity) for chain in marked_nodes(node.trust, own.org)}
+    if own.inception not in marked:
+        return []
+    silent = (unanswered.member for unanswered in collected.unanswered)
+    return [peer.name for peer in silent if peer.node in marked and peer.name != own.name]

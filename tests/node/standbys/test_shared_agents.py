@@ -321,3 +321,26 @@ def test_an_agent_in_ssh_agent_writes_on_a_standby_that_has_its_key(monkeypatch,
     with ssh_agent(tmp_path_factory.mktemp("ssh"), seeds) as socket:
         monkeypatch.setenv("SSH_AUTH_SOCK", str(socket))
         with_standby(scenario)
+
+
+@pytest.mark.parametrize("custody", ["keyring", "derived"])
+def test_a_rotation_keeps_the_writes_of_an_absent_standby_and_then_ends_the_old_keys(custody):
+    @with_standby
+    async def scenario(world):
+        token = await issue(world, FIRST, "scribe", custody)
+        old = world.node(FIRST).agents.signed("scribe").id
+        world.partition(STANDBY)
+        written = {await write(world, STANDBY, token)}
+        for _ in range(2):
+            assert not (await world.call(FIRST, "rotate", name="scribe"))["is_old_key_ended"]
+        await world.jump(3)
+        await world.advance(12)
+        written.add(await write(world, STANDBY, token))
+        await world.settle()
+        await world.advance(65)
+        written.add(await write(world, STANDBY, token))
+        await world.settle()
+        for node in (FIRST, STANDBY):
+            memories = (await world.call(node, "list"))["memories"]
+            assert {memory["id"] for memory in memories} == written
+            assert world.node(node).records.is_revoked(old)
