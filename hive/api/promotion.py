@@ -7,13 +7,12 @@ from typing import Any, Final
 
 import trio
 
-from hive.api.calls.call import Call
 from hive.errors import NotPermitted, StateError
 from hive.federation.invites import parse_invite
 from hive.node import config
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.home import ISSUER
-from hive.node.hosts.bindings import former_personal
+from hive.node.hosts.former_trees import add_former_trees
 from hive.node.issuer import enrolment
 from hive.node.issuer.handover import CommonSettings
 from hive.node.issuer.messages import PROMOTION
@@ -29,12 +28,11 @@ _CLOCK_TICK_S: Final = 0.002
 _PERSONAL_SETTINGS: Final = ("namespace", "namespace_aliases")
 
 
-async def promote(call: Call, invite_text: str) -> list[str]:
+async def promote(node: Node, invite_text: str) -> list[str]:
     """Redeems a standby's invite. Returns the changed settings, which apply after a restart.
 
     The same invite continues an interrupted attempt.
     """
-    node = call.node
     role = node.identity.issuer_service.standby_role
     is_standby = is_full_standby(node.trust, node.own.org, node.own.inception)
     if is_standby and role.stored.redeemed == invite_id(parse_invite(invite_text).secret):
@@ -56,6 +54,8 @@ async def promote(call: Call, invite_text: str) -> list[str]:
         await commit_in_order(node.store, writes)
         keys.take(handover)
     changes = _changed_settings(node.settings, handover.settings, is_personal=bool(personal))
+    if "namespace" in changes and node.settings.namespace:
+        await commit_in_order(node.store, [add_former_trees(node.store, [node.settings.namespace])])
     if changes:
         config.amend(node.home.config_file, **changes)
     await mark_own_record(node)
@@ -67,12 +67,6 @@ async def promote(call: Call, invite_text: str) -> list[str]:
         await node.networking.listener.greet_inviter(invite.addresses)
     else:
         await node.networking.peer_cache.set_inviter(invite.addresses)
-    before = node.settings.namespace
-    if "namespace" in changes and before and before not in former_personal(node, personal):
-        call.warnings.append(
-            f"Hosts here now use {personal}, and no longer read what they stored in {before}. "
-            f"`hive list --namespace {before}` shows it."
-        )
     return list(changes)
 
 

@@ -37,6 +37,7 @@ from hive.node import config
 from hive.node.config import NodeConfig
 from hive.node.credentials.tokens import TABLE_FILE, TokenTable
 from hive.node.home import ORIGINALS, Home
+from hive.node.hosts.former_trees import add_former_trees, former_trees
 from hive.node.identity.records import compact
 from hive.node.inventory.items import Move
 from hive.node.inventory.stored import meta_that_is
@@ -105,6 +106,8 @@ async def transfer(
             }
             plan.unsent_count = len(new.outbox.entries)
             kept = [*meta_that_is(old.store, Move.KEPT), copier.erasures.holders_left_behind()]
+            if trees := former_trees(old.store):
+                kept.append(add_former_trees(new.store, map(plan.namespace, trees)))
             await trio.to_thread.run_sync(new.store.apply, kept)
             await new.projects.carry_from(old.projects, plan.namespace)
             fetched = _outside_interest(old, new, plan)

@@ -154,7 +154,7 @@ def test_hosts_read_what_a_promoted_writer_had_in_its_own_tree(at_home):
         desk = Clone(world, DESK)
         await operators.enrol_node(world.machines[LAPTOP], world.add(DESK))
         await world.stop(DESK)
-        config.amend(world.machines[DESK].home.config_file, namespace=f"home/{DESK}/home")
+        config.amend(world.machines[DESK].home.config_file, namespace="home/old")
         await world.settle()
         await laptop.store("On the laptop")
         await desk.store("On the desk")
@@ -164,7 +164,11 @@ def test_hosts_read_what_a_promoted_writer_had_in_its_own_tree(at_home):
         assert await laptop.seen() == ["On the laptop"]
         await operators.promote(world.machines[LAPTOP], world.machines[DESK])
         await world.settle()
+        await world.advance(3)
         assert await desk.namespace() == await laptop.namespace()
         assert (
             await desk.seen() == await laptop.seen() == ["A habit", "On the desk", "On the laptop"]
         )
+        await world.remove(DESK)
+        await homes.found_and_move(world.machines[LAPTOP])
+        assert await laptop.seen() == ["A habit", "On the desk", "On the laptop"]

@@ -266,7 +266,7 @@ async def issuer_standby(
     if bool(key) == bool(invite):
         raise ConfigError("a standby needs one source of its key", hint="give `key` or `invite`")
     if invite:
-        changed = await promote(call, invite)
+        changed = await promote(call.node, invite)
         return {"node": call.node.own.name, "issues": True, "changed_settings": changed}
     node, octets = call.node, _decoded(key, "the key")
     material: Material = octets

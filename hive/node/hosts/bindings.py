@@ -5,16 +5,14 @@ from __future__ import annotations
 from functools import partial
 from typing import Protocol
 
-from hive.memory.projects import UNNAMED_ORG, Project
+from hive.memory.projects import Project
 from hive.memory.sharing import PRIVATE_SUFFIX, Facts, Sharing, project_in
 from hive.node.facades.all import Facades
+from hive.node.hosts.former_trees import former_trees
 from hive.node.hosts.project_table import Entry
 from hive.node.hosts.projects import Projects
-from hive.node.issuer.own_machines import personal_namespace
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
-from hive.trust.identity.standbys import has_standby_mark
-from hive.trust.records import NodeRecord
 
 
 class Binding(Protocol):
@@ -50,20 +48,10 @@ def former_personal(node: Binding, personal: str, project: str = "") -> tuple[st
     A retired machine counts too. A project that was shared there does not, because it may have
     been stopped.
     """
-    trust = node.facades.trust
-    own = trust.chain_of(node.facades.own.record)
-    if not (own and has_standby_mark(own.capabilities) and personal_namespace(own.capabilities)):
-        return ()
-    records = (signed.record for signed in trust.records_of(NodeRecord))
-    trees = {
-        f"{personal.partition('/')[0]}/{record.name}/{UNNAMED_ORG}"
-        for record in records
-        if isinstance(record, NodeRecord) and record.org == own.org
-        if has_standby_mark(record.capabilities)
-    }
     return tuple(
         tree
-        for tree in sorted(trees)
+        for tree in former_trees(node.store)
+        if tree != personal
         if _is_used(node, tree) and node.facades.access.is_private(f"{tree}/{project}".rstrip("/"))
     )
 

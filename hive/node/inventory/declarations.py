@@ -439,6 +439,16 @@ INVENTORY: Final = (
         name_eraser="projects",
     ),
     Item(
+        "The earlier personal namespaces of promoted machines",
+        Scope.SHARED,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.CONVERTED,
+        Erasure.NO_TEXT,
+        meta=("former-trees",),
+        kinds=("former-trees",),
+    ),
+    Item(
         "When the projects were last restored without their later changes",
         Scope.OWN,
         Backup.COPIED,

@@ -278,6 +278,7 @@ TOPICS: Final[dict[str, type[Topic]]] = {
 WITHOUT_TOPIC: Final = {
     "former-nodes": "each restore retires an identity, and certificates name it",
     "former-holders": "only a move writes it",
+    "former-trees": "only the promotion of a person's machine writes it",
     "legacy-captures": "only a home of release 0.5 has any",
     "issuer-schedule": "it needs an organisation whose key is offline",
 }

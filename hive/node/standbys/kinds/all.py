@@ -9,7 +9,7 @@ from hive.node.standbys.kinds.cases import SubjectCases
 from hive.node.standbys.kinds.imports import ImportHistory
 from hive.node.standbys.kinds.invites import Invites
 from hive.node.standbys.kinds.org_requests import OrgRequests
-from hive.node.standbys.kinds.projects import ProjectChoices
+from hive.node.standbys.kinds.projects import FormerTrees, ProjectChoices
 from hive.node.standbys.kinds.receipts import ErasureReceipts, FormerHolders, FormerNodes
 from hive.node.standbys.kinds.schedule import IssuerSchedule
 from hive.node.standbys.kinds.workloads import WorkloadRules
@@ -32,6 +32,7 @@ class SharedKinds:
         self.imports = ImportHistory(node)
         for kind in (
             self.projects,
+            FormerTrees(node),
             WorkloadRules(node, rules),
             self.invites,
             OrgRequests(node, requests),

@@ -13,10 +13,17 @@ from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
 from hive.memory.sharing import Decision, reconcile
+from hive.node.hosts.former_trees import FORMER_TREES_META, encode_trees, parse_trees
 from hive.node.hosts.off_periods import shared_times
 from hive.node.hosts.project_table import Entry, merged
 from hive.node.standbys.kind import Row
-from hive.node.standbys.kinds.base import SharingNode, SnapshotKind, canonical_json, parsing
+from hive.node.standbys.kinds.base import (
+    MetaKind,
+    SharingNode,
+    SnapshotKind,
+    canonical_json,
+    parsing,
+)
 
 
 class ProjectChoices(SnapshotKind):
@@ -60,6 +67,19 @@ class ProjectChoices(SnapshotKind):
             parsed = {row.key: Entry.from_untrusted(json.loads(row.value)) for row in rows}
         received = [entry for key, entry in parsed.items() if key == self._key_of(entry)]
         await self._node.projects.update(lambda entries: with_received(entries, received))
+
+
+class FormerTrees(MetaKind):
+    """The earlier personal namespaces that hosts still read. The lists merge by union."""
+
+    name = "former-trees"
+    prefix = FORMER_TREES_META
+
+    def _merged(self, ours: bytes, theirs: bytes) -> bytes:
+        return encode_trees([*parse_trees(ours), *parse_trees(theirs)])
+
+    async def revision(self) -> object:
+        return tuple(self.rows())
 
 
 def _is_shared(entry: Entry) -> bool:
