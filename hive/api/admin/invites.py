@@ -78,11 +78,11 @@ async def invite_cancel(
     return {"cancelled": found}
 
 
-async def cancel_exposed_invites(call: Call, standby: str, *, is_dry_run: bool) -> None:
+async def cancel_exposed_invites(call: Call, holder: str, *, is_dry_run: bool) -> None:
     """Cancels every open invite, because the thief of a standby has their secrets."""
     if found := (await invite_list(call))["invites"]:
         names = listed_names(invite["name"] for invite in found)
-        call.warnings.append(f"this cancels the open invites, which {standby} has: {names}")
+        call.warnings.append(f"this cancels the open invites, which {holder} has: {names}")
         if not is_dry_run:
             await _cancel(call, found)
 

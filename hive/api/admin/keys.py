@@ -7,6 +7,7 @@ from typing import Annotated, Literal
 import trio
 
 from hive.api.admin.agents import admit_own
+from hive.api.admin.invites import cancel_exposed_invites
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.custody import device
@@ -22,6 +23,7 @@ from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources.custody import status
 from hive.node.presentation.views import View
 from hive.node.trust import signing
+from hive.trust.identity.standbys import is_issuer_key_stolen
 from hive.trust.links import keys_of
 
 Custody = Annotated[str, "Where to generate keys: `file`, or the URI of a token or of Vault."]
@@ -83,6 +85,7 @@ async def org_rotate(
     own = node.trust.chain_of(node.own.record)
     if own is None or own.issuer in revoked_issuers(node.trust):
         raise NotPermitted("this node's issuer was revoked", hint=ENROL_ANEW)
+    is_stolen = key == ISSUER and is_issuer_key_stolen(node.trust, own.org)
     async with changing_keys(call, custody):
         node.identity.renewal.follow_rotations()
         now_ms = signing.now_ms()
@@ -91,6 +94,8 @@ async def org_rotate(
         await admit_own(node, records)
         node.identity.renewal.follow_rotations()
     await node.identity.devices.resume()
+    if is_stolen:  # until now, the thief could enrol a standby that reads and adds invites
+        await cancel_exposed_invites(call, "the thief of the old key", is_dry_run=False)
     return {**device.describe(key, node.keyring.signer(key))}
 
 

@@ -12,6 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from hive.trust.capability import Capability
 from hive.trust.identity.clones import source_revocation
@@ -75,17 +76,32 @@ def secret_exposures(trust: TrustState, own_record: RecordId) -> list[bytes]:
         for issuer in issuers
         if isinstance(issuer, IssuerRecord) and issuer.org == own.org and issuer.generation
     )
-    thefts = [
-        signed.id
+    return [*rotations, *dict.fromkeys(theft.revocation for theft in thefts(trust, own.org))]
+
+
+class Theft(NamedTuple):
+    """The revocation of a full standby as compromised, with one of that node's records."""
+
+    revocation: RecordId
+    at_ms: int
+    node_record: RecordId
+
+
+def thefts(trust: TrustState, org: bytes) -> list[Theft]:
+    return [
+        Theft(signed.id, revocation.at_ms, member.id)
         for signed in trust.records_of(RevocationRecord)
         if isinstance(revocation := signed.record, RevocationRecord)
-        if (revocation.org, revocation.reason) == (own.org, COMPROMISED)
-        if any(
-            isinstance(member.record, NodeRecord) and has_standby_mark(member.record.capabilities)
-            for member in trust.named(revocation.subject.hex(), trust.now_ms)
-        )
+        if (revocation.org, revocation.reason) == (org, COMPROMISED)
+        for member in trust.named(revocation.subject.hex(), trust.now_ms)
+        if isinstance(member.record, NodeRecord) and has_standby_mark(member.record.capabilities)
     ]
-    return [*rotations, *thefts]
+
+
+def is_issuer_key_stolen(trust: TrustState, org: bytes) -> bool:
+    """Whether a compromised standby has the current issuer key."""
+    chains = (trust.chain_of(theft.node_record) for theft in thefts(trust, org))
+    return any(chain and is_under_current_issuer_key(trust, chain) for chain in chains)
 
 
 def is_under_current_issuer_key(trust: TrustState, chain: Chain) -> bool:

@@ -22,6 +22,7 @@ from hive.protocol.core import OwnNode
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.verification.state import TrustState
 
 
 class SharingNode(Protocol):
@@ -36,6 +37,7 @@ class SharingNode(Protocol):
     settings: NodeConfig
     standbys: Standbys
     store: LmdbStore
+    trust: TrustState
 
 
 def canonical_json(value: object) -> bytes:

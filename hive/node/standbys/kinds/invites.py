@@ -23,6 +23,7 @@ from hive.protocol.ports import PutMeta, noted
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX, named_invite
 from hive.trust.identity.invite_ledger import USES_MAX, InviteLedger
+from hive.trust.identity.standbys import thefts
 from hive.wire.codec import Array, Fields, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import Digest, peer_id
 
@@ -44,6 +45,8 @@ class Invites(SnapshotKind):
     async def refusal_for(self, untrusted_request: bytes) -> EnrolmentReply | None:
         """None if this node should judge the request. Empty if another standby should."""
         invite = self._ledger.find(named_invite(untrusted_request))
+        if invite and invite.not_before_ms < self._last_theft_ms():
+            return refusal_reply(invite, "the invite was cancelled, because a standby was stolen")
         try:
             if invite is None or await self._makers.should_answer(self._maker_of(invite.id)):
                 return None
@@ -66,6 +69,14 @@ class Invites(SnapshotKind):
         room = ADDRESS_COUNT_MAX - len(reachable.addresses) if reachable.own else 0
         return reachable._replace(own=tuple(dict.fromkeys((*reachable.own, *added[:room]))))
 
+    def _last_theft_ms(self) -> int:
+        """A thief may have every earlier invite, also one that the revoking node never received.
+
+        A time in the future does not count, or a thief could block all later invites.
+        """
+        times = (theft.at_ms for theft in thefts(self._node.trust, self._node.own.org))
+        return max((at_ms for at_ms in times if at_ms <= now_ms()), default=0)
+
     def _maker_of(self, invite: Digest) -> str:
         return self._maker_by_id.get(invite.hex(), self._node.own.name)
 
@@ -77,6 +88,7 @@ class Invites(SnapshotKind):
 
     async def _merge(self, rows: Sequence[Row]) -> None:
         ledger = self._ledger
+        theft_ms = self._last_theft_ms()
         for row in rows:
             maker, bodies = decode_untrusted(row.value, _VALUE, bytes_max=VALUE_BYTES_MAX)
             received = InviteLedger()
@@ -85,7 +97,8 @@ class Invites(SnapshotKind):
                 invite = issued.invite
                 if ledger.find(invite.id) is None:
                     self._maker_by_id[invite.id.hex()] = maker
-                if self._makers.was_lost_in_restore(maker, invite.not_before_ms):
+                made_ms = invite.not_before_ms
+                if made_ms < theft_ms or self._makers.was_lost_in_restore(maker, made_ms):
                     issued.is_cancelled = True
                 ledger.merge(issued, now_ms())
         ids = [issued.invite.id for issued in ledger.unexpired(0)]
