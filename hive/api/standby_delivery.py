@@ -2,8 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
+from typing import TypeVar
+
 from hive.api.calls.call import Call
+from hive.errors import NotFound
 from hive.node.concurrency import turns
+
+T = TypeVar("T")
 
 
 async def deliver_to_standbys(call: Call, kind: str, effect: str = "") -> list[str]:
@@ -19,3 +25,25 @@ async def deliver_to_standbys(call: Call, kind: str, effect: str = "") -> list[s
     if unreached and effect and warning not in call.warnings:
         call.warnings.append(warning)
     return unreached
+
+
+async def find_with_standbys(call: Call, find: Callable[[], Awaitable[T]]) -> T:
+    """Repeats `find` with the standbys' state if it raises `NotFound`.
+
+    The final error names the standbys that were not reached, because they may have the item.
+    """
+    standbys = call.node.standbys
+    await standbys.settled()
+    try:
+        return await find()
+    except NotFound:
+        if not standbys.members():
+            raise
+    names = ", ".join(await standbys.catch_up())
+    try:
+        return await find()
+    except NotFound as error:
+        if not names:
+            raise
+        hint = f"if it was made on {names}, repeat this command there"
+        raise NotFound(f"{error} here, and {names} was not reached", hint=hint) from None

@@ -5,7 +5,7 @@ from functools import partial
 
 import pytest
 
-from hive.errors import HiveError, MalformedFrame, NotPermitted
+from hive.errors import HiveError, MalformedFrame, NotFound, NotPermitted
 from hive.node.erasure.case_notes import CaseNotes
 from hive.node.erasure.former_holders import record_former_holders
 from hive.node.standbys.kind import Row
@@ -15,6 +15,7 @@ from simulations.nodes import homes, operators
 from simulations.nodes.session import Report, Session
 from simulations.nodes.standbys.runner import add_standby
 from simulations.nodes.standbys.topics import Captures, Projects, Rules
+from tests.hosts.team import Clone
 
 pytestmark = pytest.mark.integration
 FIRST = "acme-1"
@@ -260,3 +261,61 @@ def test_older_state_is_merged_and_invalid_rows_are_refused(in_pair):
         for kind in ("captures", "subject-cases", "imports", "projects", "invites", "org-requests"):
             with pytest.raises(MalformedFrame):
                 await node.standbys.kinds[kind].merge([Row(b"boot", b"[1]")])
+
+
+def test_only_the_rotation_of_a_stolen_issuer_key_cancels_the_invites(in_pair):
+    @in_pair
+    async def scenario(world):
+        await world.call(FIRST, "revoke", name=STANDBY)
+        for kept in ([], ["pod"]):
+            await world.advance(1)
+            invited = await world.call(FIRST, "invite", name="pod")
+            await world.call(FIRST, "org_rotate", key="issuer")
+            assert await open_invites(world, FIRST) == kept
+        await join(world, invited)
+
+
+def test_a_theft_ends_an_invite_that_the_revoking_node_had_not_received(in_pair):
+    @in_pair
+    async def scenario(world):
+        await operators.enrol_standby(world.machines[FIRST], world.add("acme-3"))
+        await world.settle()
+        world.partition(FIRST)
+        invited = await world.call(STANDBY, "invite", name="pod")
+        await world.remove("acme-3")
+        await world.call(FIRST, "revoke", name="acme-3", wait_s=1)
+        await meet(world)
+        assert await open_invites(world, STANDBY) == []
+        with pytest.raises(NotPermitted, match="a standby was stolen"):
+            await join(world, invited)
+
+
+def test_an_unknown_token_or_case_is_sought_at_the_standby(in_pair):
+    @in_pair
+    async def scenario(world):
+        await world.call(STANDBY, "remember", text="Bruno paid")
+        world.partition(STANDBY)
+        token = await world.call(STANDBY, "token_create")
+        case = await erase(world, STANDBY)
+        with pytest.raises(NotFound, match=f"{STANDBY} was not reached"):
+            await world.call(FIRST, "token_revoke", id=token["id"])
+        with pytest.raises(NotFound, match=f"{STANDBY} was not reached"):
+            await world.call(FIRST, "subject_certificate", case=case)
+
+
+@pytest.mark.parametrize(("prefix", "has_gap"), [("", False), ("acme", True)])
+def test_the_copies_of_a_stop_are_late_only_if_their_originals_were_not_searched(
+    in_pair, prefix, has_gap
+):
+    @in_pair
+    async def scenario(world):
+        clone = Clone(world, FIRST)
+        await clone.call("project_bind", namespace="commons/shop")
+        await clone.store("Prices are in cents")
+        await clone.call("remember", text="Bruno paid")
+        await meet(world)
+        erased = await clone.call("subject_erase", term="Bruno", prefix=prefix, allow_broad=True)
+        await clone.call("project_unshare")
+        await meet(world)
+        for node in (STANDBY, FIRST):
+            assert ("arrived_later" in str(await certify(world, node, erased["case"]))) == has_gap

@@ -9,6 +9,7 @@ from hive.api.calls.arguments import ITEM_COUNT_MAX, Offset
 from hive.api.calls.call import Call, Caller, find_agent
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
+from hive.api.standby_delivery import find_with_standbys
 from hive.node.credentials.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
 from hive.node.standbys.agents.tokens import SharedTokens
 from hive.wire.ids import Inception
@@ -103,8 +104,7 @@ async def token_list(
 @operation(destructive=True)
 async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> RevokedToken:
     """Revoke a token. Open connections and waiting calls that use it fail too."""
-    await call.node.standbys.settled()
-    token = await call.shared.tokens.remove(id)
+    token = await find_with_standbys(call, lambda: call.shared.tokens.remove(id))
     unreached = await call.node.standbys.deliver(SharedTokens.name, [_key(token)])
     if names := ", ".join(unreached):
         call.warnings.append(f"{names} not reached: the token may work there until it reconnects")

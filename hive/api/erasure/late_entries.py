@@ -26,7 +26,7 @@ from hive.api.erasure.requests import is_message
 from hive.api.erasure.scope_gaps import Cause, Gap, held_boundaries
 from hive.errors import HiveError
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind
-from hive.memory.reissue import first_signed_ms
+from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
 from hive.node.concurrency.waiting import until
 from hive.node.erasure.case_notes import MARK, CaseNotes, log_name, marks_key
 from hive.node.monitoring.federation import fleet
@@ -228,8 +228,9 @@ def _has_late_entry(node: Node, case_number: int, prefix: str, mark: SearchMark)
         header = delta.header
         if not delta.body or header.kind in (*PERMANENT_KINDS, Kind.READS):
             return False
-        is_earlier = first_signed_ms(header) <= mark.at_ms
-        return is_earlier and covers_namespace(prefix, header.namespace) and not is_message(delta)
+        if first_signed_ms(header) > mark.at_ms or not covers_namespace(prefix, header.namespace):
+            return False
+        return not is_message(delta) and not _copies_kept_entry(node.store, prefix, delta)
 
     if mark.node == node.own.inception.hex():
         return any(map(is_late, _after_row(node.store, Row(mark.row))))
@@ -237,6 +238,19 @@ def _has_late_entry(node: Node, case_number: int, prefix: str, mark: SearchMark)
         return True
     searched = CaseNotes.load(node.store, case_number).searched.get(prefix)
     return not searched or any(map(is_late, _after_logs(node.store, prefix, searched)))
+
+
+def _copies_kept_entry(store: StoreReader, prefix: str, delta: Delta) -> bool:
+    """Whether it copies an unerased entry in the scope, as when a project's sharing stops.
+
+    The search has judged that entry, or else that entry is late itself.
+    """
+    if not is_relocated(delta.header):
+        return False
+    held = store.delta(origins_of(delta.header)[-1].id)
+    if held is None or not held.delta.body or store.forgets_of(held.delta.id):
+        return False
+    return covers_namespace(prefix, held.delta.header.namespace)
 
 
 def _after_row(store: StoreReader, row: Row) -> Iterator[Delta]:

@@ -15,10 +15,10 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry, Warned
 from hive.api.calls.schema import Range
 from hive.api.calls.strict_interest import notice_for
-from hive.api.erasure.cases import record_case, stored_cases
+from hive.api.erasure.cases import Case, record_case, stored_cases
 from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstanding
 from hive.api.erasure.erasing import Erasure, sent_requests
-from hive.api.erasure.late_entries import late_gaps, marks_of, update_marks
+from hive.api.erasure.late_entries import SearchMark, late_gaps, marks_of, update_marks
 from hive.api.erasure.names import erase_names
 from hive.api.erasure.pending import as_target
 from hive.api.erasure.projects import project_warnings
@@ -49,6 +49,7 @@ from hive.api.erasure.selection import (
     why_broad,
 )
 from hive.api.exports import has_damage
+from hive.api.standby_delivery import find_with_standbys
 from hive.errors import ConfigError, HiveError, NotFound, StateError
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.metadata import parse_metadata
@@ -286,6 +287,7 @@ async def subject_decline(
 @operation(read_only=True)
 async def subject_cases(call: Call) -> Cases:
     """List the cases that `subject_erase` opened on this node or its standbys, oldest first."""
+    await call.node.standbys.settled()
     store = call.node.store
 
     def listed() -> list[CaseView]:
@@ -308,16 +310,20 @@ async def subject_cases(call: Call) -> Cases:
     return {"cases": await trio.to_thread.run_sync(listed)}
 
 
+async def _read_case(call: Call, id: str) -> tuple[Case, dict[str, SearchMark], bool]:
+    """A case, the marks of its searches, and whether some of its pages have yet to arrive."""
+    store = call.node.store
+    async with call.shared.editing:  # a standby's pages must not arrive between these reads
+        cases = await trio.to_thread.run_sync(stored_cases, store)
+        found = _find("case", id, cases, lambda case: case.id)
+        return found, marks_of(call, found.number), CaseNotes.load(store, found.number).is_partial
+
+
 @operation()
 async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certified:
     """Collect every holder's erasure receipts for a case, in one signed certificate."""
     store, eraser = call.node.store, call.node.storage.eraser
-    await call.node.standbys.settled()
-    async with call.shared.editing:  # a standby's pages must not arrive between these reads
-        cases = await trio.to_thread.run_sync(stored_cases, store)
-        found = _find("case", case, cases, lambda each: each.id)
-        marks = marks_of(call, found.number)
-        is_partial = CaseNotes.load(store, found.number).is_partial
+    found, marks, is_partial = await find_with_standbys(call, lambda: _read_case(call, case))
     ids = _ids(sorted(found.ids))
     drafts = []
     for action, proposal in sorted(found.proposals.items()):
