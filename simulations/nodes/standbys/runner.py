@@ -29,7 +29,14 @@ QUIET_S: Final = PULL_INTERVAL_S + 5
 
 
 def run_standbys(seed: int, script: Iterable[Step]) -> Report:
-    return run_checked(seed, lambda session: _Runner(session).run(script), add_standby)
+    return run_checked(seed, lambda session: _Runner(session).run(script), _set_up)
+
+
+async def _set_up(world: World) -> None:
+    """A restored node does not vote, so a partner becomes the voter."""
+    drafted = await world.call(FOUNDER, "governance_draft", action="voters", voters=["bell/bell-1"])
+    await world.call(FOUNDER, "governance_apply", charter=drafted["charter"])
+    await add_standby(world)
 
 
 async def add_standby(world: World) -> None:
@@ -60,7 +67,8 @@ class _Runner:
     async def run(self, script: Iterable[Step]) -> None:
         session = self._session
         session.expect("S1", "", "shared items without a check", unchecked_items(), [])
-        await homes.back_up(self._world.machines[BACKED_UP])
+        for node in ISSUERS:
+            await homes.back_up(self._world.machines[node])
         victim = FOUNDER
         for step in (step for step in script if step.node in ISSUERS):
             session.report.counts["steps"] += 1
@@ -112,13 +120,12 @@ class _Runner:
         if how == "heal":
             await self._quiesce()
         elif how == "backup":
-            await self._world.restart(BACKED_UP)
-            await homes.back_up(self._world.machines[BACKED_UP])
+            await self._world.restart(node)
+            await homes.back_up(self._world.machines[node])
         else:
             await self._fault(node, how)
 
     async def _fault(self, node: str, how: str) -> None:
-        """Only the standby is restored, because the first node is the only voter."""
         self._session.note_fault(how)
         self._session.is_calm = False
         if how == "partition":
@@ -126,14 +133,14 @@ class _Runner:
         elif how == "crash":
             await self._world.crash(node)
         else:
-            await self._restore(is_in_place=how == "restore")
+            await self._restore(node, is_in_place=how == "restore")
 
-    async def _restore(self, *, is_in_place: bool) -> None:
+    async def _restore(self, node: str, *, is_in_place: bool) -> None:
         world = self._world
-        machine = world.machines[BACKED_UP]
-        await world.restart(BACKED_UP)
-        identity = world.node(BACKED_UP).own.inception.hex()
-        made_there = [pair for pair in self._live if self._makers[pair[1]] == BACKED_UP]
+        machine = world.machines[node]
+        await world.restart(node)
+        identity = world.node(node).own.inception.hex()
+        made_there = [pair for pair in self._live if self._makers[pair[1]] == node]
         if is_in_place:  # it drops the memories that no peer has
             memories = {name for topic, name in made_there if topic == "subject"}
             self._may_be_lost |= memories & self._unsettled
@@ -146,7 +153,7 @@ class _Runner:
                     self._live.remove((topic, name))
                     self._ended.append((topic, name))
         await world.settle()
-        await self._session.call(BACKED_UP, "revoke", name=identity, reason="retired", wait_s=1)
+        await self._session.call(node, "revoke", name=identity, reason="retired", wait_s=1)
         await self._quiesce()
         await homes.back_up(machine)
 
