@@ -14,11 +14,10 @@ import trio
 
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
-from hive.api.calls.bounds import is_small
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
 from hive.api.calls.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.calls.offline_window import confine_to_own, own_part
-from hive.api.calls.operation import Operation
+from hive.api.calls.operation import Operation, validate
 from hive.api.calls.queueing import NO_OUTBOX, OutboxUse, refusal_warnings
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.calls.strict_interest import interest_notice
@@ -64,14 +63,6 @@ _AGENT_POSITION: Final = {
     **dict.fromkeys(("remember", "remember_many", "recall", "forget"), 1),
 }
 """The methods that accept `agent` as a positional argument, and where."""
-
-
-async def validate(operation: Operation, arguments: object) -> None:
-    """`Operation.validate`; in a worker thread for a large request, so that others are served."""
-    if is_small(arguments):
-        operation.validate(arguments)
-    else:
-        await trio.to_thread.run_sync(operation.validate, arguments)
 
 
 class Api:

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cached_property
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import trio
 
@@ -59,9 +59,6 @@ from hive.wire.ids import PeerId, RecordId
 from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
-if TYPE_CHECKING:
-    from hive.node.pool.service import Pool
-
 SEED_BYTES: Final = 32
 GOODBYE_S: Final = 1.5
 RELAYED_LABELS: Final = (
@@ -98,7 +95,6 @@ class Listening(Renewing, Copy, Protocol):
     storage: StorageServices
     governance: Governance
     network: Network
-    pool: Pool | None
     records: Records
     renewer: Renewer
     workloads: Workloads
@@ -119,6 +115,8 @@ class Listener:
             config, self.contexts, lookup, proxy, self._accept_tunnel
         )
         self.datagrams: FallbackDatagrams | None = None
+        self.take_frame: Callable[[StreamPeer, bytes], bool] | None = None
+        """Lets a pool read its frames before they reach the inbox."""
         self._maintenance_due = trio.Event()
         self._servers_changed = trio.Event()
         self._presented: RecordId | None = None
@@ -306,8 +304,7 @@ class Listener:
         For a frame of a link, it returns whether the pool has taken it.
         """
         if stream.peer is not None:
-            pool = self._node.pool
-            return pool is not None and pool.channel.take(stream.peer, untrusted)
+            return self.take_frame is not None and self.take_frame(stream.peer, untrusted)
         identity = self._node.identity
         match label_of_untrusted(untrusted):
             case ForwardRequest.LABEL:

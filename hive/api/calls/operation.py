@@ -8,8 +8,10 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
 
+import trio
+
 from hive.api.calls.arguments import Queueing, ReadOptions, ScopeId
-from hive.api.calls.bounds import TooLarge, require_bounded
+from hive.api.calls.bounds import TooLarge, is_small, require_bounded
 from hive.api.calls.schema import Invalid, JsonType, Schema, compile_type, object_type
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.trust.capability import RECALL
@@ -139,6 +141,14 @@ class Operation:
             hint = invalid.hint or "docs/reference/api.md lists the arguments of each operation"
             error = DeltaTooLarge if isinstance(invalid, TooLarge) else ConfigError
             raise error(f"{where}: {invalid}", hint=hint) from None
+
+
+async def validate(operation: Operation, arguments: object) -> None:
+    """`Operation.validate`; in a worker thread for a large request, so that others are served."""
+    if is_small(arguments):
+        operation.validate(arguments)
+    else:
+        await trio.to_thread.run_sync(operation.validate, arguments)
 
 
 def _fields_of(options: type) -> dict[str, JsonType]:

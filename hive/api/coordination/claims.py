@@ -115,9 +115,7 @@ async def claim_list(call: Call, prefix: Prefix = "") -> ClaimList:
 
 def _ordering(call: Call, namespace: str) -> Ordering:
     if call.node.pool and call.caller.pool_term and not is_coordinated(call.node, namespace):
-        from hive.node.pool.claims import PoolOrdering
-
-        return PoolOrdering(call.node, namespace, call.node.pool, call.caller.pool_term)
+        return call.node.pool.ordering(namespace, call.caller.pool_term)
     return Ordering(call.node, namespace)
 
 

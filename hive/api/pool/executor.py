@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 import struct
+from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final
+from typing import Any, Final, Protocol
 
 import trio
 
+from hive.api.calls.call import Caller
 from hive.api.calls.operation import Operation
 from hive.api.idempotency_keys import LIFETIME_US, Attempt, KeyStore, Saved, may_have_effect
 from hive.api.pool.requests import Request, encode_response
 from hive.api.registry import find_operation
 from hive.errors import HiveError, QuorumNotMet, Refused, Unauthenticated
 from hive.node import clocks
-from hive.node.concurrency.turns import Overloaded
+from hive.node.concurrency.turns import Overloaded, Patience
 from hive.node.memories.admission import error_of
+from hive.node.node import Node
 from hive.node.pool.service import Pool
 from hive.node.pool.table import Term
 from hive.node.pool.voting import now_us
@@ -26,12 +29,29 @@ from hive.protocol.authoring import FENCED
 from hive.protocol.pool.messages import CallResult, ForwardedCall, Outcome
 from hive.wire.ids import Inception, PeerId
 
-if TYPE_CHECKING:
-    from hive.api.service import Api
-
 SIGNING_S: Final = 2
 """How long a handover waits for a client to sign what this node has prepared."""
 _SAVED: Final = struct.Struct(">32sH")
+
+
+class LocalApi(Protocol):
+    """The methods of `Api` that work on this node alone."""
+
+    node: Node
+
+    def require_credential(self, caller: Caller) -> None: ...
+
+    def authorise(self, caller: Caller) -> None: ...
+
+    async def prepare(self, caller: Caller) -> None: ...
+
+    async def call_here(
+        self, found: Operation, arguments: Mapping[str, Any], caller: Caller, patience: Patience
+    ) -> View: ...
+
+    async def replay(
+        self, operation: Operation, arguments: Mapping[str, Any], caller: Caller, result: View
+    ) -> View: ...
 
 
 class NotPrimary(Exception):
@@ -48,7 +68,7 @@ def unknown_outcome(pool: Pool) -> QuorumNotMet:
 
 
 class Executor:
-    def __init__(self, api: Api, pool: Pool) -> None:
+    def __init__(self, api: LocalApi, pool: Pool) -> None:
         self._api = api
         self._node = api.node
         self._pool = pool

@@ -4,16 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from contextlib import nullcontext, suppress
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
 from hive.api.calls.call import Caller, find_agent
-from hive.api.calls.operation import Operation
+from hive.api.calls.operation import Operation, validate
 from hive.api.idempotency_keys import Saved
-from hive.api.pool.executor import Executor, NotPrimary, unknown_outcome
+from hive.api.pool.executor import Executor, LocalApi, NotPrimary, unknown_outcome
 from hive.api.pool.requests import Request, decode_response
-from hive.api.service import validate
 from hive.errors import TransportError
 from hive.node.concurrency import turns
 from hive.node.pool.service import WAIT_S, Pool
@@ -21,9 +20,6 @@ from hive.node.pool.voting import now_us
 from hive.node.presentation.views import View
 from hive.protocol.pool.messages import CallResult, ForwardedCall, Outcome
 from hive.wire.ids import PeerId
-
-if TYPE_CHECKING:
-    from hive.api.service import Api
 
 CALL_S_MAX: Final = 3_600
 LATE_RESULT_S: Final = 1
@@ -49,14 +45,14 @@ def _needs_primary(operation: Operation) -> bool:
     return not operation.read_only or name in _READS_AT_PRIMARY or name.startswith("policy_")
 
 
-def router_of(api: Api, pool: Pool) -> Router:
+def router_of(api: LocalApi, pool: Pool) -> Router:
     if not isinstance(pool.router, Router):
         pool.router = Router(api, pool)
     return pool.router
 
 
 class Router:
-    def __init__(self, api: Api, pool: Pool) -> None:
+    def __init__(self, api: LocalApi, pool: Pool) -> None:
         self._api = api
         self._node = api.node
         self._pool = pool

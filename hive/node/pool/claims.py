@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from typing import TYPE_CHECKING, NamedTuple
+from collections.abc import Callable
+from typing import NamedTuple
 
 from hive.node import clocks
 from hive.node.coordination.requests import Coordinating, Ordering
@@ -18,20 +19,25 @@ from hive.protocol.coordination.table import Entry, Position, Table, pack, page_
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import PeerId
 
-if TYPE_CHECKING:
-    from hive.node.pool.service import Pool
-
 
 class PoolOrdering(Ordering):
-    def __init__(self, node: Coordinating, namespace: str, pool: Pool, term: Term) -> None:
+    def __init__(
+        self,
+        node: Coordinating,
+        namespace: str,
+        table: PoolTable,
+        term: Term,
+        has_lease: Callable[[Term, int], bool],
+    ) -> None:
         super().__init__(node, namespace)
-        self._pool = pool
+        self._table = table
+        self._has_lease = has_lease
         self._term = term
 
     async def _order(self, order: Order) -> Ordered:
-        if not self._pool.primary.has_lease(self._term, clocks.read().monotonic_us):
+        if not self._has_lease(self._term, clocks.read().monotonic_us):
             raise error_of(FENCED)
-        return _decide(self._pool.table, self._term, order)
+        return _decide(self._table, self._term, order)
 
 
 class _Excerpt(NamedTuple):

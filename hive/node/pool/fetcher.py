@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -10,6 +10,7 @@ from hive.errors import HiveError, NotYetReplicated, TransportError
 from hive.memory.deltas.log import Held, State
 from hive.node import clocks
 from hive.node.pool.channel import Channel
+from hive.node.pool.host import PoolHost
 from hive.node.pool.marks import Marks
 from hive.node.pool.table import NO_TERM, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
@@ -17,9 +18,6 @@ from hive.protocol.commands import Import
 from hive.protocol.pool.messages import Fetch, Fetched, PoolDeltas, WantDeltas
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.wire.ids import DeltaId, PeerId
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 TIMEOUT_S: Final = 10
 GOSSIP_S: Final = 0.1
@@ -32,7 +30,7 @@ def awaits_body(store: StoreReader, held: Held) -> bool:
 
 class Fetcher:
     def __init__(
-        self, node: NodeParts, voting: Voting, channel: Channel, table: PoolTable, peer: PeerId
+        self, node: PoolHost, voting: Voting, channel: Channel, table: PoolTable, peer: PeerId
     ) -> None:
         self._node = node
         self._voting = voting

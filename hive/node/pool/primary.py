@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -12,6 +12,7 @@ from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.pool import claims
 from hive.node.pool.fetcher import Fetcher
+from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
@@ -19,9 +20,6 @@ from hive.protocol.pool.election import DRIFT_US, Election
 from hive.protocol.pool.messages import Phase
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES
 from hive.wire.ids import PeerId
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 CURSOR_SECRET: Final = b"cursor-secret"
 CONFIRM_S: Final = 30
@@ -35,7 +33,7 @@ CHECK_S: Final = 0.25
 class Primary:
     def __init__(
         self,
-        node: NodeParts,
+        node: PoolHost,
         voting: Voting,
         source: Source,
         table: PoolTable,

@@ -3,17 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
+from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.traits import differences
-from hive.node.pool.voting import now_us
+from hive.node.pool.voting import Voting, now_us
 from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
+from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import Phase
 from hive.wire.clock import SECOND_US
-
-if TYPE_CHECKING:
-    from hive.node.pool.service import Pool
+from hive.wire.ids import PeerId
 
 ELECTION_GRACE_US: Final = 7 * SECOND_US
 """A node stays ready for this long without a lease, while its calls wait. Otherwise an election
@@ -22,6 +22,18 @@ LOST_REMEDY: Final = (
     "Start the missing nodes, or repair the network. Remove one that is lost for good with "
     "`hive retire NAME`."
 )
+
+
+class PoolView(Protocol):
+    can_search: bool
+    current_at_us: int | None
+    fetchers: dict[PeerId, Fetcher]
+    membership: Membership
+    voting: Voting
+
+    def is_current(self) -> bool: ...
+
+    def hears_majority(self) -> bool: ...
 
 
 class Obstacle(NamedTuple):
@@ -39,11 +51,11 @@ NO_PRIMARY: Final = Obstacle(
 )
 
 
-def obstacle(pool: Pool) -> Obstacle | None:
+def obstacle(pool: PoolView) -> Obstacle | None:
     membership = pool.membership
     if found := misfit(pool):
         return found
-    if pool.is_stopping:
+    if membership.phase >= Phase.STOPPING:
         return Obstacle("stopping", "This node is stopping.", "Use another node.")
     if membership.election is None:
         return _forming(pool)
@@ -64,7 +76,7 @@ def obstacle(pool: Pool) -> Obstacle | None:
     )
 
 
-def misfit(pool: Pool) -> Obstacle | None:
+def misfit(pool: PoolView) -> Obstacle | None:
     """An obstacle that only the operator can remove."""
     membership = pool.membership
     if not pool.voting.is_eligible:
@@ -91,7 +103,7 @@ def misfit(pool: Pool) -> Obstacle | None:
     return None
 
 
-def state_of(pool: Pool, member: Voter) -> str:
+def state_of(pool: PoolView, member: Voter) -> str:
     """`ready`, `unready`, `stopping` or `unreachable`."""
     if member.peer == pool.membership.own:
         return pool.membership.phase.name.lower()
@@ -99,7 +111,7 @@ def state_of(pool: Pool, member: Voter) -> str:
     return Phase(hello.phase).name.lower() if hello else "unreachable"
 
 
-def absent(pool: Pool) -> list[Voter]:
+def absent(pool: PoolView) -> list[Voter]:
     return [member for member in pool.membership.members if state_of(pool, member) == "unreachable"]
 
 
@@ -107,7 +119,7 @@ def names(members: Iterable[Voter]) -> str:
     return ", ".join(sorted(member.name for member in members))
 
 
-def _forming(pool: Pool) -> Obstacle:
+def _forming(pool: PoolView) -> Obstacle:
     silent = pool.membership.silent(now_us())
     return Obstacle(
         "pool_forming",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -13,20 +13,19 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.turns import Overloaded
 from hive.node.pool import readiness
 from hive.node.pool.channel import Channel
+from hive.node.pool.claims import PoolOrdering
 from hive.node.pool.fetcher import Fetcher
+from hive.node.pool.host import PoolHost
 from hive.node.pool.positions import FeedPositions
 from hive.node.pool.primary import CHECK_S, CURSOR_SECRET, FINISH_S, TRANSFER_S, Primary
 from hive.node.pool.source import Source
-from hive.node.pool.table import PoolTable
+from hive.node.pool.table import PoolTable, Term
 from hive.node.pool.voting import Voting, now_us
 from hive.protocol.pool.election import LEASE_US
 from hive.protocol.pool.messages import Fetch, Locate, Phase, WantDeltas
 from hive.protocol.ports import DropMeta
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 WAIT_S: Final = 15
 """How long a call waits for a lease or a primary. It outlasts an election and a handover."""
@@ -46,7 +45,7 @@ class PoolUnavailable(Overloaded, QuorumNotMet):
 
 
 class Pool:
-    def __init__(self, node: NodeParts) -> None:
+    def __init__(self, node: PoolHost) -> None:
         self._node = node
         self.name = node.settings.http_pool
         self.channel = Channel(node.driver)
@@ -68,6 +67,7 @@ class Pool:
         self._unused_marks: list[DropMeta] = []
         self.router: object = None
         """Belongs to `hive.api.pool`."""
+        node.networking.listener.take_frame = self.channel.take
         self.channel.serve(Fetch, self.source.fetch)
         self.channel.serve(WantDeltas, self.source.deltas)
         self.channel.serve(Locate, self.positions.locate)
@@ -126,6 +126,9 @@ class Pool:
             obstacle = readiness.obstacle(self) or readiness.NO_PRIMARY
             raise PoolUnavailable(f"pool {self.name}: {obstacle.cause}")
         await self.changed.wait(deadline)
+
+    def ordering(self, namespace: str, term: Term) -> PoolOrdering:
+        return PoolOrdering(self._node, namespace, self.table, term, self.primary.has_lease)
 
     async def spread(self, row: int | None = None) -> None:
         """Waits briefly until the ready nodes have this store's rows, by default all of them.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import trio
 
@@ -14,6 +14,7 @@ from hive.memory.deltas.log import State
 from hive.memory.proofs.bundle import cited_records
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
+from hive.node.pool.host import PoolHost
 from hive.node.pool.table import NO_TERM, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.node.presentation.views import is_damaged
@@ -28,9 +29,6 @@ from hive.protocol.pool.messages import (
 )
 from hive.protocol.ports import Row
 from hive.wire.ids import PeerId, RecordId
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 DELTAS_BYTES_MAX: Final = 1024 * 1024
 PENDING_NAME_COUNT_MAX: Final = 4_096
@@ -60,7 +58,7 @@ class Follower:
 
 
 class Source:
-    def __init__(self, node: NodeParts, voting: Voting, table: PoolTable) -> None:
+    def __init__(self, node: PoolHost, voting: Voting, table: PoolTable) -> None:
         self._node = node
         self._voting = voting
         self._membership = voting.membership

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, get_args
+from typing import Final, get_args
 
 import trio
 
@@ -12,6 +12,7 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.signal import Signal
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.pool.channel import Channel
+from hive.node.pool.host import PoolHost
 from hive.node.pool.stored import STATE_META
 from hive.node.pool.traits import traits_of
 from hive.protocol.consensus.entries import Voter
@@ -28,9 +29,6 @@ from hive.wire.ids import PeerId, RecordId
 from hive.wire.randomness import Stream
 from hive.wire.version import POOLS
 
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
-
 HEARTBEAT_S: Final = HEARTBEAT_US / SECOND_US
 
 
@@ -39,7 +37,7 @@ def now_us() -> int:
 
 
 class Voting:
-    def __init__(self, node: NodeParts, channel: Channel) -> None:
+    def __init__(self, node: PoolHost, channel: Channel) -> None:
         self._node = node
         self._channel = channel
         self._saved = self._load()

@@ -12,11 +12,12 @@ from typing import Any, Final
 from starlette.requests import Request
 from starlette.responses import Response
 
+from hive.api.calls.operation import validate
 from hive.api.calls.pacing import encode_result
 from hive.api.calls.schema import ECHO_MAX
 from hive.api.idempotency_keys import Attempt
 from hive.api.registry import find_operation
-from hive.api.service import Api, validate
+from hive.api.service import Api
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.node.concurrency.turns import Patience
 from hive.server.hangup import while_connected

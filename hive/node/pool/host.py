@@ -1,0 +1,37 @@
+"""The parts of a node that its pool needs."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+import trio
+
+from hive.node.config import NodeConfig
+from hive.node.coordination.claim_names import ClaimNames
+from hive.node.coordination.requests import Coordinating
+from hive.node.facades.network import Network
+from hive.node.facades.records import Records
+from hive.node.home import Home
+from hive.node.identity.services import IdentityServices
+from hive.node.listener import NetworkServices
+from hive.node.runtime.followers.indexer import Indexer
+from hive.node.standbys.service import Standbys
+from hive.node.storage.services import StorageServices
+
+
+class PoolHost(Coordinating, Protocol):
+    claim_names: ClaimNames
+    home: Home
+    identity: IdentityServices
+    indexer: Indexer
+    network: Network
+    networking: NetworkServices
+    nursery: trio.Nursery
+    records: Records
+    settings: NodeConfig
+    standbys: Standbys
+    stop: trio.Event
+    storage: StorageServices
+
+    async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]: ...
