@@ -1,5 +1,7 @@
 """What calls see while a pool loses nodes and changes its primary."""
 
+from unittest.mock import Mock
+
 import pytest
 import trio
 
@@ -247,3 +249,21 @@ def test_an_import_history_cursor_skips_nothing_after_a_handover(in_pool):
         await world.call(follower, "import_history_add", blocks=["second"])
         page = await world.call(follower, "import_history", cursor=page["cursor"])
         assert page["blocks"] == ["first", "second"]
+
+
+def test_a_long_write_continues_after_a_late_renewal_of_the_lease(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        node = world.node(primary)
+        signed = node.peer.authoring.signed
+
+        def lose_lease(*arguments):
+            node.pool.membership.election._stamps_us.clear()
+            return signed(*arguments)
+
+        node.peer.authoring.signed = lose_lease
+        items = [{"text": f"Note {at}", "indexed": False} for at in range(130)]
+        node.pool.primary._regains_lease = waits = Mock(wraps=node.pool.primary._regains_lease)
+        ids = (await world.call(follower, "remember_many", items=items))["ids"]
+        assert waits.call_count >= 1
+        assert len(ids) == world.node(other).store.last_row() == 130

@@ -643,8 +643,9 @@ class Call:
         If that is everything, the call goes on, and `conclude_write` withholds its result.
         """
         if self.node.pool and (term := self.caller.pool_term):
-            command = replace(command, fence=partial(self.node.pool.primary.has_lease, term))
-        answer = await self.node.driver.ask(command)
+            answer = await self.node.pool.primary.author(command, term)
+        else:
+            answer = await self.node.driver.ask(command)
         if not isinstance(answer, Declined) or not answer.already:
             return answer
         if len(answer.already) < len(command.drafts):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
+from dataclasses import replace
+from functools import partial
 from typing import Final
 
 import trio
@@ -16,10 +18,12 @@ from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
+from hive.protocol.authoring import FENCED
+from hive.protocol.commands import Answer, Author, Authored, Declined
 from hive.protocol.pool.election import DRIFT_US, Election
 from hive.protocol.pool.messages import Phase
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES
-from hive.wire.ids import PeerId
+from hive.wire.ids import DeltaId, PeerId
 
 CURSOR_SECRET: Final = b"cursor-secret"
 CONFIRM_S: Final = 30
@@ -77,6 +81,28 @@ class Primary:
             self._call_count -= 1
             if self.is_handing_over:
                 self._voting.changed.notify()
+
+    async def author(self, command: Author, term: Term) -> Answer:
+        """Writes only under the lease. If a busy pool renews it late, the write continues then."""
+        written: tuple[DeltaId, ...] = ()
+        fence = partial(self.has_lease, term)
+        while True:
+            rest = replace(command, drafts=command.drafts[len(written) :], fence=fence)
+            answer = await self._node.driver.ask(rest)
+            if isinstance(answer, Authored):
+                return Authored(written + answer.ids)
+            assert isinstance(answer, Declined)
+            written += answer.already
+            if answer.refusal != FENCED or not await self._regains_lease(term):
+                return Declined(answer.refusal, written)
+
+    async def _regains_lease(self, term: Term) -> bool:
+        deadline = trio.current_time() + CONFIRM_S
+        while self.leads(term) and trio.current_time() < deadline:
+            if self.has_lease(term, now_us()):
+                return True
+            await self._voting.changed.wait(deadline)
+        return False
 
     async def replicate(self, term: Term) -> bool:
         """Waits until all that is stored here may be acknowledged. False if that never happens."""

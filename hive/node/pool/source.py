@@ -31,6 +31,7 @@ from hive.protocol.ports import Row
 from hive.wire.ids import PeerId, RecordId
 
 DELTAS_BYTES_MAX: Final = 1024 * 1024
+IDLE_HEARTBEAT_COUNT: Final = 10
 PENDING_NAME_COUNT_MAX: Final = 4_096
 
 
@@ -72,7 +73,7 @@ class Source:
 
     def publish(self) -> Progress:
         """Sends everything that is stored now without waiting for a heartbeat."""
-        newest = Progress(self._node.store.last_row(), self._table.sequence)
+        newest = self._newest()
         if newest != self._wanted:
             self._wanted = newest
             self._wake.notify()
@@ -97,7 +98,6 @@ class Source:
         return epochs.surviving_row(int.from_bytes(position.epoch), position.row) or 0
 
     async def fetch(self, peer: PeerId, request: Fetch) -> Fetched | None:
-        """A long poll: it returns when a write waits for the peer, or at the next heartbeat."""
         membership = self._membership
         asked_us = now_us()
         election = membership.election
@@ -106,10 +106,7 @@ class Source:
         if peer not in membership.peers:
             return None
         follower = self._note(peer, request)
-        deadline = trio.current_time() + HEARTBEAT_S
-        while not follower.is_due and follower.confirmed.covers(self._wanted):
-            await self._wake.wait(deadline)
-            follower.is_due |= trio.current_time() >= deadline
+        await self._hold(follower)
         term = self._voting.saved_term  # first: what it confirmed in earlier terms is stored by now
         deltas, row, has_all_rows = self._rows_after(follower.confirmed.row)
         if not self._may_hold(peer, deltas):
@@ -132,6 +129,21 @@ class Source:
             lease_us=max(0, lease_end_us - asked_us),
             promise_us=max(0, election.earlier_promise_us - now_us()),
         )
+
+    async def _hold(self, follower: Follower) -> None:
+        """Returns once a write waits for the follower, or at a heartbeat with news or a lease."""
+        for _ in range(IDLE_HEARTBEAT_COUNT):
+            deadline = trio.current_time() + HEARTBEAT_S
+            while trio.current_time() < deadline:
+                if follower.is_due or not follower.confirmed.covers(self._wanted):
+                    return
+                await self._wake.wait(deadline)
+            is_leader = self._membership.leader == self._membership.own
+            if is_leader or not follower.confirmed.covers(self._newest()):
+                return
+
+    def _newest(self) -> Progress:
+        return Progress(self._node.store.last_row(), self._table.sequence)
 
     def _note(self, peer: PeerId, request: Fetch) -> Follower:
         if request.is_first or peer not in self.followers:

@@ -51,7 +51,7 @@ class PoolTable:
 
     def __init__(self, home: Path) -> None:
         self._file = SqliteFile(home / TABLE_FILE, _SCHEMA, _HINT)
-        self._positions = dict[PeerId, int](self._file.query("SELECT * FROM positions"))
+        self._positions: dict[PeerId, int] = dict(self._file.query("SELECT * FROM positions"))
         self.sequence = self._positions.get(_OWN, 0)
         """The number of the last saved change."""
         self._unsaved: dict[bytes, TableEntry] = {}

@@ -30,6 +30,8 @@ from hive.wire.randomness import Stream
 from hive.wire.version import POOLS
 
 HEARTBEAT_S: Final = HEARTBEAT_US / SECOND_US
+ECHO_WAIT_US: Final = HEARTBEAT_US // 4
+"""A follower's own timer is this much longer, so that the leader's hello usually comes first."""
 
 
 def now_us() -> int:
@@ -50,7 +52,7 @@ class Voting:
         """Whether this node is a full standby, or a first node that has none yet."""
         self._due = trio.Event()
         self._announced: object = None
-        self._echo_to: PeerId | None = None
+        self._heartbeat_us = 0
         self._trust_seen: object = None
         channel.listen(Hello, self._greeted)
         channel.listen(NoPool, lambda peer, _: self._greeted(peer, None))
@@ -80,11 +82,11 @@ class Voting:
 
     async def run(self) -> None:
         membership = self.membership
-        heartbeat_us = 0
         while True:
             self._due = trio.Event()
-            if is_heartbeat := now_us() >= heartbeat_us:
-                heartbeat_us = now_us() + HEARTBEAT_US
+            if is_heartbeat := now_us() >= self._heartbeat_us:
+                is_led = membership.leader not in (None, membership.own)
+                self._heartbeat_us = now_us() + HEARTBEAT_US + (ECHO_WAIT_US if is_led else 0)
                 self._review_standbys()
             membership.tick(clocks.read())
             try:
@@ -94,7 +96,9 @@ class Voting:
                 await trio.sleep(4 * HEARTBEAT_S)
             self.changed.notify()
             raft_us = membership.election.raft.deadline if membership.election else None
-            wait_us = min(heartbeat_us, raft_us or heartbeat_us) - now_us()
+            if raft_us and membership.leader == membership.own:
+                self._heartbeat_us = raft_us  # so that both heartbeats share one write
+            wait_us = min(self._heartbeat_us, raft_us or self._heartbeat_us) - now_us()
             with trio.move_on_after(max(wait_us, 1_000) / SECOND_US):
                 await self._due.wait()
 
@@ -106,8 +110,6 @@ class Voting:
         if election:
             messages = election.raft.outbox
             election.raft.outbox = []
-        greeted = [self._echo_to] if self._echo_to else []
-        self._echo_to = None
         if state != self._saved:
             own = self._node.own.inception
             write = PutMeta(STATE_META, own + state.to_body()) if state else DropMeta(STATE_META)
@@ -118,19 +120,38 @@ class Voting:
         news = hello.committed, hello.term, hello.is_leader, hello.phase
         if is_heartbeat or news != self._announced:
             self._announced = news
-            greeted = list(self.membership.standbys)
-        for peer in greeted:
-            self._channel.tell(peer, hello)
+            for peer in self.membership.standbys:
+                self._channel.tell(peer, hello)
 
     def _greeted(self, peer: PeerId, hello: Hello | None) -> None:
+        before = self._summary(peer)
         self.membership.greeted(peer, hello, now_us())
         if hello and hello.is_leader and peer == self.membership.leader:
-            self._echo_to = peer
-        self.wake()
+            self._heartbeat_us = 0  # the echo is this node's heartbeat
+            self.wake()
+        elif self._summary(peer) != before:
+            self.wake()
 
     def _step(self, peer: PeerId, message: RaftMessage) -> None:
+        before = self._summary(peer)
         self.membership.step(peer, message, now_us())
-        self.wake()
+        if self._summary(peer) != before:
+            self.wake()
+
+    def _summary(self, peer: PeerId) -> object:
+        """If a message from the peer changes none of this, it can wait for the next heartbeat."""
+        membership = self.membership
+        if (election := membership.election) is None:
+            return None
+        at_us = now_us()
+        hello = membership.live(at_us).get(peer)
+        return (
+            election.state,
+            len(election.raft.outbox),
+            election.lease_end_us(at_us) > at_us,
+            membership.is_responsive(peer, at_us),
+            hello.phase if hello else None,
+        )
 
     def _review_standbys(self) -> None:
         node = self._node
