@@ -67,7 +67,7 @@ class LargeStoreReport:
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
-        return {**asdict(self), "missed": self.missed, "goal_met": self.goal_met}
+        return {**asdict(self), "goal_met": self.goal_met}
 
     def text(self) -> str:
         """The report as a table."""
