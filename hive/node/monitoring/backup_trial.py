@@ -13,11 +13,12 @@ from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase
 from hive.errors import StateError
 from hive.node.home import Home
-from hive.node.identity.records import OwnRecordMissing
+from hive.node.identity.records import OwnRecordMissing, rotations_since
 from hive.node.inventory.restoring import restore_files
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
 from hive.node.node import inspecting
+from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View
 from hive.node.reporting.logs import Log
 from hive.store.backups.backup import opened_backup, restore
@@ -34,11 +35,13 @@ def try_backup(
     if home.exists and not scratch.exists:
         shutil.copyfile(home.config_file, scratch.config_file)
     with opened_backup(scratch.store) as store:
-        counts = {name: sum(x.sequence for x in store.heads(name)) for name in store.namespaces()}
+        counts = {
+            name: sum(head.sequence for head in store.heads(name)) for name in store.namespaces()
+        }
     has_keys = is_keyring(home.keys) and scratch.exists
     if has_keys:
         shutil.copytree(home.keys, scratch.keys)
-        warnings = trio.run(_inspect, scratch, passphrase)
+        warnings = _rotation_warnings(scratch, passphrase) + trio.run(_inspect, scratch, passphrase)
     else:
         warnings = ["no keys were checked: run `hive keys recover` in this home, and repeat this"]
     return {
@@ -67,3 +70,15 @@ async def _inspect(scratch: Home, passphrase: Passphrase | None) -> list[str]:
             "the backup has no record of this home's node key",
             hint="recover the key backup that was made with it into an empty --home, and try there",
         ) from None
+
+
+def _rotation_warnings(scratch: Home, passphrase: Passphrase | None) -> list[str]:
+    """Call it before the node opens, which advances a rotated key to its successor."""
+    keyring = scratch.open_keyring(passphrase)
+    with opened_backup(scratch.store) as store:
+        rotated = [
+            name for name in keyring.names() if rotations_since(store, keyring.signer(name).public)
+        ]
+    if not rotated:
+        return []
+    return [f"these keys were rotated after their backup: {listed_names(rotated)}; make a new one"]

@@ -35,6 +35,9 @@ def test_a_dry_run_changes_nothing_and_uses_no_network(laptop, tmp_path, monkeyp
     found = spare.ask("restore", encrypted, "--dry-run", *passphrase())
     assert (found["deltas"], found["keys_checked"], found["warnings"]) == (1, True, [])
     assert files(spare.home) == before
+    laptop.ask("keys", "rotate", "me")
+    laptop.ask("backup", later := str(tmp_path / "later"))
+    assert "after their backup: agent-me" in spare.type("restore", later, "--dry-run").stderr
 
     monkeypatch.setattr(socket, "socket", LocalSocket.__base__)
     other = Laptop(tmp_path / "other")
