@@ -158,7 +158,9 @@ class Shell:
 
     def run(self, code):
         code = re.sub(r"\bhive init\b(?!(?:.|\\\n)*--listen)", r"\g<0> --listen 127.0.0.1:0", code)
-        code = re.sub(r"(?<=127\.0\.0\.1:)7\d{3}\b", lambda port: self.ports[port[0]], code)
+        code = re.sub(
+            r"(?:(?<=127\.0\.0\.1:)|(?<=_port = ))7\d{3}\b", lambda port: self.ports[port[0]], code
+        )
         # Files, because a background job would keep a pipe open after the script ends.
         with tempfile.TemporaryFile("w+") as stdout, tempfile.TemporaryFile("w+") as stderr:
             with subprocess.Popen(

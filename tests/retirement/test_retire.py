@@ -12,7 +12,7 @@ from hive.node.monitoring import health
 from hive.node.retirement.keys import held_keys
 from hive.node.retirement.messages import Action, KeyTransfer, Progress, Step, WantRows
 from hive.wire.ids import digest
-from simulations.nodes import operators
+from simulations.nodes import homes, operators
 from simulations.nodes.pools.templates import POOL, await_ready, form_pool, primary_of
 from simulations.nodes.retirements.templates import set_policy, share_root_and_votes
 
@@ -294,3 +294,33 @@ def test_a_pool_keeps_its_majority_and_fails_no_call(in_world):
         assert await texts(world, third) == written
 
     in_world(scenario, names=POOL, setup=form_pool)
+
+
+def test_a_restored_voter_succeeds_its_revoked_former_identity(in_acme):
+    @in_acme
+    async def scenario(world):
+        drafted = await world.call(FIRST, "governance_draft", action="voters", voters=NAMES)
+        await world.call(FIRST, "governance_apply", charter=drafted["charter"])
+        await world.advance(3)
+        former = world.node(WRITER).own.inception.hex()
+        await homes.back_up(world.machines[WRITER])
+        await homes.lose_disk(world.machines[WRITER])
+        await world.settle()
+        restored = world.node(WRITER).own.inception
+        await world.call(FIRST, "revoke", name=former, reason="retired", keep=[restored.hex()])
+        await world.call(FIRST, "retire", name=WRITER)
+        assert restored in [voter.node for voter in world.node(FIRST).governance.status().voters]
+        assert world.members == NAMES
+
+
+def test_a_drained_node_serves_no_read_that_it_would_have_to_log(in_acme):
+    @in_acme
+    async def scenario(world):
+        await set_policy(world, "acme/hr", "audit_reads = true")
+        await world.call(WRITER, "remember", text="On leave", namespace="acme/hr")
+        assert await texts(world, WRITER, "acme/hr")
+        step = step_for(world, WRITER)
+        drained = await world.node(FIRST).retirement.run(step.subject, Action.DRAIN, step)
+        assert not drained.notes
+        with pytest.raises(HiveError):
+            await texts(world, WRITER, "acme/hr")

@@ -219,8 +219,7 @@ def _absence_findings(members: list[View], org_name: str) -> list[View]:
             "This node has no contact with some members. Durable writes, policies and erasure "
             "certificates may wait for them.",
             "Start them, or check the route; `hive peers` lists them all. Retire one that is gone "
-            "for good on its organisation's issuer: `hive retire NAME`. If you "
-            "will restore it from a backup, do that first.",
+            "for good on its organisation's issuer: `hive retire NAME`.",
             listed_names(f"{each['org_name']}/{each['label']}" for each in members),
         )
     ]
