@@ -44,7 +44,7 @@ def _share_agents(node: NodeParts) -> None:
     standbys.add(SharedSeeds(agents, node.signers))
     standbys.add(SharedKeyFiles(agents, renewal, node.signers, node.keyring, node.admit))
     standbys.add(SharedAgents(agents, node.agent_directory))
-    standbys.add(SharedRecords(agents, node.agent_directory))
+    standbys.add(SharedRecords(agents, node.agent_directory, node.trust))
     standbys.add(SharedUses(agents.table))
     node.agent_reports = AgentReports(
         node.facades,

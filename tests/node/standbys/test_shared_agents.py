@@ -263,12 +263,22 @@ def test_a_standby_that_cannot_store_a_revocation_is_named_and_catches_up(monkey
         assert "standby_state_failed" not in await codes()
 
 
-def test_an_issuer_lists_and_revokes_another_nodes_reader():
+@pytest.mark.parametrize("is_standby_off", [False, True])
+def test_an_issuer_lists_and_revokes_another_nodes_reader(is_standby_off):
     @with_outsiders
     async def scenario(world):
         tokens = [await issue(world, ORDINARY, name, name) for name in ("keyring", "derived")]
+        await world.advance(1)
+        if is_standby_off:
+            await world.stop(STANDBY)
         await world.call(ORDINARY, "rotate", name="node")
         await world.advance(5)
+        if is_standby_off:
+            await world.stop(FIRST)  # it loses its unsent changes
+            await world.restart(FIRST)
+            await world.advance(15)
+            await world.settle()
+            await world.advance(5)
         for issuer, name, token in zip(
             (FIRST, STANDBY), ("keyring", "derived"), tokens, strict=True
         ):

@@ -13,7 +13,8 @@ from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agent_table import AgentRow
 from hive.node.identity.agents import Agents, shared_origin
 from hive.node.standbys.kind import Kind, Row
-from hive.trust.records import AgentRecord
+from hive.trust.records import AgentRecord, NodeRecord
+from hive.trust.verification.state import TrustState
 from hive.wire.codec import Fields, Text, decode_untrusted, encode
 from hive.wire.ids import Inception, RecordId
 
@@ -83,22 +84,37 @@ def _rank(origin: str, record: AgentRecord) -> tuple[bool, str]:
 
 
 class SharedRecords(Kind):
-    """A row is a series of records: of a rotated key, or of an agent on an ordinary node."""
+    """A row is a series of records: of a rotated key, or of an agent on an ordinary node.
+
+    Its value names the key of the node that issued the agent. A standby that missed a rotation of
+    that key thus fetches the agent's new record, while ordinary renewals cause no exchange.
+    """
 
     name = "agent-records"
 
-    def __init__(self, agents: Agents, directory: AgentDirectory) -> None:
+    def __init__(self, agents: Agents, directory: AgentDirectory, trust: TrustState) -> None:
         self._agents = agents
         self._directory = directory
+        self._trust = trust
+        self._last_read: dict[bytes, Row] = {}
+        """Saves a scan from parsing every record again."""
 
     async def revision(self) -> object:
         return await self._directory.refresh()
 
-    def rows(self) -> list[Row]:
-        return [Row(series, b"") for series in self._directory.entries]
+    def rows(self) -> Iterator[Row]:
+        for series in self._directory.entries:
+            if row := self._last_read.get(series) or self.read(series):
+                yield row
 
     def read(self, key: bytes) -> Row | None:
-        return Row(key, b"") if self._directory.entry(key) else None
+        if self._directory.entry(key) is None:
+            return None
+        signed = self._directory.newest(key)
+        parent = self._trust.chain_of(RecordId(signed.record.parent_record)) if signed else None
+        row = Row(key, parent.key.digest if parent and parent.kind == NodeRecord.LABEL else b"")
+        self._last_read[key] = row
+        return row
 
     def records(self, key: bytes) -> list[RecordId]:
         signed = self._directory.newest(key)
