@@ -31,7 +31,7 @@ def build_exchange(node: NodeParts) -> None:
     )
     node.standbys.add(SharedMembers(node.trust, node.own.org))
     _share_agents(node)
-    node.holdings = HoldingsService(node)
+    node.holdings = HoldingsService(node, lambda: node.retirement.gate.is_closed)
     node.retirement = RetirementService(node)
 
 

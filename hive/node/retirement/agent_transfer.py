@@ -7,12 +7,12 @@ here, and whose key or record comes from that node. Device locations are never a
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING
 
 from hive.errors import NotPermitted
 from hive.node.identity.agent_table import DERIVED
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.holdings import REPLY_S
+from hive.node.retirement.host import Host
 from hive.node.retirement.messages import WantRows
 from hive.node.standbys.agents.identities import SharedAgents, custody_in
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds, has_secrets
@@ -23,16 +23,13 @@ from hive.node.standbys.messages import Rows
 from hive.node.standbys.replica import admit_all
 from hive.wire.ids import DIGEST_BYTES, Inception
 
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
-
-def _histories(node: NodeParts) -> tuple[str, ...]:
+def _histories(node: Host) -> tuple[str, ...]:
     kinds = node.kinds
     return kinds.cases.name, kinds.receipts.name, kinds.captures.name, kinds.imports.name
 
 
-async def answer_rows(node: NodeParts, session: Session, request: WantRows) -> Rows:
+async def answer_rows(node: Host, session: Session, request: WantRows) -> Rows:
     """The caller has checked that the peer is the successor."""
     credentials = SharedSeeds.name, SharedKeyFiles.name, SharedAgents.name, SharedTokens.name
     if request.kind not in (*credentials, *_histories(node)):
@@ -45,7 +42,7 @@ async def answer_rows(node: NodeParts, session: Session, request: WantRows) -> R
 
 
 class AgentTransfer:
-    def __init__(self, node: NodeParts, session: Session) -> None:
+    def __init__(self, node: Host, session: Session) -> None:
         self._node = node
         self._session = session
 

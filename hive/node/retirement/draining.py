@@ -6,7 +6,7 @@ Ordinary replication moves the data, so every access rule applies. This module o
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -16,16 +16,13 @@ from hive.node import clocks
 from hive.node.concurrency.waiting import until
 from hive.node.coordination.requests import Ordering
 from hive.node.presentation.labels import listed_names
-from hive.node.retirement.holdings import REPLY_S, Survey, name_for
+from hive.node.retirement.holdings import REPLY_S, Survey, SurveyingHost, name_for
 from hive.node.retirement.messages import LogLengths
 from hive.node.standbys.channel import Session
 from hive.node.trust.signing import now_ms
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.durability.commands import MeasureLag
 from hive.wire.ids import Digest
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 PAGE_COUNT: Final = 1_024
 POLL_S: Final = 0.5
@@ -34,7 +31,7 @@ STALL_S: Final = 150
 BACKUP_WAIT_S: Final = 30
 
 
-def answer_lengths(node: NodeParts, untrusted: bytes) -> LogLengths:
+def answer_lengths(node: SurveyingHost, untrusted: bytes) -> LogLengths:
     chains = LogLengths.from_body_untrusted(untrusted).chains
     heads = (node.store.head(Digest(chain)) for chain in chains)
     return LogLengths(lengths=tuple(head.sequence if head else 0 for head in heads))
@@ -43,7 +40,7 @@ def answer_lengths(node: NodeParts, untrusted: bytes) -> LogLengths:
 class Drain:
     """`region` is that of the node which shows the messages."""
 
-    def __init__(self, node: NodeParts, survey: Survey, region: str) -> None:
+    def __init__(self, node: SurveyingHost, survey: Survey, region: str) -> None:
         self._node = node
         self._survey = survey
         self._region = region

@@ -9,19 +9,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.turns import Overloaded
 from hive.node.concurrency.waiting import until
+from hive.node.retirement.host import Host
 from hive.node.trust.signing import now_ms
 from hive.protocol.ports import DropMeta, PutMeta
 from hive.protocol.refusals import WRITER_NOT_VALID, Refusal
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 LEASE_META: Final = "draining-until"
 LEASE_MS: Final = 60_000
@@ -35,7 +33,7 @@ _REFUSAL: Final = Refusal(replace(WRITER_NOT_VALID, cause=CAUSE, remedy=REMEDY),
 
 
 class WriteGate:
-    def __init__(self, node: NodeParts) -> None:
+    def __init__(self, node: Host) -> None:
         self._node = node
         self._call_count = 0
         self._until_ms = int.from_bytes(node.store.meta(LEASE_META) or b"")

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from itertools import accumulate
-from typing import TYPE_CHECKING, Annotated, Final, NamedTuple
+from typing import Annotated, Final, NamedTuple, Protocol
 
 import trio
 
 from hive.errors import HiveError
 from hive.lazy_dataclass import dataclass
 from hive.node.concurrency.waiting import until
+from hive.node.retirement.host import Host
 from hive.node.retirement.keys import held_keys
 from hive.node.standbys.channel import Session
 from hive.node.standbys.remote import connect
@@ -20,9 +21,6 @@ from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.codec import Array, Flag, Text
 from hive.wire.ids import Inception, peer_id
 from hive.wire.schema import Record, record
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 NODE_COUNT_MAX: Final = 64
 """How many nodes a survey asks."""
@@ -60,7 +58,7 @@ class Holder(NamedTuple):
 class Survey:
     """The answers of the organisation's unrevoked nodes."""
 
-    def __init__(self, node: NodeParts, answered: list[Holder], silent: list[Member]) -> None:
+    def __init__(self, node: Host, answered: list[Holder], silent: list[Member]) -> None:
         self._node = node
         self.answered = answered
         """This node comes first."""
@@ -103,8 +101,9 @@ class Survey:
 class HoldingsService:
     """Available as `node.holdings`."""
 
-    def __init__(self, node: NodeParts) -> None:
+    def __init__(self, node: Host, is_draining: Callable[[], bool]) -> None:
         self._node = node
+        self._is_draining = is_draining
         node.standbys.channel.handlers[WantHoldings.LABEL] = self._answer
 
     async def survey(
@@ -172,12 +171,14 @@ class HoldingsService:
             if node.store.heads(name, 1)
         }
         listed = sorted(others, key=lambda name: (name.count("/"), name))[:NAME_COUNT_MAX]
-        return Holdings(
-            held_keys(node), self._interest(region), tuple(listed), node.retirement.gate.is_closed
-        )
+        return Holdings(held_keys(node), self._interest(region), tuple(listed), self._is_draining())
 
 
-def name_for(node: NodeParts, region: str, namespace: str) -> str:
+class SurveyingHost(Host, Protocol):
+    holdings: HoldingsService
+
+
+def name_for(node: Host, region: str, namespace: str) -> str:
     """What a region may learn of a name: if it may not hold it, only the prefix with that rule."""
     if not namespace or node.access.may_be_in((region,), namespace):
         return namespace
@@ -186,11 +187,11 @@ def name_for(node: NodeParts, region: str, namespace: str) -> str:
     return next(prefix for prefix in prefixes if regions(prefix) == regions(namespace))
 
 
-def _replicates(node: NodeParts, region: str, interest: Sequence[str], namespace: str) -> bool:
+def _replicates(node: Host, region: str, interest: Sequence[str], namespace: str) -> bool:
     is_wanted = any(not prefix or covers_namespace(prefix, namespace) for prefix in interest)
     return is_wanted and node.access.may_be_in((region,), namespace)
 
 
-def _is_owned(node: NodeParts, namespace: str) -> bool:
+def _is_owned(node: Host, namespace: str) -> bool:
     is_owner = node.own.org in node.access.holders.owners(namespace)
     return is_owner and not node.access.policies.is_retired(namespace)

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from hive.errors import NotPermitted, StateError
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.home import ISSUER
 from hive.node.orgs.root_signer import PROMISE_META
-from hive.node.retirement.holdings import REPLY_S
+from hive.node.retirement.holdings import REPLY_S, SurveyingHost
 from hive.node.retirement.keys import KEY_FILES, inherit_keys, key_files, role_of
 from hive.node.retirement.messages import KeyTransfer, Progress
 from hive.node.standbys.channel import Session
@@ -17,11 +15,8 @@ from hive.protocol.ports import PutMeta
 from hive.trust.crypto.keys import PublicKey, verify
 from hive.wire.ids import digest
 
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
-
-async def send_keys(node: NodeParts, successor: bytes) -> None:
+async def send_keys(node: SurveyingHost, successor: bytes) -> None:
     """Returns once the successor has stored them. Only this node's operator may cause it."""
     session = await node.holdings.connect(successor)
     node.standbys.replica.require_standby(session.peer)
@@ -42,7 +37,7 @@ async def send_keys(node: NodeParts, successor: bytes) -> None:
         raise StateError(f"{session.peer.name} did not take the keys: {error}")
 
 
-async def receive_keys(node: NodeParts, session: Session, untrusted: bytes) -> None:
+async def receive_keys(node: SurveyingHost, session: Session, untrusted: bytes) -> None:
     transfer = KeyTransfer.from_body_untrusted(untrusted)
     node.standbys.replica.require_standby(session.peer)
     subject = digest(KeyTransfer.LABEL, session.key)
@@ -57,5 +52,5 @@ async def receive_keys(node: NodeParts, session: Session, untrusted: bytes) -> N
     await inherit_keys(node, transfer.keys)
 
 
-def _is_first_nodes_key(node: NodeParts, key: PublicKey) -> bool:
+def _is_first_nodes_key(node: SurveyingHost, key: PublicKey) -> bool:
     return any(role_of(node, name, key) not in ("", ISSUER) for name in KEY_FILES)

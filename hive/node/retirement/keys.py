@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from hive.custody.device import DeviceSigner
 from hive.custody.keyfile import DeviceKey, KeySeries
@@ -12,29 +12,27 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.home import ISSUER, ORG, ROOT
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.issuer.standby_keys import publics_of
+from hive.node.retirement.host import Host
 from hive.node.trust import signing
 from hive.protocol.ports import DropMeta
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.links import commitment_of, keys_of
 from hive.trust.roots import Proposable
 
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
-
 KEY_FILES: Final = (ROOT, ISSUER, ORG)
 
 
-def held_keys(node: NodeParts) -> tuple[str, ...]:
+def held_keys(node: Host) -> tuple[str, ...]:
     """Those of `root`, `issuer` and `org` that are current here, and `next root` and so on."""
     return tuple(role for series in key_files(node) for role in _roles_in(node, series))
 
 
-def key_files(node: NodeParts) -> tuple[KeySeries, ...]:
+def key_files(node: Host) -> tuple[KeySeries, ...]:
     names = node.keyring.names()
     return tuple(node.keyring.series(name) for name in KEY_FILES if name in names)
 
 
-def role_of(node: NodeParts, name: str, key: PublicKey) -> str:
+def role_of(node: Host, name: str, key: PublicKey) -> str:
     """`NAME` if the newest record has the key, `next NAME` if it commits to it, or else ""."""
     record = newest_record(node, name)
     if record and key in keys_of(record):
@@ -42,7 +40,7 @@ def role_of(node: NodeParts, name: str, key: PublicKey) -> str:
     return f"next {name}" if record and key.digest in commitment_of(record)[0] else ""
 
 
-async def inherit_keys(node: NodeParts, offered: Sequence[KeySeries]) -> None:
+async def inherit_keys(node: Host, offered: Sequence[KeySeries]) -> None:
     """Stores the key files that add to this node's. Raises if their device does not work here."""
     async with node.identity.devices.changing_keys:
         own = {series.name: set(_roles_in(node, series)) for series in key_files(node)}
@@ -67,12 +65,12 @@ async def inherit_keys(node: NodeParts, offered: Sequence[KeySeries]) -> None:
     await node.identity.devices.resume()
 
 
-def _roles_in(node: NodeParts, series: KeySeries) -> list[str]:
+def _roles_in(node: Host, series: KeySeries) -> list[str]:
     roles = (role_of(node, series.name, key) for key in publics_of(series))
     return list(dict.fromkeys(filter(None, roles)))
 
 
-def newest_record(node: NodeParts, name: str) -> Proposable | None:
+def newest_record(node: Host, name: str) -> Proposable | None:
     trust = node.trust
     own = trust.chain_of(node.own.record)
     if own is None or trust.root is None or name not in KEY_FILES:

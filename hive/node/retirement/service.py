@@ -8,7 +8,7 @@ whose holder could revoke the node anyway.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -18,7 +18,7 @@ from hive.node.identity.agent_table import AgentFilter
 from hive.node.retirement.agent_transfer import AgentTransfer, answer_rows
 from hive.node.retirement.draining import Drain, answer_lengths
 from hive.node.retirement.gate import WriteGate
-from hive.node.retirement.holdings import REPLY_S
+from hive.node.retirement.holdings import REPLY_S, SurveyingHost
 from hive.node.retirement.key_transfer import receive_keys
 from hive.node.retirement.keys import newest_record
 from hive.node.retirement.messages import Action, KeyTransfer, LogLengths, Progress, Step, WantRows
@@ -32,9 +32,6 @@ from hive.trust.links import keys_of
 from hive.trust.records import NodeRecord
 from hive.trust.revocation import RETIRED
 from hive.wire.ids import Inception, digest
-
-if TYPE_CHECKING:
-    from hive.node.assembly.parts import NodeParts
 
 JOB_COUNT_MAX: Final = 64
 POLL_S: Final = 2
@@ -52,7 +49,7 @@ class _Job:
 class RetirementService:
     """Available as `node.retirement`."""
 
-    def __init__(self, node: NodeParts) -> None:
+    def __init__(self, node: SurveyingHost) -> None:
         self._node = node
         self.gate = WriteGate(node)
         self._jobs: BoundedMap[tuple[bytes, str], _Job] = BoundedMap(JOB_COUNT_MAX)
