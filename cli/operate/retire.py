@@ -130,10 +130,10 @@ def _open_sources(
 def _show(session: Session, plan: Mapping[str, Any]) -> None:
     for line in plan["collected"]:
         session.say(f"Collected {line}.")
-    if plan["steps"]:
+    if plan["actions"]:
         state = "is running" if plan["is_running"] else "does not answer"
         session.say(f"{plan['node']} {state}. The plan:")
-    for number, step in enumerate(plan["steps"], 1):
+    for number, step in enumerate(plan["actions"], 1):
         session.say(f"{number}. {step}.")
     if plan["losses"]:
         session.say("What may be lost:")

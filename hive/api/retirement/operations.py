@@ -41,7 +41,7 @@ class Retirement(TypedDict):
     is_running: bool
     successor: str
     moves_keys: bool
-    steps: list[str]
+    actions: list[str]
     obstacles: Annotated[list[str], "What depends on the node. Each stops the retirement."]
     losses: Annotated[list[str], "What may be lost with a node that does not answer."]
     collected: list[str]
@@ -150,7 +150,7 @@ def _view(plan: Plan, collected: list[str], losses: list[str]) -> Retirement:
         is_running=plan.is_running,
         successor=plan.label(plan.successor) if plan.successor else "",
         moves_keys=plan.moves_keys,
-        steps=list(plan.steps()),
+        actions=list(plan.steps()),
         obstacles=plan.obstacles,
         losses=losses,
         collected=collected,
@@ -164,7 +164,7 @@ def _already_retired(member: Member, collected: list[str]) -> Retirement:
         is_running=False,
         successor="",
         moves_keys=False,
-        steps=[],
+        actions=[],
         obstacles=[],
         losses=[],
         collected=collected,
