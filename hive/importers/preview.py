@@ -8,9 +8,9 @@ from typing import Final
 
 from hive.graph.model import Fact, format_time
 from hive.importers.model import Caller, Document, Item, Report
-from hive.importers.planning import Plan
 from hive.importers.rows.changes import Change, Changes
 from hive.importers.rows.history import History
+from hive.importers.rows.matched import Plan
 from hive.importers.rows.planning import Record
 
 EXAMPLE_COUNT: Final = 5

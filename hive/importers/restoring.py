@@ -8,8 +8,8 @@ from functools import partial
 
 from hive.importers.local_history import local_histories
 from hive.importers.marks import Marks, taken_in
+from hive.importers.matching import undated_key_of
 from hive.importers.model import Item, destination, parse_destination
-from hive.importers.planning import undated_key_of
 from hive.importers.writing import marks_of_body
 from hive.memory.deltas.bodies import content_of
 from hive.memory.deltas.delta import Delta

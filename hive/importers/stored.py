@@ -28,9 +28,9 @@ from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError, StoreDamaged
 from hive.importers.legacy import released_items
 from hive.importers.marks import Marks
+from hive.importers.matching import Stored
 from hive.importers.model import Caller, Document, Item
 from hive.importers.passages import passage_mark, possible_passages
-from hive.importers.planning import Stored
 from hive.importers.target import Target
 
 ROUND_COUNT_MAX: Final = 8

@@ -1,6 +1,7 @@
 """Rows and links keep their identity, and a sync makes a source equal to its file."""
 
 import shutil
+from importlib import import_module
 from pathlib import Path
 
 import pytest
@@ -285,3 +286,12 @@ def test_a_link_with_two_ends_is_named_with_its_lines():
     reader = LinkFile("a", b"subject,relation,object,valid_until\na,r,b,2020\na,r,b,2021")
     assert len(reader.document(Path("a"), "a").links) == 2
     assert "line 2 and line 3" in str(reader.notes)
+
+
+def test_the_released_planner_still_plans(parsed):
+    released = import_module("hive.importers.planning")
+    document = parsed("a.md", "One.\n\nTwo.")
+    stored = released.Stored("id", document.items[0], None)
+    planner = released.Planner("home", Marks(None), [stored], [document])
+    plan = planner.plan(document, again=False, keep_old=False)
+    assert (plan.known, plan.added) == ({stored.item: stored}, document.items[1:])

@@ -15,8 +15,8 @@ from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import NotFound
 from hive.graph.model import Fact
 from hive.importers.marks import Marks
+from hive.importers.matching import Match, Stored, key_of, undated_key_of
 from hive.importers.model import Caller, Item
-from hive.importers.planning import Plan, Stored, key_of, undated_key_of
 from hive.importers.rows.history import History, Kind, Source, chunks
 from hive.importers.rows.identities import link_row, possible_contents, stored_row
 from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
@@ -271,31 +271,31 @@ class Adoption:
         return any(old.item.source_name == name and not self.is_row(old.id) for old in versions)
 
     def adopt_texts(
-        self, source: Source, rows: Sequence[Row], plan: Plan, stored: Sequence[Stored]
+        self, source: Source, rows: Sequence[Row], match: Match, stored: Sequence[Stored]
     ) -> None:
-        """`plan` compares the file with `stored` by content, as earlier releases did."""
-        name = plan.document.name
+        """`match` compares the file with `stored` by content, as earlier releases did."""
+        name = match.document.name
         claimed = self._claimed(has_links=False)
         self._note(source, name, list(self._later_versions(source, rows, stored)))
         known = {record.last.identity for record in self._history.records(source.id)}
         superseded = {version.supersedes for version in stored}
-        forgotten = set(plan.forgotten)
+        forgotten = set(match.erased)
         events: dict[str, Event] = {}
         for row in rows:
             assert isinstance(row.value, Item)
-            old = plan.known.get(row.value)
+            old = match.equal.get(row.value)
             if row.identity in known:
                 continue
             if row.value in forgotten:
                 events[row.content] = event_for(Action.LEFT_OUT, row)
-            elif old and (action := self._action_for(plan, old, superseded)):
+            elif old and (action := self._action_for(match, old, superseded)):
                 events[row.content] = event_for(action, row, id=old.id)
         self._note(source, name, list(events.values()))
-        dropped = list(plan.outdated)
+        dropped = list(match.missing)
         if source.id in self._history.sources:  # rows that were added after a restored backup
             current = (old for old in stored if old.id not in superseded)
             dropped += [
-                old for old in current if _is_placed(plan, old) and old.item.text != REMOVED
+                old for old in current if _is_placed(match, old) and old.item.text != REMOVED
             ]
         adopted = {
             old.id: event_for(Action.STORED, stored_row(old.item, source.key), id=old.id)
@@ -304,16 +304,16 @@ class Adoption:
         }
         self._note(source, name, list(adopted.values()))
 
-    def _action_for(self, plan: Plan, old: Stored, superseded: Set[str | None]) -> Action | None:
+    def _action_for(self, match: Match, old: Stored, superseded: Set[str | None]) -> Action | None:
         """None if the equal memory belongs to another source, or an import has replaced it."""
         where = self._target.record
         keys = (key_of(where, old.item), undated_key_of(where, old.item))
         is_marked = not self._marks.taken.isdisjoint(keys)
-        if old.id in plan.document.ids:  # the original of an export
+        if old.id in match.document.ids:  # the original of an export
             return Action.BORROWED
         if self.is_row(old.id) or (old.id in superseded and not is_marked):
             return None
-        return Action.STORED if is_marked or _is_placed(plan, old) else Action.BORROWED
+        return Action.STORED if is_marked or _is_placed(match, old) else Action.BORROWED
 
     def _later_versions(
         self, source: Source, rows: Sequence[Row], stored: Sequence[Stored]
@@ -339,9 +339,9 @@ class Adoption:
                 )
 
 
-def _is_placed(plan: Plan, old: Stored) -> bool:
+def _is_placed(match: Match, old: Stored) -> bool:
     """Whether its source is a line of the file."""
-    return old.item.source != old.item.source_name in plan.manifest.names
+    return old.item.source != old.item.source_name in match.manifest.names
 
 
 def _fact(row: Row) -> Fact:

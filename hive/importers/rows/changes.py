@@ -10,8 +10,8 @@ from pathlib import Path
 from hive.errors import ConfigError
 from hive.graph.model import Fact
 from hive.importers.marks import Marks, link_mark
+from hive.importers.matching import Match, Stored
 from hive.importers.model import Caller, Document, Edits, Item, Options
-from hive.importers.planning import Plan, Stored
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
@@ -38,7 +38,7 @@ from hive.importers.scope import Scope
 from hive.importers.target import Target
 from hive.lazy_dataclass import dataclass
 
-Compare = Callable[[Sequence[Document]], tuple[list[Stored], list[Plan]]]
+Compare = Callable[[Sequence[Document]], tuple[list[Stored], list[Match]]]
 
 
 @dataclass(slots=True)
@@ -166,9 +166,9 @@ class Changes:
         self, changes: Sequence[Change], incomplete: Sequence[Change], compare: Compare
     ) -> None:
         if incomplete:
-            stored, plans = compare([change.document for change in incomplete])
-            for change, plan in zip(incomplete, plans, strict=True):
-                self.adoption.adopt_texts(change.source, change.rows, plan, stored)
+            stored, matches = compare([change.document for change in incomplete])
+            for change, match in zip(incomplete, matches, strict=True):
+                self.adoption.adopt_texts(change.source, change.rows, match, stored)
         erased = self._erased(has_links=False) if changes else set()
         for change in changes:
             self._plan(change, erased)

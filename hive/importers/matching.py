@@ -1,5 +1,7 @@
 """Matches texts that have no identity, such as paragraphs, with the stored ones by content.
 
+This only identifies them. `rows.planning` decides what to write, as it does for rows and links.
+
 The store says which memories exist, so an interrupted import resumes without duplicates. The marks
 say what was imported before: content with a mark that is no longer stored was forgotten. A file's
 manifest lists what it held last time, so an edit can supersede only that file's own memories.
@@ -40,22 +42,24 @@ class Stored(NamedTuple):
 
 
 @dataclass(slots=True)
-class Plan:
-    """The changes for one file."""
+class Match:
+    """Which stored memory each text of one file is. An item is `equal`, `erased` or `new`."""
 
     document: Document
     manifest: Manifest
-    added: list[Item] = field(default_factory=list)
-    updated: list[tuple[Stored, Item]] = field(default_factory=list)
-    removed: list[Stored] = field(default_factory=list)
-    known: dict[Item, Stored] = field(default_factory=dict)
-    forgotten: list[Item] = field(default_factory=list)
+    equal: dict[Item, Stored] = field(default_factory=dict)
+    erased: list[Item] = field(default_factory=list)
+    new: list[Item] = field(default_factory=list)
+    predecessors: dict[Item, Stored] = field(default_factory=dict)
+    """For the new items that are edits."""
+    deleted: list[Stored] = field(default_factory=list)
+    """The paragraphs that an edit has deleted from a document."""
     keys: dict[Item, str] = field(default_factory=dict)
     """Each item's key in the manifest."""
     has_erased_passages: bool = False
     """Whether an item is forgotten only because of its passage."""
-    outdated: list[Stored] = field(default_factory=list)
-    """What stays current, although the file no longer has it."""
+    missing: list[Stored] = field(default_factory=list)
+    """The other current memories that the file no longer has."""
 
 
 def key_of(where: str, item: Item, name: str | None = None) -> str:
@@ -75,8 +79,8 @@ def marks_of(where: str, item: Item) -> tuple[str, ...]:
     return key_of(where, item), text, item.digest(where)
 
 
-class Planner:
-    """Plans the files of one import against one snapshot of the store.
+class Matcher:
+    """Matches the files of one import against one snapshot of the store.
 
     `left_behind` are the ids of versions in a project's former namespaces that no edit may change.
     """
@@ -122,9 +126,9 @@ class Planner:
             if claimed and self._finder.may_exist(manifest.path):
                 self._unclaimed -= claimed
         self._renamed = {frozenset(self._texts[name]): name for name in sorted(self._unclaimed)}
-        self._planned: set[str] = set()
+        self._new_keys: set[str] = set()
         self._kept: set[str] = set()
-        """The keys in the files that were planned so far."""
+        """The keys in the files that were matched so far."""
 
     def _index(self, version: Stored) -> None:
         item = version.item
@@ -152,10 +156,10 @@ class Planner:
         )
         return Renames(missing, self._items, self._is_held)
 
-    def plan(
-        self, document: Document, *, again: bool, keep_old: bool, others: Sequence[Plan] = ()
-    ) -> Plan:
-        """`others` are the file's plans under the other records of the destination."""
+    def match(
+        self, document: Document, *, again: bool, keep_old: bool, others: Sequence[Match] = ()
+    ) -> Match:
+        """`others` are the file's matches under the other records of the destination."""
         path = real_path(document.path)
         before = self._marks.manifest_for(self._where, document)
         rename = None if before else self._renames.find(document)
@@ -166,35 +170,33 @@ class Planner:
         keyed: dict[str, Item] = {}
         for item in document.items:
             keyed.setdefault(self._key(document, names, item), item)
-        plan = Plan(document, Manifest(self._where, document.location, names, []))
+        match = Match(document, Manifest(self._where, document.location, names, []))
         released = released_items(document) if self._marks.taken and not before else []
         erased: set[Item] = set()
         if not again:
-            suspected = self._erased(document, released).union(
-                *(other.forgotten for other in others)
-            )
-            erased = self._find_erased(plan, keyed, last, suspected)
-        self._classify(plan, keyed, erased)
-        self._list_keys(plan, keyed)
+            suspected = self._erased(document, released).union(*(other.erased for other in others))
+            erased = self._find_erased(match, keyed, last, suspected)
+        self._classify(match, keyed, erased)
+        self._list_keys(match, keyed)
         if before:
             earlier = self._marks.earlier_keys(before)
             for key in earlier:
                 self._holders[key].discard(before.path)
         else:
-            earlier = self._inherited_keys(plan, released, others)
+            earlier = self._inherited_keys(match, released, others)
             if rename and document.edits is Edits.DOCUMENT:
                 earlier += rename.kept_keys
         if not keep_old:
-            self._replace(plan, earlier, document.edits if before else Edits.DOCUMENT)
+            self._pair(match, earlier, document.edits if before else Edits.DOCUMENT)
         if last and document.edits is not Edits.LOG:
-            plan.outdated = self._outdated(plan, last)
-        return plan
+            match.missing = self._missing(match, last)
+        return match
 
-    def _outdated(self, plan: Plan, last: Manifest) -> list[Stored]:
+    def _missing(self, match: Match, last: Manifest) -> list[Stored]:
         """Also what the file dropped before its last import, which no manifest lists any more."""
-        named = (key for name in plan.manifest.names for key in self._keys_by_name[name])
+        named = (key for name in match.manifest.names for key in self._keys_by_name[name])
         unlisted = [key for key in named if key in self._marks.taken and key not in self._listed]
-        decided = {old.id for old in (*plan.removed, *plan.known.values())}
+        decided = {old.id for old in (*match.deleted, *match.equal.values())}
         return [old for old in self.unheld([*last.keys, *unlisted]) if old.id not in decided]
 
     def knows(self, manifests: Iterable[Manifest]) -> bool:
@@ -214,28 +216,28 @@ class Planner:
         )
         return list(dict.fromkeys(filter(self._is_current, found)))
 
-    def _list_keys(self, plan: Plan, keyed: dict[str, Item]) -> None:
-        plan.keys = {item: key for key, item in keyed.items()}
-        if len(plan.manifest.names) > 1:  # what is written now gets the file's current name
-            plan.keys |= {item: key_of(self._where, item) for item in plan.added}
-        plan.manifest.keys.extend(plan.keys.values())
-        self._kept.update(plan.manifest.keys)
+    def _list_keys(self, match: Match, keyed: dict[str, Item]) -> None:
+        match.keys = {item: key for key, item in keyed.items()}
+        if len(match.manifest.names) > 1:  # what is written now gets the file's current name
+            match.keys |= {item: key_of(self._where, item) for item in match.new}
+        match.manifest.keys.extend(match.keys.values())
+        self._kept.update(match.manifest.keys)
 
     def _inherited_keys(
-        self, plan: Plan, released: Sequence[Item], others: Sequence[Plan]
+        self, match: Match, released: Sequence[Item], others: Sequence[Match]
     ) -> list[str]:
         """What a file without a manifest held in release 0.1, or under another record."""
         taken = self._marks.taken
         imported = (item for item in released if item.digest(self._where) in taken)
-        keys = [self._key(plan.document, plan.manifest.names, item) for item in imported]
+        keys = [self._key(match.document, match.manifest.names, item) for item in imported]
         keys = [key for key in keys if key not in taken]
         for other in others:
-            stale = [*other.removed, *(old for old, _ in other.updated)]
+            stale = [*other.deleted, *other.predecessors.values()]
             keys += [key_of(self._where, old.item) for old in stale]
         return list(dict.fromkeys(keys))
 
     def _find_erased(
-        self, plan: Plan, keyed: dict[str, Item], last: Manifest | None, suspected: set[Item]
+        self, match: Match, keyed: dict[str, Item], last: Manifest | None, suspected: set[Item]
     ) -> set[Item]:
         """The items that must stay out, unless they are stored."""
         if not self._gone:
@@ -248,22 +250,22 @@ class Planner:
         }
         marked.update(
             item
-            for item, text in plan.document.earlier_texts.items()
+            for item, text in match.document.earlier_texts.items()
             if replace(item, text=text).digest(self._where) in self._gone
         )
         earlier = set(self._marks.earlier_keys(last) if last else ())
         new = [item for key, item in missing.items() if key not in earlier]
-        edit = Edit(plan.document, set(keyed), new, earlier.difference(keyed))
+        edit = Edit(match.document, set(keyed), new, earlier.difference(keyed))
         erased, continued = self._passages.find(edit)
-        plan.has_erased_passages = not erased <= marked
+        match.has_erased_passages = not erased <= marked
         return (marked - continued) | erased
 
-    def knows_dropped(self, plan: Plan) -> bool:
+    def knows_dropped(self, match: Match) -> bool:
         """False if an edit dropped a memory that is not in `stored`, which may be incomplete."""
-        before = self._marks.manifest_of(*plan.manifest[:2])
-        if before is None or plan.document.edits is Edits.LOG:
+        before = self._marks.manifest_of(*match.manifest[:2])
+        if before is None or match.document.edits is Edits.LOG:
             return True  # only a memory with the source of a new one can be replaced
-        dropped = set(self._marks.earlier_keys(before)).difference(plan.manifest.keys)
+        dropped = set(self._marks.earlier_keys(before)).difference(match.manifest.keys)
         return all(key in self._by_key for key in dropped)
 
     def _is_held(self, key: str) -> bool:
@@ -308,8 +310,8 @@ class Planner:
             if is_gone[max(0, bisect_right(starts, line) - 1)]
         }
 
-    def _classify(self, plan: Plan, keyed: dict[str, Item], erased: set[Item]) -> None:
-        exported = {item: self._by_id.get(id) for id, item in plan.document.ids.items()}
+    def _classify(self, match: Match, keyed: dict[str, Item], erased: set[Item]) -> None:
+        exported = {item: self._by_id.get(id) for id, item in match.document.ids.items()}
         for key, item in keyed.items():
             stored, original = self._by_key.get(key), exported.get(item)
             # Superseded text is written again if an edit of the file brings it back, but not if
@@ -317,55 +319,52 @@ class Planner:
             was_kept = key in self._listed and key not in self._reverted
             was_dropped = key in self._marks.taken and not was_kept
             if stored and (self._is_current(stored) or not was_dropped):
-                plan.known[item] = stored
+                match.equal[item] = stored
             elif original and original.item.text == item.text:
-                plan.known[item] = original
+                match.equal[item] = original
             elif item in erased:
-                plan.forgotten.append(item)
-            elif key not in self._planned:
-                self._planned.add(key)
-                plan.added.append(item)
+                match.erased.append(item)
+            elif key not in self._new_keys:
+                self._new_keys.add(key)
+                match.new.append(item)
 
-    def _replace(self, plan: Plan, earlier: Sequence[str], edits: Edits) -> None:
-        """Turns additions into updates of the memories that the file no longer has."""
+    def _pair(self, match: Match, earlier: Sequence[str], edits: Edits) -> None:
+        """Pairs new items with the memories that the file no longer has."""
         dropped = [key for key in earlier if not self._is_held(key)]
         stale = [each for each in map(self._by_key.get, dropped) if each and self._is_current(each)]
-        if not (plan.document.named_location or plan.document.path.is_file()):
+        if not (match.document.named_location or match.document.path.is_file()):
             stale = []  # /dev/stdin is a different file each time
         pairs = [
-            (old, new) for new in plan.added if (old := self._by_import_id.pop(new.import_id, None))
+            (old, new) for new in match.new if (old := self._by_import_id.pop(new.import_id, None))
         ]
-        by_source = {each.item.source: each for each in stale if _line(plan.document, each.item)}
-        same_line = [(by_source[new.source], new) for new in plan.added if new.source in by_source]
+        by_source = {each.item.source: each for each in stale if _line(match.document, each.item)}
+        same_line = [(by_source[new.source], new) for new in match.new if new.source in by_source]
         by_place = {(each.item.source, each.item.text): each for each in stale}
         pairs += [
             (old, new)
-            for new in plan.added
+            for new in match.new
             if (old := by_place.get((new.source, new.text))) and _completes(old.item, new)
         ]
         by_file = {(each.item.source_name, each.item.text): each for each in stale}
         pairs += [
             (old, new)
-            for new in plan.added
+            for new in match.new
             if (old := by_file.get((new.source_name, new.text))) and _completes(old.item, new)
         ]
         if edits is Edits.DOCUMENT:
             by_text = {each.item.text: each for each in stale}
-            pairs += [(by_text[new.text], new) for new in plan.added if new.text in by_text]
-            pairs += _same_passage(stale, plan.added)
-            pairs += [*_similar(stale, plan.added), *same_line]
+            pairs += [(by_text[new.text], new) for new in match.new if new.text in by_text]
+            pairs += _same_passage(stale, match.new)
+            pairs += [*_similar(stale, match.new), *same_line]
         elif edits is Edits.LOG:
-            whole = "\n".join(each.text for each in plan.document.items)
+            whole = "\n".join(each.text for each in match.document.items)
             pairs += [(old, new) for old, new in same_line[:1] if old.item.text in whole]
-        unpaired = dict.fromkeys(plan.added)
         for old, new in pairs:
-            if self._is_current(old) and new in unpaired:
+            if self._is_current(old) and new not in match.predecessors:
                 self._superseded.add(old.id)
-                del unpaired[new]
-                plan.updated.append((old, new))
-        plan.added = list(unpaired)
+                match.predecessors[new] = old
         if edits is Edits.DOCUMENT:
-            plan.removed = list(filter(self._is_current, stale))
+            match.deleted = list(filter(self._is_current, stale))
 
 
 def _line(document: Document, item: Item) -> int:
