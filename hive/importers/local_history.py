@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from hive.importers.marks import Marks
+from hive.importers.marks import Marks, SharedLines
 from hive.importers.model import parse_destination
 from hive.memory.deltas.log import State
 from hive.store.import_log import (
@@ -38,15 +38,16 @@ class LocalHistory:
         self.namespace = namespace
         self._entries = list(entries)
 
-    def _last_values(self, kind: str) -> Iterator[tuple[str, Any]]:
+    def _last_values(self, kind: str) -> Iterator[tuple[Entry, Any]]:
         for entry in self._entries:
             if entry.json_text.startswith(f'["{kind}",'):
-                with suppress(ValueError):  # an agent can add any content
-                    yield entry.id, json.loads(entry.json_text)[-1]
+                with suppress(ValueError, RecursionError):  # an agent can add any content
+                    yield entry, json.loads(entry.json_text)[-1]
 
     @property
-    def marks(self) -> dict[str, str]:
-        return {id: str(lines) for id, lines in self._last_values(MARKS)}
+    def marks(self) -> list[SharedLines]:
+        found = self._last_values(MARKS)
+        return [SharedLines(entry.id, entry.stamp.agent, str(lines)) for entry, lines in found]
 
     def add(self, *values: object) -> str:
         entry = Entry.of(self._entries[-1].clock + 1 if self._entries else 0, *values)

@@ -42,7 +42,7 @@ def unchanged_files(
         if outcome.fingerprint == _fingerprint(file, name, encoding)
     }
     if same:  # a job or a standby may have imported another state of these files since
-        marks.absorb(History(client, found).marks)
+        History(client, found).update_marks(marks)
         same = {x: old for x, old in same.items() if marks.outcome_of(where, real_path(x)) == old}
     try:
         gone = _gone(client, found["namespace"], [id for x in same.values() for id in x.ids])

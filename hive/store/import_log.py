@@ -41,7 +41,7 @@ _ID: Final = re.compile("[0-9a-f]{64}")
 
 
 class Block(NamedTuple):
-    """`content` is printable ASCII of at most `CONTENT_BYTES_MAX`."""
+    """`content` is printable ASCII of at most `CONTENT_BYTES_MAX`, after its `Stamp`."""
 
     namespace: str
     content: str
@@ -51,39 +51,70 @@ class Block(NamedTuple):
         return hashlib.sha256(" ".join(self).encode()).hexdigest()[:32]
 
 
+class Stamp(NamedTuple):
+    """The node puts it in front of each block from an agent. The operator's blocks have none."""
+
+    agent: str = ""
+    added_ms: int = 0
+    rights: tuple[str, ...] = ()
+    """Which of `supersede` and `invalidate` the agent could use in the namespace."""
+
+    def on(self, content: str) -> str:
+        fields = ":".join([self.agent, str(self.added_ms), *self.rights])
+        return f"@{fields} {content}" if self.agent else content
+
+    @classmethod
+    def split(cls, content: str) -> tuple[Stamp, str]:
+        if not content.startswith("@"):
+            return cls(), content
+        fields, _, rest = content[1:].partition(" ")
+        agent, added_ms, *rights = fields.split(":")
+        return cls(agent, int(added_ms), tuple(rights)), rest
+
+
 class Entry(NamedTuple):
     """A JSON array that takes one or more blocks. `clock` exceeds all that its writer had read."""
 
     clock: int
     id: str
     json_text: str
+    stamp: Stamp = Stamp()
 
     @classmethod
     def of(cls, clock: int, *values: object) -> Entry:
         text = json.dumps(values, separators=(",", ":"))
-        return cls(clock, hashlib.sha256(f"{clock} {text}".encode()).hexdigest()[:16], text)
+        return cls(clock, _entry_id(clock, text), text)
 
     def contents(self) -> list[str]:
         size = CONTENT_BYTES_MAX - 64
         starts = range(0, len(self.json_text), size)
+        head = self.stamp.on(f"{self.clock} {self.id}")
         return [
-            f"{self.clock} {self.id} {number} {len(starts)} {self.json_text[start : start + size]}"
+            f"{head} {number} {len(starts)} {self.json_text[start : start + size]}"
             for number, start in enumerate(starts)
         ]
 
 
 def entries_in(contents: Iterable[str]) -> list[Entry]:
     """The entries that have all their blocks, in an order that every node agrees on."""
-    parts: dict[tuple[int, str, int], dict[int, str]] = defaultdict(dict)
+    parts: dict[tuple[int, str, int, str], dict[int, str]] = defaultdict(dict)
+    stamps: dict[tuple[str, str], Stamp] = {}
     for content in contents:
         with suppress(ValueError):  # an agent can add any content
-            clock, id, number, count, text = content.split(" ", 4)
-            parts[int(clock), id, int(count)].setdefault(int(number), text)
-    return [
-        Entry(clock, id, "".join(text for _, text in sorted(texts.items())))
-        for (clock, id, count), texts in sorted(parts.items())
+            stamp, rest = Stamp.split(content)
+            clock, id, number, count, text = rest.split(" ", 4)
+            parts[int(clock), id, int(count), stamp.agent].setdefault(int(number), text)
+            stamps[id, stamp.agent] = max(stamp, stamps.get((id, stamp.agent), stamp))
+    entries = (
+        Entry(clock, id, "".join(text for _, text in sorted(texts.items())), stamps[id, agent])
+        for (clock, id, count, agent), texts in sorted(parts.items())
         if len(texts) == count
-    ]
+    )
+    return [entry for entry in entries if entry.id == _entry_id(entry.clock, entry.json_text)]
+
+
+def _entry_id(clock: int, json_text: str) -> str:
+    return hashlib.sha256(f"{clock} {json_text}".encode()).hexdigest()[:16]
 
 
 class ImportLog:
@@ -164,20 +195,24 @@ def hashed_names(name: str) -> list[str]:
     return [hash_name("/".join(parts[: count + 1])) for count in range(len(parts))]
 
 
-def link_ids_from(home: Path, namespace: str, name: str) -> set[str]:
-    """The ids of the links and memories that were imported from a file, folder or named source."""
+def link_ids_from(home: Path, namespace: str, name: str) -> set[tuple[str, str]]:
+    """The ids of the links and memories that were imported from a file, folder or named source.
+
+    Each comes with the agent that says so, which is empty for the operator.
+    """
     wanted = hash_name(name.rstrip("/:"))
     events: dict[str, list[str]] = {}
-    found: set[str] = set()
+    found: set[tuple[str, str]] = set()
     for entry in entries_in(block.content for block, _ in ImportLog(home).read(0, namespace)):
-        with suppress(ValueError, TypeError, LookupError):  # an agent can add any content
+        with suppress(ValueError, TypeError, LookupError, RecursionError):  # any agent's content
             kind, *values = json.loads(entry.json_text)
             if kind == EVENTS and wanted in values[1]:
                 events[entry.id] = values[2]
             elif kind == IDS and values[0] in events:
                 pairs = zip(events[values[0]], values[1], strict=True)
                 # The actions "stored" and "stored again".
-                found.update(id for event, id in pairs if event[0] in "sa" and is_id(id))
+                ids = (id for event, id in pairs if event[0] in "sa" and is_id(id))
+                found.update((id, entry.stamp.agent) for id in ids)
     return found
 
 

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 from cli.main import main
 from hive import connect
 from hive.errors import ConfigError, NotPermitted, Refused
-from hive.store.import_log import Block, ImportLog
+from hive.store.import_log import Block, ImportLog, Stamp
 from tests.importers.spaces import run, write
 from tests.node.server.server_world import serving
 
@@ -85,7 +85,8 @@ def test_an_agent_reaches_only_the_history_of_its_namespaces(served, monkeypatch
             agent.call("import_history_add", blocks=["x\nhome/other y"])
         blocks = ["x", "1 a 0 1 {", '2 b 0 1 ["events",[],1,2]', '3 c 0 1 ["ids","b",[1]]']
         agent.call("import_history_add", blocks=blocks)
-        assert agent.call("import_history")["blocks"] == blocks
+        stored = agent.call("import_history")["blocks"]
+        assert [Stamp.split(block)[1] for block in stored] == blocks
         monkeypatch.setattr(ImportLog, "size_bytes", lambda self: 2**40)
         with pytest.raises(NotPermitted, match="size limit"):
             agent.call("import_history_add", blocks=["x"])

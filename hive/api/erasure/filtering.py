@@ -219,7 +219,18 @@ class ForgetFilter:
 
     def _imported_links(self, namespaces: Sequence[str], source: str) -> dict[str, set[str]]:
         """A link has no source of its own, so the history of imports supplies it."""
-        return {name: link_ids_from(self._call.node.home.path, name, source) for name in namespaces}
+        node = self._call.node
+
+        def is_credible(id: str, agent: str) -> bool:
+            """An agent can assign only its own links to a source."""
+            held = node.store.delta(DeltaId(bytes.fromhex(id))) if agent else None
+            return held is None or held.delta.header.author.hex() == agent
+
+        claims = {name: link_ids_from(node.home.path, name, source) for name in namespaces}
+        return {
+            name: {id for id, agent in claimed if is_credible(id, agent)}
+            for name, claimed in claims.items()
+        }
 
     async def pending_writes(self) -> list[Action]:
         """This organisation's pending writes of which a draft matches."""

@@ -9,6 +9,7 @@ from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, cast
 
 import trio
 
+from hive.api.calls.admission import decide
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX, Cursor, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
@@ -23,12 +24,14 @@ from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights
 from hive.node.presentation.views import body_of, log_of
 from hive.node.runtime.followers.backlog import Need
+from hive.policy.decisions import ALLOW
 from hive.protocol.ports import Row, StoreReader
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     CONTENT_BYTES_MAX,
     Block,
     ImportLog,
+    Stamp,
     tagged_salt,
 )
 from hive.store.lmdb.row_search import without_body
@@ -159,13 +162,28 @@ async def import_history_add(
         hint = "run the import on the node's machine, without a token"
         raise NotPermitted("the import history has reached its size limit", hint=hint)
     if blocks:
-        await trio.to_thread.run_sync(log.append, [Block(name, content) for content in blocks])
+        stamp = Stamp() if call.caller.is_operator else _stamp(call, name)
+        stamped = [Block(name, stamp.on(content)) for content in blocks]
+        await trio.to_thread.run_sync(log.append, stamped)
         await node.kinds.imports.publish()
         if node.pool:
             await node.standbys.flush()
     if paced:
         await _wait_for_index(call)
     return {"count": len(blocks)}
+
+
+def _stamp(call: Call, namespace: str) -> Stamp:
+    """An edit that a policy denies, or holds for approval, does not count as a right."""
+    call.require_key_on_node("record an import")
+    has_policy = call.node.access.policies.of(namespace)
+    rights = (
+        right
+        for right, bit in _EDIT_RIGHTS.items()
+        if call.allows(bit, namespace)
+        if not has_policy or decide(call, Kind[right.upper()], namespace).effect == ALLOW
+    )
+    return Stamp(call.agent.hex(), call.now_ms, tuple(rights))
 
 
 async def _wait_for_index(call: Call) -> None:
@@ -180,7 +198,10 @@ async def _wait_for_index(call: Call) -> None:
 
 @operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
 async def import_states(
-    call: Call, namespace: Namespace = None, versions: VersionIds = ()
+    call: Call,
+    namespace: Namespace = None,
+    versions: VersionIds = (),
+    confined: Annotated[bool, "Also for the operator, ids of other namespaces are absent."] = False,
 ) -> ImportStates:
     """Report which imported entries are erased, lost or re-issued."""
     name = _readable(call, namespace)
@@ -190,7 +211,7 @@ async def import_states(
     names = [name]
     if call.caller.is_operator:  # an agent must not learn which ids other namespaces have
         names = list(project_counterparts(call, name)) or names
-        if len(names) == 1 and not node.retention.expired_up_to_ms(name):
+        if len(names) == 1 and not (confined or node.retention.expired_up_to_ms(name)):
             ids = sorted(await trio.to_thread.run_sync(without_body, node.store, ids))
     result = ImportStates(forgotten=[], expired=[], absent=[], reissued={})
     states = await paced_map(lambda id: _state(call, names, id), ids)

@@ -77,6 +77,7 @@ class Adoption:
                 id
                 for id, source in history.sources.items()
                 if source.kind.has_links == has_links and source.kind is not Kind.PASSAGES
+                if id not in history.isolated
             ]
             history.records(*ids)
             self._claims[has_links] = {

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import field
 from pathlib import Path
 
@@ -178,7 +178,7 @@ class Changes:
         if not any(change.replaced or change.ended for change in changes):
             return
         current_id = self._history.current_id
-        records = self._records(has_links=True)
+        records = self._records(has_links=True, without=self._history.isolated)
         counts = Counter(current_id(x.last.id) for x in records if x.state is State.CURRENT)
 
         def is_still_stated(record: Record) -> bool:
@@ -199,10 +199,10 @@ class Changes:
     def _erased(self, has_links: bool) -> set[str]:
         return erased_marks(self._records(has_links))
 
-    def _records(self, has_links: bool) -> list[Record]:
+    def _records(self, has_links: bool, without: Container[str] = ()) -> list[Record]:
         sources = self._history.sources.values()
         ids = [source.id for source in sources if source.kind.has_links == has_links]
-        return self._history.records(*ids)
+        return self._history.records(*(id for id in ids if id not in without))
 
     def _plan(self, change: Change, erased: set[str]) -> None:
         if copies := self._history.records(*(source.id for source in change.similar)):

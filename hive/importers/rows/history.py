@@ -8,6 +8,9 @@
     marks    lines of `marks`, which follows paragraphs and other texts without an identity
 
 Events without their ids are *unfinished*: the import was killed, and the store tells what happened.
+
+Events that their agent had no `authority` for form an *isolated* source. No import continues such a
+source, but what was erased from it stays out.
 """
 
 from __future__ import annotations
@@ -17,11 +20,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from enum import StrEnum, auto
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import StateError
+from hive.importers.marks import Marks, SharedLines
 from hive.importers.model import Caller
+from hive.importers.rows.authority import Authority
 from hive.importers.rows.planning import Event, Loss, Record, records_of
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
@@ -38,6 +43,8 @@ from hive.store.import_log import (
 )
 
 T = TypeVar("T")
+_MALFORMED: Final = (ValueError, TypeError, LookupError, RecursionError)
+"""An agent can add any content."""
 
 
 class Kind(StrEnum):
@@ -86,8 +93,10 @@ class History:
         self.sources: dict[str, Source] = {}
         self.checked: set[str] = set()
         """The sources that were compared with the store since the last `recheck`."""
-        self.marks: dict[str, str] = {}
-        """Lines of marks, by their entry's id."""
+        self.isolated: set[str] = set()
+        self._marks: list[SharedLines] = []
+        self._kinds: dict[str, Kind] = {}
+        self._has_agent_entries = False
         self._batches: dict[str, list[Batch]] = defaultdict(list)
         self._source_of: dict[str, str] = {}
         self._ids: dict[str, list[str | None]] = {}
@@ -104,9 +113,7 @@ class History:
         """The node's time at the last read."""
         self._clock = 0
         self._expired_up_to_ms = 0
-        for entry in entries_in(block for name in namespaces for block in self._read(name)):
-            with suppress(ValueError, TypeError):  # an agent can add any content
-                self._apply(entry)
+        self._load(entries_in(block for name in namespaces for block in self._read(name)))
 
     def _read(self, namespace: str) -> Iterator[str]:
         while True:
@@ -122,9 +129,55 @@ class History:
             if not page["has_more"]:
                 return
 
-    def _apply(self, entry: Entry) -> None:
+    def _load(self, entries: Sequence[Entry]) -> None:
+        authority = Authority(self._place["agent"], (entry.stamp for entry in entries))
+        parsed = []
+        for entry in entries:
+            with suppress(*_MALFORMED):
+                kind, *values = json.loads(entry.json_text)
+                if kind == SOURCE:
+                    id = values[0] = str(values[0])
+                    self._kinds.setdefault(id, Kind(values[1]))
+                    authority.declare(entry.stamp, id, has_links=Kind(values[1]).has_links)
+                parsed.append((entry, kind, values))
+        for entry, kind, values in parsed:
+            with suppress(*_MALFORMED):
+                if entry.stamp.agent:
+                    self._apply_from_agent(authority, entry, kind, values)
+                else:
+                    self._apply(entry, kind, values)
+
+    def _apply_from_agent(
+        self, authority: Authority, entry: Entry, kind: str, values: list[Any]
+    ) -> None:
+        self._has_agent_entries = True
+        agent = entry.stamp.agent
+        if kind == MARKS and agent == self._place["agent"]:
+            self._apply(entry, kind, values)
+        elif kind == MARKS:  # it may be this agent's former identity
+            self._marks.append(SharedLines(entry.id, agent, str(values[0])))
+        elif kind in (SOURCE, EVENTS, IDS):
+            source = self._source_of.get(values[0]) if kind == IDS else values[0]
+            if source and authority.may_change(entry.stamp, source):
+                self._apply(entry, kind, values)
+            elif kind != SOURCE:
+                self._isolate(entry, kind, values)
+
+    def _isolate(self, entry: Entry, kind: str, values: list[Any]) -> None:
+        """Gives the entry's source and batch ids that belong to its agent alone."""
+        agent = entry.stamp.agent
+        id = f"{agent}/{values[0]}"
+        if kind == EVENTS:
+            self.sources[id] = Source(id, self._kinds[values[0]], agent, "", "", [])
+            self.isolated.add(id)
+        own = entry._replace(id=f"{agent}/{entry.id}", clock=entry.stamp.added_ms)
+        self._apply(own, kind, [id, *values[1:]])
+
+    def update_marks(self, marks: Marks) -> None:
+        marks.absorb(self._marks, self._place["agent"])
+
+    def _apply(self, entry: Entry, kind: str, values: Sequence[Any]) -> None:
         self._clock = max(self._clock, entry.clock)
-        kind, *values = json.loads(entry.json_text)
         if kind == SOURCE:
             id, source_kind, author, location, path, *key = map(str, values)
             self.sources[id] = Source(id, Kind(source_kind), author, location, path, key)
@@ -143,7 +196,7 @@ class History:
             self.checked.clear()
         elif kind == MARKS:
             (lines,) = values
-            self.marks[entry.id] = str(lines)
+            self._marks.append(SharedLines(entry.id, entry.stamp.agent, str(lines)))
 
     def _apply_ids(self, batch: str, ids: list[Any]) -> None:
         """Another import may have found the batch unfinished. An id wins over its null."""
@@ -186,7 +239,9 @@ class History:
         }
         self._asked.update(written_ms)
         for ids in chunks(list(written_ms), VERSION_ID_COUNT_MAX):
-            found = self._client.call("import_states", versions=ids, **self._place)
+            found = self._client.call(
+                "import_states", versions=ids, confined=self._has_agent_entries, **self._place
+            )
             self._reissued |= found["reissued"]
             self._losses |= {id: loss for loss in Loss for id in found[loss]}
             for id in found[Loss.ABSENT]:
@@ -218,9 +273,9 @@ class History:
     def add_marks(self, lines: str) -> str:
         return self._add(MARKS, lines)
 
-    def _add(self, *values: object) -> str:
-        entry = Entry.of(self._clock + 1, *values)
-        self._apply(entry)
+    def _add(self, kind: str, *values: object) -> str:
+        entry = Entry.of(self._clock + 1, kind, *values)
+        self._apply(entry, kind, values)
         self._unsaved.append(entry)
         return entry.id
 

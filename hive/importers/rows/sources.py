@@ -26,7 +26,9 @@ class Sources:
         self._finder = PathFinder()
         authors = ("", target.author, *target.former_authors)
         self._own = {
-            id: source for id, source in history.sources.items() if source.author in authors
+            id: source
+            for id, source in history.sources.items()
+            if source.author in authors and id not in history.isolated
         }
         self._by_location = {(x.kind, x.location): x for x in self._own.values()}
         self._continued: set[str] = set()
