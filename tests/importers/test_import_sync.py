@@ -295,3 +295,36 @@ def test_the_released_planner_still_plans(parsed):
     planner = released.Planner("home", Marks(None), [stored], [document])
     plan = planner.plan(document, again=False, keep_old=False)
     assert (plan.known, plan.added) == ({stored.item: stored}, document.items[1:])
+
+
+@pytest.mark.parametrize(
+    ("name", "content"),
+    [
+        ("1.csv", table("1,Orla in Graz", "2,b", header="key,text")),
+        ("1.csv", table("1," + "Orla in Graz " * 6_000, "2,b")),
+        ("2.csv", table("1,Orla in Graz", "2,b")),
+    ],
+    ids=["renamed key", "split into pieces", "renamed in its folder"],
+)
+def test_an_erased_row_stays_out_when_its_table_changes_too(space, name, content):
+    write("d/1.csv", table("1,Orla in Linz", "2,b"))
+    space.load("d")
+    space.client.forget([space.id("Orla in Linz")])
+    Path("d/1.csv").unlink()
+    write(f"d/{name}", content)
+    space.load("d")
+    assert set(space.texts()) == {"b"}
+
+
+def test_a_table_with_erased_rows_must_keep_a_key(space):
+    space.load("a.csv", table("1,Orla in Linz"))
+    space.client.forget([space.id("Orla in Linz")])
+    write("a.csv", "ref,text\n1,Orla in Graz")
+    assert "--key one of ref" in space.fail("import", "a.csv")
+    assert space.load("a.csv", None, "--key", "ref")["forgotten"] == 1
+
+
+def test_an_erased_link_stays_out_in_another_case(space):
+    space.load_links("a.csv", ["a,r,Pia Holm"])
+    space.client.forget([space.links()[0]["id"]])
+    assert space.load_links("a.csv", ["a,r,PIA HOLM"])["forgotten"] == 1

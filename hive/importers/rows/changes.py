@@ -15,8 +15,8 @@ from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
-    digest_of,
     key_columns,
+    link_erasure_mark,
     link_row,
     require_columns,
     text_mark,
@@ -29,6 +29,7 @@ from hive.importers.rows.planning import (
     Row,
     RowPlan,
     State,
+    erased_keys,
     erased_marks,
     event_for,
     plan_rows,
@@ -109,6 +110,8 @@ class Changes:
             require_columns([document], before.key)
         earlier_keys = (source.key for source in ([before] if before else similar))
         key = key_columns(document, options.key, *earlier_keys)
+        if before and not (key or options.again) and erased_keys(self._history.records(before.id)):
+            require_columns([document], before.key)
         is_followed = options.sync or bool(document.named_location)
         is_table = is_followed and document.edits is not Edits.DOCUMENT
         if not (before or is_table or (key and document.records)):
@@ -136,7 +139,7 @@ class Changes:
                 f"{document.path} is a new source, although another has most of its rows. "
                 "Files continue each other only under the same --source"
             )
-        return moved, similar
+        return moved, similar + self._sources.replaced_by(kind, rows)
 
     def plan(self, compare: Compare) -> None:
         """`compare` matches documents with the stored memories by their content."""
@@ -206,7 +209,7 @@ class Changes:
 
     def _plan(self, change: Change, erased: set[str]) -> None:
         if copies := self._history.records(*(source.id for source in change.similar)):
-            erased = erased | {x.last.identity for x in copies if x.state is State.ERASED}
+            erased = erased | erased_keys(copies)
         options = self._options
         change.plan = plan_rows(
             change.rows,
@@ -238,7 +241,7 @@ class Changes:
     def _choose_endings(self, change: Change) -> None:
         """A link stays if its row is still there, but invalid."""
         plan = change.plan
-        invalid = {digest_of(*triple) for triple in change.document.invalid_triples}
+        invalid = set(map(link_erasure_mark, change.document.invalid_triples))
         plan.outdated = [x for x in plan.outdated if x.last.erasure_mark not in invalid]
         if plan.outdated and change.source.kind.has_links and not self._options.keep_old:
             stated = {row.identity for row, _ in (*plan.known, *plan.added, *plan.updated)}

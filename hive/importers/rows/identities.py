@@ -29,7 +29,22 @@ def digest_of(*values: object) -> str:
 
 
 def link_row(fact: Fact) -> Row:
-    return Row(digest_of(*fact[:4]), digest_of(*fact), digest_of(*fact[:3]), fact)
+    return Row(digest_of(*fact[:4]), digest_of(*fact), link_erasure_mark(fact[:3]), fact)
+
+
+def link_erasure_mark(triple: Iterable[str]) -> str:
+    """It ignores case, as the erasure of a subject does."""
+    return digest_of(*(name.casefold() for name in triple))
+
+
+def _identity(key: Sequence[str], values: tuple[str, ...], piece: int) -> str:
+    """See `planning.key_part`."""
+    return f"{digest_of(values)}/{_key_digest(*key)}{piece}"
+
+
+@lru_cache(maxsize=64)
+def _key_digest(*key: str) -> str:
+    return digest_of(key)[:8]
 
 
 def text_mark(text: str) -> str:
@@ -90,7 +105,7 @@ def text_rows(document: Document, key: Sequence[str]) -> tuple[list[Row], str]:
         if any(values := _key_values(record.cells, key)):
             places[values].append(record.place.rpartition(":")[2])
             for piece, position in enumerate(record.positions):
-                identities[position] = digest_of(key, values, piece)
+                identities[position] = _identity(key, values, piece)
     rows = [
         text_row(item, document.name, identities.get(position, ""))
         for position, item in enumerate(document.items)
@@ -112,7 +127,7 @@ def stored_row(item: Item, key: Sequence[str]) -> Row:
     lines = dict(line.partition(": ")[::2] for line in reversed(item.text.split("\n")))
     values = _key_values(cells, key)
     values = values if all(values) else _key_values(lines | cells, key)
-    return text_row(item, item.source_name, digest_of(key, values, 0) if any(values) else "")
+    return text_row(item, item.source_name, _identity(key, values, 0) if any(values) else "")
 
 
 def _key_values(cells: Mapping[str, Any], key: Iterable[str]) -> tuple[str, ...]:

@@ -88,6 +88,15 @@ class Record(NamedTuple):
         return self.last._replace(action=action, id=id)
 
 
+def key_part(identity: str) -> str:
+    """What the pieces of a long row share, and what stays when its key column is renamed."""
+    return identity.partition("/")[0]
+
+
+def erased_keys(records: Iterable[Record]) -> set[str]:
+    return {key_part(record.last.identity) for record in records if record.state is State.ERASED}
+
+
 def event_for(action: Action, row: Row, record: Record | None = None, id: str = "") -> Event:
     """Without `record`, the event begins one."""
     return Event(action, record.last.record if record else "", *row[:3], id)
@@ -145,7 +154,7 @@ def plan_rows(
     keep_old: bool = False,
     sync: bool = False,
 ) -> RowPlan:
-    """`erased` has the erasure marks and identities that stay out because of any source."""
+    """`erased` has the erasure marks and key parts that stay out because of any source."""
     plan = RowPlan()
     distinct = list({row[:2]: row for row in rows}.values())
     changed, unmatched = _match_content(plan, distinct, records)
@@ -153,12 +162,15 @@ def plan_rows(
     for row in distinct:
         if row.identity in row_counts:
             row_counts[row.identity] += 1
+    own_erased = erased_keys(records)
     for row in changed:
         candidates = unmatched[row.identity]
         is_unique = row_counts[row.identity] == 1
         current = [record for record in candidates if record.state is State.CURRENT]
         gone = next((record for record in candidates if record.state is State.ERASED), None)
-        was_erased = row.erasure_mark in erased or row.identity in erased
+        key = key_part(row.identity)
+        was_erased = row.erasure_mark in erased or key in erased
+        was_erased |= key in own_erased and not candidates
         if is_unique and current and (sync or len(current) == 1) and not keep_old:
             candidates.remove(old := current[-1])
             stays_out = row.erasure_mark in old.erased_marks and not again

@@ -46,6 +46,12 @@ class Sources:
         ids = (id for id, count in counts.most_common() if 2 * count > len(rows))
         return [source for id in ids if (source := self._history.sources[id]).kind is kind]
 
+    def replaced_by(self, kind: Kind, rows: Sequence[Row]) -> list[Source]:
+        """The files that have left the imported folder, and had any of these rows."""
+        ids = {id for row in rows for id in self._holders.get(row.content, ())}
+        sources = (self._own[id] for id in sorted(ids) if id in self._own)
+        return [old for old in sources if old.kind is kind and self._scope.lacks(old.location)]
+
     @cached_property
     def _holders(self) -> dict[str, list[str]]:
         holders = defaultdict(list)
