@@ -9,6 +9,7 @@ from dataclasses import replace
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.graph.model import Fact
 from hive.importers.model import UNKNOWN_ORIGIN, Caller, Document, Item, Origin
+from hive.importers.rows.history import is_unknown_operation
 from hive.trust.capability import is_narrower_place
 
 
@@ -59,6 +60,8 @@ def _checked_namespace(
         client.call("import_history_add", **place)  # without blocks, it only checks the rights
         here = client.call("import_history", **place)
     except (ConfigError, NotPermitted, Refused) as error:
+        if is_unknown_operation(error):
+            raise
         reason = f"where this agent cannot write ({error})"
     else:
         if origin.federation not in ("", here["federation"]):

@@ -38,10 +38,16 @@ class Preview:
             yield from ((plan.document, item) for item in items)
         for change in self._changes.all:
             yield from ((change.document, row.value) for row in change.new_rows)
+        yield from self.unplanned_links()
+
+    def unplanned_links(self) -> Iterator[tuple[Document, Fact]]:
+        """All links, if the node is too old to say which of them it has."""
+        for document in self._documents if self._history.unsupported else ():
+            yield from ((document, fact) for fact in document.links)
 
     def counts(self) -> Report:
         """Without entities and the links between memories."""
-        report = Report()
+        report = Report(links=sum(1 for _ in self.unplanned_links()))
         for plan in self._plans:
             report.imported += len(plan.added) + len(plan.updated)
             report.updated += len(plan.updated)

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from hive.client.client import Client
-from hive.errors import StateError, StoreError
+from hive.errors import ConfigError, StateError, StoreError
 from hive.importers.files import read
 from hive.importers.links import LinkFile
 from hive.importers.marks import Marks
@@ -328,3 +328,22 @@ def test_an_erased_link_stays_out_in_another_case(space):
     space.load_links("a.csv", ["a,r,Pia Holm"])
     space.client.forget([space.links()[0]["id"]])
     assert space.load_links("a.csv", ["a,r,PIA HOLM"])["forgotten"] == 1
+
+
+def test_an_import_into_a_node_without_a_history_is_continued_after_its_upgrade(space, monkeypatch):
+    def earlier(client, verb, **arguments):
+        if verb.startswith("import_"):
+            raise ConfigError(f"unknown operation {verb!r}")
+        return call(client, verb, **arguments)
+
+    call = Client.call
+    with monkeypatch.context() as patched:
+        patched.setattr(Client, "call", earlier)
+        for count in (2, 0):
+            assert space.load("a.csv", table("1,a", "2,b"))["imported"] == count
+            assert space.load_links("l.csv", ["s,r,a", "s,r,b"])["written"] == count
+        assert "hive down" in space.fail("import", "a.csv", "--sync")
+    space.load("a.csv", table("1,a", "2,c"))
+    space.load_links("l.csv")
+    space.load_links("l.csv", ["s,r,a"], "--sync")
+    assert (space.texts(), space.objects()) == (["a", "c"], ["a"])

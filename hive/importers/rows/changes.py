@@ -93,6 +93,8 @@ class Changes:
 
     def add(self, document: Document) -> bool:
         """Returns False if the document's texts are no rows, and must be matched by content."""
+        if self._history.unsupported:
+            return self._link_kind is Kind.LINKS
         if document.links or self._sources.known(self._link_kind, document):
             rows = list(map(link_row, document.links))
             before, similar = self._find_source(self._link_kind, document, rows)

@@ -23,7 +23,7 @@ from enum import StrEnum, auto
 from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
-from hive.errors import StateError
+from hive.errors import ConfigError, StateError
 from hive.importers.marks import Marks, SharedLines
 from hive.importers.model import Caller
 from hive.importers.rows.authority import Authority
@@ -82,6 +82,10 @@ def chunks(values: Sequence[T], count: int) -> Iterator[Sequence[T]]:
     return (values[first : first + count] for first in range(0, len(values), count))
 
 
+def is_unknown_operation(error: Exception) -> bool:
+    return str(error).startswith("unknown operation")
+
+
 class History:
     """Changes take effect here at once, and reach the node with `save`."""
 
@@ -113,7 +117,14 @@ class History:
         """The node's time at the last read."""
         self._clock = 0
         self._expired_up_to_ms = 0
-        self._load(entries_in(block for name in namespaces for block in self._read(name)))
+        self.unsupported: ConfigError | None = None
+        """The answer of a node before release 0.9, which keeps no history."""
+        try:
+            self._load(entries_in(block for name in namespaces for block in self._read(name)))
+        except ConfigError as error:
+            if not is_unknown_operation(error):
+                raise
+            self.unsupported = error
 
     def _read(self, namespace: str) -> Iterator[str]:
         while True:
