@@ -347,3 +347,12 @@ def test_an_import_into_a_node_without_a_history_is_continued_after_its_upgrade(
     space.load_links("l.csv")
     space.load_links("l.csv", ["s,r,a"], "--sync")
     assert (space.texts(), space.objects()) == (["a", "c"], ["a"])
+
+
+def test_a_prompt_gets_no_row_about_a_neighbouring_number(space):
+    def offered(number):
+        prompt = f"What do we know about CVE-2031-{number} in libpump?"
+        return len(space.client.call("context", prompt=prompt, prefix=space.name)["memories"])
+
+    space.load("a.csv", table("1,CVE-2031-4100: overflow in libpump"))
+    assert [offered(number) for number in (4100, 4101, 410)] == [1, 0, 0]

@@ -21,13 +21,14 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from functools import cache
+from operator import eq
 from typing import Final, NamedTuple
 
 import numpy as np
 
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
-from hive.search.text.analysis import STOP_TERMS, stem_terms
+from hive.search.text.analysis import STOP_TERMS, stem_terms, whole_identifiers
 from hive.search.text.languages import detect
 
 CANDIDATE_COUNT: Final = 30
@@ -129,6 +130,24 @@ def minilm_matches(query: bytes, vectors: Sequence[bytes]) -> list[Match]:
         if query and vector
     }
     return [Match(margin, position, "") for position, margin in margins.items() if margin >= 0]
+
+
+def without_other_numbers(
+    prompt: str, candidates: Sequence[Candidate], found: Sequence[Match]
+) -> list[Match]:
+    """Drops a text about `CVE-2031-1` if the prompt names only `CVE-2031-2`."""
+    asked = [identifier for identifier in whole_identifiers(prompt) if identifier.series]
+    series = {identifier.series for identifier in asked}
+
+    def has_only_others(match: Match) -> bool:
+        candidate = candidates[match.position]
+        named = whole_identifiers(match.item or f"{candidate.title}\n{candidate.text}")
+        numbers = [identifier.parts for identifier in named if identifier.series in series]
+        # One may continue the other, as the branch `OPS-12-export` continues `OPS-12`.
+        pairs = ((wanted.parts, parts) for wanted in asked for parts in numbers)
+        return bool(numbers) and not any(all(map(eq, *pair)) for pair in pairs)
+
+    return [match for match in found if not (asked and has_only_others(match))]
 
 
 def _words(text: str) -> set[int]:
