@@ -38,7 +38,6 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "capabilities": "it shows rights, not memories",
     "confirm": "it writes the same kind of link as `dispute`, through the same handler",
     "confirm_clock": "a `skew` step corrects the clock, so there is no jump to confirm",
-    "import_links": "tests/importers/test_import_worlds.py syncs links at random on whole nodes",
     "resume_writes": "no client writes during a `skew` step",
     "dashboard_open": "it opens a real socket",
     "dashboard_close": "it closes a real socket",

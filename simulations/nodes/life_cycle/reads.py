@@ -199,6 +199,18 @@ class Reader:
         self._compare("list", model, rows, listed, not is_unconfirmed(page))
         links = (await self._call("kg_links", relation="likes", count=PAGE_COUNT))["links"]
         self._expect("links", [x["id"] for x in links], [x.id for x in model.stored.links()])
+        await self._links_for_imports(model)
+
+    async def _links_for_imports(self, model: Model) -> None:
+        """An import sees the readable links, also the invalidated ones, and no others."""
+        readable = model.stored.statements("link")
+        for namespace in sorted({link.namespace for link in readable}):
+            ids = sorted(link.id for link in readable if link.namespace == namespace)
+            named = await self._call("import_links", namespace=namespace, versions=ids)
+            own = await self._call("import_links", namespace=namespace)
+            found = {link["id"] for link in named["links"]}
+            found |= {link["id"] for link in own["links"] if link["relation"] == "likes"}
+            self._expect("links for an import", sorted(found), ids)
 
     async def _recall(
         self, model: Model, operation: str, prefix: str = "", reach: str = "local"
