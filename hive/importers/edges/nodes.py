@@ -13,6 +13,15 @@ _NAME_KEYS: Final = ("name", "label", "fullname", "displayname")
 _CLASS_KEYS: Final = ("labels", "labelv", "type")
 _PERSONAL_KEYS: Final = frozenset({"firstname", "lastname", "surname", "username", "email"})
 _PERSONAL_CLASS: Final = re.compile(r"\b(?:person|employee|user|contact)\b", re.IGNORECASE)
+_OCCUPATION: Final = re.compile(
+    r"""\b(?:accountant|administrator|advis[eo]r|analyst|architect|assistant|associate|attorney
+    |c[efimot]o|chair(?:man|woman)?|chief|clerk|consultant|coordinator|counsel|designer|developer
+    |director|editor|engineer|executive|founder|head|intern|lawyer|lead|lecturer|manager|nurse
+    |officer|operator|owner|partner|physician|president|professor|programmer|recruiter
+    |representative|researcher|scientist|secretary|specialist|supervisor|teacher|technician
+    |trader|[es]?vp)\b""",
+    re.IGNORECASE | re.VERBOSE,
+)
 _GENERATED_ID: Final = re.compile(
     r"(?:n|v|node)?[-_ ]?\d+(?:::n\d+)*|[-:\da-f]{24,}", re.IGNORECASE
 )
@@ -86,6 +95,9 @@ def _naming_keys(nodes: Mapping[str, _Texts]) -> dict[str, str]:
         for id, texts in nodes.items()
         if "title" in texts and _has_job_title(texts, classes[id], name_keys)
     }
+    unclassified = [id for id in nodes if "title" in nodes[id] and not classes[id].strip()]
+    if _are_job_titles([nodes[id]["title"] for id in unclassified]):
+        with_job_titles.update(classes[id] for id in unclassified)
     found = {}
     for id, texts in nodes.items():
         is_generated = _GENERATED_ID.fullmatch(texts.get("id", id))
@@ -96,6 +108,13 @@ def _naming_keys(nodes: Mapping[str, _Texts]) -> dict[str, str]:
             keys.append("label")
         found[id] = next((key for key in keys if key in texts), "id")
     return found
+
+
+def _are_job_titles(titles: Sequence[str]) -> bool:
+    """Without a class, only the values tell: jobs repeat, or name an English occupation."""
+    counts = Counter(titles)
+    jobs = [title for title in titles if counts[title] > 1 or _OCCUPATION.search(title)]
+    return 2 * len(jobs) >= len(titles)
 
 
 def _has_job_title(texts: _Texts, node_class: str, name_keys: Sequence[str]) -> bool:
