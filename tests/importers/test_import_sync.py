@@ -356,3 +356,11 @@ def test_a_prompt_gets_no_row_about_a_neighbouring_number(space):
 
     space.load("a.csv", table("1,CVE-2031-4100: overflow in libpump"))
     assert [offered(number) for number in (4100, 4101, 410)] == [1, 0, 0]
+
+
+def test_a_dated_file_continues_the_one_that_left_its_folder(space):
+    write("monday/1.csv", table("1,a", "2,b", "3,c"))
+    write("tuesday/2.csv", table("1,a", "2,b", "3,C", "4,d"))
+    space.load("monday", None, "--source", "s")
+    done = space.load("tuesday", None, "--source", "s", "--sync")
+    assert (done["imported"], done["updated"], done["removed"]) == (2, 1, 0)

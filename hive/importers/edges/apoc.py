@@ -37,7 +37,7 @@ def is_export(value: object) -> bool:
 def rows(records: Iterable[tuple[str, object]], findings: Findings) -> Iterator[Row]:
     """`records` are the file's values, each after its place."""
     nodes: Nodes = {}
-    relationships = []
+    relationships: list[tuple[str, list[str], Any, dict[str, Any]]] = []
     for place, record in records:
         elements = list(_elements(record))
         if not (elements or is_empty_graph(record)):

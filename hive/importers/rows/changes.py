@@ -135,13 +135,14 @@ class Changes:
         if known := self._sources.known(kind, document):
             return known, []
         similar = self._sources.similar(kind, rows)
-        moved = self._sources.moved(document, rows, similar)
+        related = similar + self._sources.replaced_by(kind, rows)
+        moved = self._sources.moved(document, rows, related)
         if similar and not moved and self._options.sync:
             self.warnings.append(
                 f"{document.path} is a new source, although another has most of its rows. "
                 "Files continue each other only under the same --source"
             )
-        return moved, similar + self._sources.replaced_by(kind, rows)
+        return moved, related
 
     def plan(self, compare: Compare) -> None:
         """`compare` matches documents with the stored memories by their content."""
