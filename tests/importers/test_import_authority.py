@@ -32,7 +32,7 @@ def served(tmp_path_factory):
 @pytest.fixture
 def space(served, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    return Space(served.home, served.operator)
+    return Space(Path(served.home), served.operator)
 
 
 def agent_in(space, *rights):
