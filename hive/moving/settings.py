@@ -62,6 +62,7 @@ DROPPED: Final = (
     "also_listen",
     "embedder_allow_foreign",
     "embedder_allow_residency",
+    "http_pool",
     "postgres_url",
     "postgres_zone",
     "postgres_search",

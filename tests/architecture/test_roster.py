@@ -18,6 +18,7 @@ READERS = {
     "hive/api/admin/revocations.py:_previous": "needs trust chains",
     "hive/api/charters.py:find_voter": "needs keys, and checks the name against the roster",
     "hive/trust/identity/clones.py:clones_in": "needs clone tags",
+    "hive/trust/identity/standbys.py:marked_nodes": "needs capabilities",
 }
 """The functions that may list node records, and why the roster does not serve them."""
 

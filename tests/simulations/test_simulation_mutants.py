@@ -18,8 +18,6 @@ def test_a_mutant_is_caught_by_the_guarantee_it_violates(mutant: Mutant) -> None
 def test_every_implemented_guarantee_has_a_mutant() -> None:
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS)
     broken = {promise for mutant in MUTANTS for promise in mutant.promises}
-    # P14 needs no mutant. Those of the others are in test_simulation_{absence,years,clients}.py.
-    # S2 has none yet.
-    assert broken | {"P14", "P19", "P20", "G2", "C1", "C2", "N1", "N2", "S2", "L1"} == set(
-        PROMISES
-    ) - set(NOT_BUILT)
+    # P14 needs no mutant. The others have theirs in the tests of their scenarios.
+    elsewhere = {"P14", "P19", "P20", "G2", "C1", "C2", "N1", "N2", "S1", "S2", "L1"}
+    assert broken | elsewhere == set(PROMISES) - set(NOT_BUILT)

@@ -116,9 +116,9 @@ def _health(node: Node) -> Iterator[MetricFamily]:
 
 
 def _findings(node: Node) -> MetricFamily:
-    """`defect` and the dependencies' codes are always exported, the others while they apply."""
+    """The codes that alerts select are always exported, the others while they apply."""
     dependencies = {code: name for name, codes in health.DEPENDENCIES.items() for code in codes}
-    counts = Counter(dict.fromkeys([*dependencies, "defect"], 0))
+    counts = Counter(dict.fromkeys([*dependencies, "defect", "pool_degraded"], 0))
     counts.update(found["code"] for found in health.findings(node) if found["severity"] != "info")
     samples = tuple(
         ((("code", code), ("dependency", dependencies.get(code, "none"))), count)

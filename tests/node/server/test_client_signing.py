@@ -131,7 +131,8 @@ def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served,
 def test_every_write_operation_is_signed_or_known_to_be_refused():
     writes = {name for name, op in operations().items() if op.needs and not op.read_only}
     claims = {"claim", "claim_renew", "claim_release", "claim_end"}
-    assert writes - claims - CHECKS.keys() == {"aggregate", "forget_matching"}
+    without_delta = claims | {"import_history_add"}
+    assert writes - without_delta - CHECKS.keys() == {"aggregate", "forget_matching"}
 
 
 def test_a_claim_needs_no_signature(served, agent):
