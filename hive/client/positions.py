@@ -33,7 +33,7 @@ class Positions:
 
     def new_changes(self, page: Mapping[str, Any]) -> Iterator[Any]:
         """The page's events that were not delivered before, each with its `cursor`."""
-        ids = [change["id"][:ID_PREFIX_LENGTH] for change in page["changes"]]
+        ids = [_event_id(change) for change in page["changes"]]
         if not ids:
             self.cursor = page["cursor"]
             if not page.get("has_more"):
@@ -49,3 +49,9 @@ class Positions:
                 if len(self._recent) > RECENT_COUNT_MAX:
                     self._recent.popitem(last=False)
                 yield {**change, "cursor": SEPARATOR.join((self.cursor, *self._ahead))}
+
+
+def _event_id(change: Mapping[str, Any]) -> str:
+    """A delta without its body is reported again when the body arrives, which is no repeat."""
+    id: str = change["id"][:ID_PREFIX_LENGTH]
+    return f"{id}-" if change.get("state") in ("missing", "damaged") else id

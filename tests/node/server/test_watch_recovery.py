@@ -64,6 +64,14 @@ def test_a_repeated_change_is_dropped():
     assert [change["id"] for page in pages for change in positions.new_changes(page)] == [*"abc"]
 
 
+def test_a_change_is_delivered_again_when_its_body_arrives():
+    positions = Positions()
+    states = ("missing", "missing", "live", "superseded")
+    pages = [{"changes": [{"id": "a", "state": state}], "cursor": "c"} for state in states]
+    heard = [change["state"] for page in pages for change in positions.new_changes(page)]
+    assert heard == ["missing", "live"]
+
+
 def test_a_replay_says_which_versions_were_replaced(served):
     hive = served.operator
     for key, state in [("task/1", "open"), ("task/2", "open"), ("task/1", "done")]:
