@@ -20,11 +20,12 @@ from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
 from hive.node.home import NODE, software_key
 from hive.node.node import Node
+from hive.node.pool.stored import CURSOR_SECRET_META
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES, NONCE_BYTES, open_secret, seal_secret
-from hive.wire.ids import digest
+from hive.wire.ids import PeerId, digest, peer_id
 
-SECRET_META: Final = "cursor-secret"
+SECRET_META: Final = CURSOR_SECRET_META
 
 
 class Cursors:
@@ -38,13 +39,13 @@ class Cursors:
         own = await self.own_key(node, *scope)
         if node.pool is None or not (secret := node.pool.cursor_secret):
             return own
-        return hmac.digest(secret, scope_text(b"", scope).encode(), "sha256") + own
+        return _derive(secret, b"", scope) + own + _founders_key(node, scope)
 
     async def own_key(self, node: Node, *scope: object) -> bytes:
         """This node's key of one query, described by built-in values and filters."""
         secret = node.store.meta(SECRET_META) or await self._create_secret(node)
         # A restored store has other rows under the same secret, but also a new identity.
-        return hmac.digest(secret, scope_text(node.own.inception, scope).encode(), "sha256")
+        return _derive(secret, node.own.inception, scope)
 
     async def _create_secret(self, node: Node) -> bytes:
         async with self._creating:
@@ -55,6 +56,23 @@ class Cursors:
                 secret = clocks.entropy(KEY_BYTES)
                 await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
         return secret
+
+
+def _derive(secret: bytes, node: bytes, scope: Sequence[object]) -> bytes:
+    return hmac.digest(secret, scope_text(node, scope).encode(), "sha256")
+
+
+def _founders_key(node: Node, scope: Sequence[object]) -> bytes:
+    founder = node.pool.founder if node.pool else None
+    return _derive(founder.cursor_secret, founder.node, scope) if founder else b""
+
+
+def issuing_founder(node: Node, untrusted: str, *scope: object) -> PeerId | None:
+    """The founder of this node's pool, if it issued the cursor while it was a lone node."""
+    founder = node.pool.founder if node.pool else None
+    if founder is None or _open(_founders_key(node, scope), untrusted) is None:
+        return None
+    return peer_id(founder.node, node.own.org)
 
 
 def scope_text(node: bytes, scope: Sequence[object]) -> str:
@@ -70,13 +88,17 @@ def seal_cursor(key: bytes, position: bytes) -> str:
     return base64.b32encode(nonce + sealed).decode().rstrip("=").lower()
 
 
-def open_cursor(key: bytes, untrusted: str) -> bytes:
-    """The position in a cursor; raises `ConfigError` for a foreign or damaged one."""
+def _open(key: bytes, untrusted: str) -> bytes | None:
     try:
         sealed = base64.b32decode(untrusted + "=" * (-len(untrusted) % 8), casefold=True)
     except ValueError:
         sealed = b""
-    position = open_secret(key[:KEY_BYTES], sealed[:NONCE_BYTES], sealed[NONCE_BYTES:])
+    return open_secret(key, sealed[:NONCE_BYTES], sealed[NONCE_BYTES:])
+
+
+def open_cursor(key: bytes, untrusted: str) -> bytes:
+    """The position in a cursor; raises `ConfigError` for a foreign or damaged one."""
+    position = _open(key[:KEY_BYTES], untrusted)
     if position is None and key[KEY_BYTES:]:
         return open_cursor(key[KEY_BYTES:], untrusted)
     if position is None:

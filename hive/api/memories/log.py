@@ -10,7 +10,7 @@ import trio
 
 from hive.api.calls.arguments import Cursor, Id, Prefix, require_namespace
 from hive.api.calls.call import Call
-from hive.api.calls.cursors import open_cursor
+from hive.api.calls.cursors import issuing_founder, open_cursor
 from hive.api.calls.drafts import question
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.operation import operation
@@ -146,12 +146,16 @@ async def changes(
     if reach == "federation" and not query:
         raise ConfigError("reach `federation` needs a query", hint="say what to watch for")
     at = Position(0, 0) if from_start else Position(call.node.store.last_row(), call.now_ms)
-    key = await call.shared.cursors.key(call.node, "changes", call.caller.agent, prefix)
+    scope = "changes", call.caller.agent, prefix
+    key = await call.shared.cursors.key(call.node, *scope)
+    pool = call.node.pool
     has_moved = False
     if cursor:
         at = Position.parse(open_cursor(key, cursor), call.now_ms)
-    if at.in_pool and call.node.pool:
-        at.row, at.seen_us, has_moved = await call.node.pool.positions.resume(at.in_pool)
+        if pool and not at.in_pool and (founder := issuing_founder(call.node, cursor, *scope)):
+            at.in_pool = pool.positions.only_at(founder, at.epoch, at.row, at.seen_us)
+    if at.in_pool and pool:
+        at.row, at.seen_us, has_moved = await pool.positions.resume(at.in_pool)
     elif cursor:
         if (row := call.node.storage.row_epochs.surviving_row(at.epoch, at.row)) is None:
             raise ConfigError(

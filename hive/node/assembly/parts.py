@@ -164,9 +164,9 @@ class NodeParts:
 
     def own_writers(self) -> list[Inception]:
         """The nodes whose logs may hold a write that was made through this one. It comes last."""
-        members = self.pool.membership.members if self.pool else ()
+        writers = self.pool.writers() if self.pool else ()
         own = self.own.inception
-        return [*(member.node for member in members if member.node != own), own]
+        return [*(writer for writer in writers if writer != own), own]
 
     def empty_index(self) -> SearchIndex:
         """An index in memory with this node's embedder. Call it in a worker thread."""

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable
+from contextlib import closing
+from operator import attrgetter
+from pathlib import Path
 from typing import NamedTuple
 
 from hive.node import clocks
@@ -16,7 +19,7 @@ from hive.protocol.coordination.orderer import ENDED_KEPT_MS, Orderer
 from hive.protocol.coordination.replica import SOLO
 from hive.protocol.coordination.service import Order, Ordered
 from hive.protocol.coordination.table import Entry, Position, Table, pack, page_of, unpack
-from hive.protocol.ports import StoreReader
+from hive.protocol.ports import DropMeta, PutMeta, StoreReader
 from hive.wire.ids import PeerId
 
 
@@ -65,7 +68,23 @@ def _decide(table: PoolTable, term: Term, order: Order) -> Ordered:
 def carry_over(store: StoreReader, table: PoolTable, term: Term) -> None:
     """Keeps the claims that the founder of a pool granted as a lone node."""
     for entry in unpack(b"".join(Table(store, SOLO).pages.values())):
-        _put(table, term, entry)
+        known = unpack(table.get(_key(entry.key)))
+        if all((old.revision, old.until_ms) < (entry.revision, entry.until_ms) for old in known):
+            _put(table, term, entry)
+
+
+def carry_back(store: StoreReader, home: Path) -> tuple[PutMeta | DropMeta, ...]:
+    """The writes that keep a pool's claims on a node that goes on without it."""
+    with closing(PoolTable(home)) as table:
+        pooled = unpack(b"".join(table.values_under(_key(b""))))
+    own = Table(store, SOLO)
+    entries = sorted([*unpack(b"".join(own.pages.values())), *pooled], key=attrgetter("revision"))
+    newest = {entry.key: entry for entry in entries}  # the pool's wins a tie
+    pages = defaultdict[int, bytes](bytes)
+    for entry in newest.values():
+        pages[page_of(entry.key)] += pack([entry])
+    revision = max([own.position.revision, *(entry.revision for entry in pooled)])
+    return own.writes(Position(own.position.term, revision), pages)
 
 
 def _put(table: PoolTable, term: Term, entry: Entry) -> None:

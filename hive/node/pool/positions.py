@@ -59,10 +59,15 @@ class FeedPositions:
         self._source = source
         self._fetchers = fetchers
 
+    @staticmethod
+    def only_at(peer: PeerId, epoch: int, row: int, remote_us: int) -> bytes:
+        """The packed position of a feed that has been read at one node only."""
+        return _SEEN.pack(_tag(peer), epoch.to_bytes(8), row, remote_us)
+
     def advanced(self, earlier: bytes, epoch: int, row: int, remote_us: int) -> bytes:
         """The packed positions of a feed that has reached a row here. This node's is the first."""
         known = _unpack(earlier)
-        packed = _SEEN.pack(_tag(self._membership.own), epoch.to_bytes(8), row, remote_us)
+        packed = self.only_at(self._membership.own, epoch, row, remote_us)
         for peer, fetcher in self._fetchers.items():
             seen = known.get(_tag(peer), Seen())
             furthest = max(fetcher.marks.at(row), seen.position, key=lambda position: position.row)

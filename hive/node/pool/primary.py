@@ -12,10 +12,11 @@ import trio
 
 from hive.errors import HiveError
 from hive.node import clocks
-from hive.node.pool import claims
+from hive.node.pool import claims, succession
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
+from hive.node.pool.stored import STATE_META
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.protocol.authoring import FENCED
@@ -51,6 +52,8 @@ class Primary:
         self._fetchers = fetchers
         self._served: Term | None = None
         """The last term in which this node took over."""
+        self._ran_alone = node.store.meta(STATE_META) is None
+        """Whether the node's previous run was outside any pool."""
         self._acknowledged = Progress()
         self._lease_ends_us: dict[PeerId, int] = {}
         self._call_count = 0
@@ -176,15 +179,24 @@ class Primary:
         released = [peer for peer, until_us in fetched.items() if has_all or until_us <= now_us()]
         if self._voting.saved_term != term.number or not self._membership.is_quorum(released):
             return
-        if not self._table.get(CURSOR_SECRET):
-            self._table.put(term, CURSOR_SECRET, clocks.entropy(KEY_BYTES), FOR_EVER_MS)
-            claims.carry_over(self._node.store, self._table, term)
+        self._prepare_table(term)
         self._lease_ends_us = {}
         if await self.replicate(term):
             self._served = term
             self._node.log.write("info", "pool_primary", term=term.number)
             self._source.answer_now()
             self._voting.changed.notify()
+
+    def _prepare_table(self, term: Term) -> None:
+        node = self._node
+        table = self._table
+        if is_new := not table.get(CURSOR_SECRET):
+            table.put(term, CURSOR_SECRET, clocks.entropy(KEY_BYTES), FOR_EVER_MS)
+        is_founder = self._served is None and len(self._membership.peers) == 1
+        if is_new or (is_founder and self._ran_alone):
+            succession.record_founder(table, term, node.own.inception, node.store)
+            claims.carry_over(node.store, table, term)
+        succession.record_primary(table, term, node.own.inception)
 
     async def _change_members(self, election: Election) -> None:
         """A majority of the present voters must have every write, since it overlaps the next."""

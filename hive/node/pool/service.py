@@ -11,7 +11,7 @@ import trio
 from hive.errors import HiveError, QuorumNotMet
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.turns import Overloaded
-from hive.node.pool import readiness
+from hive.node.pool import readiness, succession
 from hive.node.pool.channel import Channel
 from hive.node.pool.claims import PoolOrdering
 from hive.node.pool.fetcher import Fetcher
@@ -25,7 +25,7 @@ from hive.protocol.pool.election import LEASE_US
 from hive.protocol.pool.messages import Fetch, Locate, Phase, WantDeltas
 from hive.protocol.ports import DropMeta
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import PeerId
+from hive.wire.ids import Inception, PeerId
 
 WAIT_S: Final = 15
 """How long a call waits for a lease or a primary. It outlasts an election and a handover."""
@@ -79,6 +79,15 @@ class Pool:
     @property
     def cursor_secret(self) -> bytes:
         return self.table.get(CURSOR_SECRET)
+
+    @property
+    def founder(self) -> succession.Founder | None:
+        return succession.founder(self.table)
+
+    def writers(self) -> list[Inception]:
+        """The members and the former primaries."""
+        members = (member.node for member in self.membership.members)
+        return list(dict.fromkeys([*members, *succession.primaries(self.table)]))
 
     def is_current(self) -> bool:
         """Whether this node has every write that the pool has acknowledged."""

@@ -67,6 +67,11 @@ class PoolTable:
         entry = self._entry(key)
         return entry.value if entry and entry.kept_until_ms > _now_ms() else b""
 
+    def values_under(self, prefix: bytes) -> list[bytes]:
+        """The saved values whose keys start with the prefix."""
+        query = "SELECT value FROM entries WHERE substr(key, 1, ?) = ? AND kept_until_ms > ?"
+        return [value for (value,) in self._file.query(query, len(prefix), prefix, _now_ms())]
+
     def put(self, term: Term, key: bytes, value: bytes, until_ms: int, owner: bytes = b"") -> None:
         """An entry is kept at least as long as the one that it replaces, or that could return."""
         counter = clocks.read().wall_us
