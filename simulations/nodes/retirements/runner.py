@@ -92,7 +92,10 @@ class _Run:
         await world.settle(full_mesh_wait_s=0)
         self._session.expect(GUARANTEE, new, "keys", held_keys(world.node(new)), keys)
         if (post, kill) != ("writer", "disk"):
-            await self._write(new, namespace, token)
+            try:
+                await self._write(new, namespace, token)
+            except HiveError as error:
+                self._session.expect(GUARANTEE, new, "error with the old token", str(error), "")
         await self._check()
 
     async def _lose_disk(self, name: str, *, has_keys: bool) -> dict[str, Any]:
