@@ -62,7 +62,8 @@ def unknown_outcome(pool: Pool) -> QuorumNotMet:
     return QuorumNotMet(
         f"pool {pool.name} lost its primary or its majority during the call, which may have taken "
         "effect",
-        hint="read to check, or repeat it with `once`, a key or the same Idempotency-Key",
+        hint="repeat it only if it has a key or an Idempotency-Key: it can still take effect when "
+        "the former primary returns",
         is_retryable=False,
     )
 
