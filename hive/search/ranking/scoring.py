@@ -59,6 +59,9 @@ POOLED_COUNT_MIN: Final = 16
 """So many namespaces this small are indexed together in less time than one query of each takes."""
 POOLED_ROWS_MAX: Final = 16
 """With fewer rows in the average namespace, the vectors are copied together and scanned once."""
+JOINED_ROWS_MAX: Final = 2_048
+JOINED_PARTS_MAX: Final = 8
+"""Joining a column of so few rows and namespaces is faster than reading each namespace."""
 GATHER_COST: Final = 4
 """Comparing one selected vector takes as long as scanning this many."""
 SPARSE_ROWS_MIN: Final = 32_768
@@ -202,6 +205,8 @@ class Corpus:
         """Reads some rows of a column without joining the whole of it."""
         if len(self.parts) == 1:
             return column(self._layouts[0]).take(positions)
+        if self._size <= JOINED_ROWS_MAX and len(self.parts) <= JOINED_PARTS_MAX:
+            return _joined(list(map(column, self._layouts))).take(positions)
         numbers = np.searchsorted(self.offsets, positions, "right") - 1
         found = np.empty_like(positions)
         for number in dict.fromkeys(numbers.tolist()):
@@ -453,7 +458,8 @@ class Corpus:
         """The languages in which some row has variants."""
         codes = list(WITH_VARIANTS)
         wanted = np.array([LANGUAGE_TERMS[code] for code in codes], dtype=np.uint32)
-        return sorted({codes[n] for index, _ in self._indexes for n, _, _ in index.lookup(wanted)})
+        lookups = (hits for index, _ in self._indexes for _, hits in index.lookups(wanted))
+        return sorted({codes[number] for hits in lookups for number, _, _ in hits})
 
     def _matches(self, query: QueryTerms) -> tuple[Integers, Integers, NDArray[np.uint8]]:
         """`_postings`, in which the variants of a term count as that term."""

@@ -155,8 +155,6 @@ class Catalogue:
         if not filter.include_superseded:
             replaced = self._with_next_version()
             found[replaced[live[self._column(NEXT)[replaced]]]] = False
-        if filter.orgs or filter.authors:
-            found &= self._authored(filter.orgs, filter.authors)
         for tag in filter.tags:
             found &= self._labelled("tag", [tag])
         if filter.kinds:
@@ -169,13 +167,19 @@ class Catalogue:
             found &= self._passing(clause)
         if filter.key_prefix:
             found &= self._with_key_prefix(filter.key_prefix)
+        if filter.orgs or filter.authors:
+            self._filter_by_author(found, filter.orgs, filter.authors)
         if (filter.since_ms, filter.until_ms, filter.valid_at_ms) != (None, None, None):
             self._filter_by_time(found, live, filter)
         return found
 
-    def _filter_by_time(self, found: Mask, live: Mask, filter: RecallFilter) -> None:
+    def _covering(self, found: Mask) -> Integers | slice:
+        """The found slots if they are few, or else all."""
         is_sparse = SPARSE_DIVISOR * np.count_nonzero(found) <= self._count
-        among = np.flatnonzero(found) if is_sparse else slice(self._count)
+        return np.flatnonzero(found) if is_sparse else slice(self._count)
+
+    def _filter_by_time(self, found: Mask, live: Mask, filter: RecallFilter) -> None:
+        among = self._covering(found)
         created, begun, ended = self._table[CREATED : UNTIL + 1, among]
         if filter.since_ms is not None:
             found[among] &= created >= filter.since_ms
@@ -430,12 +434,15 @@ class Catalogue:
     def _with_next_version(self) -> Integers:
         return np.flatnonzero(self._column(NEXT) != NONE)
 
-    def _authored(self, orgs: Sequence[bytes], authors: Sequence[bytes]) -> Mask:
+    def _filter_by_author(
+        self, found: Mask, orgs: Sequence[bytes], authors: Sequence[bytes]
+    ) -> None:
         allowed = [
             (not orgs or org in orgs) and (not authors or author in authors)
             for org, author in self._authors
         ]
-        return np.array(allowed, dtype=np.bool_).take(self._column(AUTHOR))
+        among = self._covering(found)
+        found[among] &= np.array(allowed, dtype=np.bool_).take(self._table[AUTHOR, among])
 
     def _passing(self, clause: Clause) -> Mask:
         return self._fields.matching(clause, self._count)

@@ -221,11 +221,13 @@ class SegmentedCatalogue(Catalogue):
         slots = np.array(self._followed)
         return slots.compress(self._column(NEXT).take(slots) != NONE)
 
-    def _authored(self, orgs: Sequence[bytes], authors: Sequence[bytes]) -> Mask:
-        if not authors:
-            return super()._authored(orgs, ())
-        found = self._having({Prefix.AUTHOR + author for author in authors})
-        return found & super()._authored(orgs, ()) if orgs else found
+    def _filter_by_author(
+        self, found: Mask, orgs: Sequence[bytes], authors: Sequence[bytes]
+    ) -> None:
+        if authors:
+            found &= self._having({Prefix.AUTHOR + author for author in authors})
+        if orgs:
+            super()._filter_by_author(found, orgs, ())
 
     def _labelled(self, field: str, values: Iterable[str]) -> Mask:
         return self._having({label_value(label_hash(field, value)) for value in values})
