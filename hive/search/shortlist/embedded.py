@@ -32,7 +32,7 @@ from hive.search.storage.segments.segment import Segment, renumbered
 from hive.search.storage.signs import Probe, Signs, signs_of
 from hive.search.text.dates import Period
 
-SCAN_SEGMENTS: Final = 12
+SCAN_SEGMENTS: Final = 6
 """Segments whose planes are added at a time, so that the sums stay in the CPU's cache."""
 GRAPH_COUNT: Final = 512
 """The nearest rows that an HNSW graph proposes."""
