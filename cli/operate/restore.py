@@ -12,9 +12,7 @@ from typing import TYPE_CHECKING
 import click
 
 from hive.errors import StateError
-from hive.importers.local_history import request_recheck
 from hive.importers.marks import Marks, marks_file
-from hive.store.import_log import ImportLog
 
 from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
@@ -53,7 +51,9 @@ def restore(
     A restored node joins the federation when it starts, so test backups with --dry-run. That
     restores into a temporary folder in the home, and opens it with the home's keys.
     """
+    from hive.importers.local_history import request_recheck
     from hive.node.inventory.restoring import restore_files, stage_backup, swap_in_staged
+    from hive.store.import_log import ImportLog
 
     if dry_run:
         _try_backup(session, directory, allow_damage, backup_passphrase_fd)
@@ -105,6 +105,7 @@ def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Pa
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
     from hive.importers.restoring import allow_reimport
+    from hive.store.import_log import ImportLog
     from hive.store.lmdb.store import LmdbStore
 
     log = ImportLog(home)

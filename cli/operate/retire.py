@@ -157,8 +157,8 @@ def _carry_out(
         if done["fingerprint"] != fingerprint:
             fingerprint = done["fingerprint"]
             session.say(
-                f"The root's holders must approve. Next, at {', '.join(done['waiting_for'])}: "
-                f"hive org approve voters --fingerprint {fingerprint}"
+                f"The root's holders must approve. Next, at {', '.join(done['waiting_for'])}:\n"
+                f"  hive org approve voters --fingerprint {fingerprint}"
             )
         if not waits:
             return done

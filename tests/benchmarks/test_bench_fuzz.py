@@ -45,6 +45,12 @@ NOT_SENT_ALONE = {
     "workload-rules",
 }
 """Records that are only signed, or travel inside another message."""
+ENVELOPED = (
+    "hive.node.retirement.messages",
+    "hive.node.standbys.messages",
+    "hive.protocol.pool.messages",
+)
+"""Their records travel inside `standby-sealed` or `pool-frame`, within one organisation."""
 
 
 def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
@@ -64,7 +70,8 @@ def test_random_messages_cover_every_type_and_fit_their_shapes() -> None:
     labelled = [each for each in made if isinstance(each[0], str)]
     for each in labelled:
         known[each[0]].BODY_SHAPE.check(each)
-    assert set(known) - {each[0] for each in labelled} == NOT_SENT_ALONE
+    unsent = set(known) - {each[0] for each in labelled}
+    assert {name for name in unsent if known[name].__module__ not in ENVELOPED} == NOT_SENT_ALONE
 
 
 @pytest.mark.release

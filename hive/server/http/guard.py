@@ -30,8 +30,8 @@ from hive.errors import (
 from hive.node.concurrency.turns import Overloaded
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
-from hive.server.http.changes import EVENT_STREAM, as_event_stream
 from hive.server.http.direct import BODY_BUFFERED, STREAM_PATH
+from hive.server.http.events import EVENT_STREAM, as_event_stream
 from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
 from hive.server.http.shedding import LoadShedder
