@@ -12,7 +12,6 @@ from typing import TYPE_CHECKING
 import click
 
 from hive.errors import StateError
-from hive.importers.marks import Marks, marks_file
 
 from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
@@ -104,6 +103,7 @@ def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: 
 def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:
     """Lets memories that the backup lacks be imported again, except those that the replaced store
     has forgotten."""
+    from hive.importers.marks import Marks, marks_file
     from hive.importers.restoring import allow_reimport
     from hive.store.import_log import ImportLog
     from hive.store.lmdb.store import LmdbStore
