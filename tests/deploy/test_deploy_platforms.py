@@ -15,7 +15,7 @@ import lmdb
 import pytest
 
 from hive import connect, system
-from hive.compat.fulltext import FullTextIndex
+from hive.compat.search.fulltext import FullTextIndex
 from hive.errors import StoreError
 from hive.node.home import Home, initialise
 from hive.protocol.ports import PutMeta

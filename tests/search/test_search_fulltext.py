@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.compat.fulltext import (
+from hive.compat.search.fulltext import (
     Candidates,
     FullTextConfig,
     FullTextIndex,

@@ -10,7 +10,7 @@ from contextlib import closing
 import numpy as np
 import pytest
 
-from hive.compat.ranking import fair_page
+from hive.compat.search.ranking import fair_page
 from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.ranking import Candidate
 from hive.memory.queries.where import compile_where, flatten

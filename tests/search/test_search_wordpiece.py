@@ -3,7 +3,7 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.compat.wordpiece import WORD_CHARACTERS_MAX, WordPieces, words
+from hive.compat.search.wordpiece import WORD_CHARACTERS_MAX, WordPieces, words
 
 PIECES = ["[UNK]", "un", "##aff", "##able", "af", "##f", "café", "cafe", "read", "file", "!", "中"]
 CUT = WordPieces(PIECES)

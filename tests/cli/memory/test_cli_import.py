@@ -16,7 +16,7 @@ import pytest
 from click.testing import CliRunner, Result
 
 from cli.main import main
-from hive.compat.functions import items_of_all
+from hive.compat.core.functions import items_of_all
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.importers.files import files_of, items_of
 from hive.importers.marks import Marks

@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.compat.functions import parse_run_untrusted
+from hive.compat.core.functions import parse_run_untrusted
 from hive.errors import MalformedFrame
 from hive.memory.deltas.authoring import Draft, Pen, compose, sign_off
 from hive.memory.deltas.bodies import ForgetBody, MemoryBody

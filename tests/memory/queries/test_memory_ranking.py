@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.compat.ranking import fuse
+from hive.compat.search.ranking import fuse
 from hive.errors import ConfigError
 from hive.memory.queries.ranking import (
     RankingConfig,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hive.compat.functions import parse_run_untrusted
+from hive.compat.core.functions import parse_run_untrusted
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.run import joined

@@ -12,7 +12,7 @@ import lmdb
 import pytest
 from store_deltas import chain_name, chain_of, forget_draft, inception, memory, put, signed
 
-from hive.compat.functions import restored_mark
+from hive.compat.core.functions import restored_mark
 from hive.errors import StateError, StoreError
 from hive.memory.deltas.log import State, head_after
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas

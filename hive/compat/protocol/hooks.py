@@ -6,7 +6,7 @@ from collections.abc import Callable
 from copy import copy
 from typing import Any
 
-from hive.compat.peer import NO_TIME
+from hive.compat.protocol.peer import NO_TIME
 from hive.protocol import refusals
 from hive.protocol.authoring import Authoring
 from hive.protocol.component import Component

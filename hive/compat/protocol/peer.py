@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 
-from hive.compat.recall import RecallCommands
+from hive.compat.protocol.recall import RecallCommands
 from hive.memory.deltas.delta import Header
 from hive.policy.table import PolicyTable
 from hive.protocol import refusals

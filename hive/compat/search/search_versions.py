@@ -71,7 +71,7 @@ def postgres_versions(self: PostgresIndex, row_id: int) -> list[bytes]:
 
 async def indexer_versions(self: Indexer, id: DeltaId) -> list[DeltaId]:
     """The versions of a memory that are not erased, oldest first and current last."""
-    from hive.compat.version_scan import VersionScan
+    from hive.compat.search.version_scan import VersionScan
 
     if (held := self._reader.delta(id)) is None:
         return []

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from hive.compat import constructors, metering
-from hive.compat.constructors import nothing
-from hive.compat.peer import NO_TIME
+from hive.compat.protocol import constructors, metering
+from hive.compat.protocol.constructors import nothing
+from hive.compat.protocol.peer import NO_TIME
 from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.commands import Command, Leave
 from hive.protocol.config import PeerConfig

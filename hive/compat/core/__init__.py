@@ -1,0 +1,1 @@
+"""Released names of the codec, the cryptography and other low layers."""

@@ -1,0 +1,1 @@
+"""Released names of the node, its API, its servers and the importers."""

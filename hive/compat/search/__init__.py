@@ -1,0 +1,1 @@
+"""Released names of the search indexes and their ranking."""
