@@ -352,10 +352,7 @@ class Matcher:
             if (old := by_file.get((new.source_name, new.text))) and _completes(old.item, new)
         ]
         if edits is Edits.DOCUMENT:
-            by_text = {each.item.text: each for each in stale}
-            pairs += [(by_text[new.text], new) for new in match.new if new.text in by_text]
-            pairs += _same_passage(stale, match.new)
-            pairs += [*_similar(stale, match.new), *same_line]
+            pairs += [*edited_paragraphs(stale, match.new), *same_line]
         elif edits is Edits.LOG:
             whole = "\n".join(each.text for each in match.document.items)
             pairs += [(old, new) for old, new in same_line[:1] if old.item.text in whole]
@@ -390,6 +387,16 @@ def _is_same(old: object, new: object) -> bool:
     """Also true for a table cell that one import read as text, and the other as a number."""
     pairs = (old, new), (new, old)
     return old == new or any(isinstance(text, str) and x in readings(text) for text, x in pairs)
+
+
+def edited_paragraphs(
+    stale: Sequence[Stored], added: Sequence[Item]
+) -> Iterator[tuple[Stored, Item]]:
+    """The pairs that may be an edit, the most certain first."""
+    by_text = {old.item.text: old for old in stale}
+    yield from ((by_text[new.text], new) for new in added if new.text in by_text)
+    yield from _same_passage(stale, added)
+    yield from _similar(stale, added)
 
 
 def _same_passage(stale: Sequence[Stored], added: Sequence[Item]) -> Iterator[tuple[Stored, Item]]:

@@ -40,6 +40,10 @@ def possible_passages(stored: Item) -> set[str]:
     return {canonical(stored.text), canonical(_split(stored)[1])}
 
 
+def nearest_heading(item: Item) -> str:
+    return "".join(_split(item)[0][-1:])
+
+
 class Edit(NamedTuple):
     """How a file differs from its last import."""
 

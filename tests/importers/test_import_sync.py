@@ -316,11 +316,12 @@ def test_an_erased_row_stays_out_when_its_table_changes_too(space, name, content
     assert set(space.texts()) == {"b"}
 
 
-def test_a_table_with_erased_rows_must_keep_a_key(space):
+def test_an_erased_row_stays_out_when_its_key_column_gets_an_unknown_name(space):
     space.load("a.csv", table("1,Orla in Linz"))
     space.client.forget([space.id("Orla in Linz")])
-    write("a.csv", "ref,text\n1,Orla in Graz")
-    assert "--key one of ref" in space.fail("import", "a.csv")
+    for town in ("Graz", "Wien"):
+        space.load("a.csv", f"ref,text\n1,Orla in {town}\n2,new")
+        assert space.texts() == ["new"]
     assert space.load("a.csv", None, "--key", "ref")["forgotten"] == 1
 
 

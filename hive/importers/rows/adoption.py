@@ -16,10 +16,12 @@ from hive.errors import NotFound
 from hive.graph.model import Fact
 from hive.importers.marks import Marks
 from hive.importers.matching import Match, Stored, key_of, undated_key_of
-from hive.importers.model import Caller, Item
+from hive.importers.model import Caller, Edits, Item
+from hive.importers.passages import possible_passages
 from hive.importers.rows.history import History, Kind, Source, chunks
 from hive.importers.rows.identities import link_row, possible_contents, stored_row
-from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
+from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.sketches import event_for
 from hive.importers.stored import StoredVersions
 from hive.importers.target import Target
 from hive.memory.deltas.bodies import REMOVED
@@ -299,7 +301,7 @@ class Adoption:
                 old for old in current if _is_placed(match, old) and old.item.text != REMOVED
             ]
         adopted = {
-            old.id: event_for(Action.STORED, stored_row(old.item, source.key), id=old.id)
+            old.id: event_for(Action.STORED, _adopted_row(match, old, source), id=old.id)
             for old in dropped
             if old.id not in claimed and old.supersedes not in claimed
         }
@@ -338,6 +340,13 @@ class Adoption:
                 yield event_for(
                     Action.STORED, row._replace(identity=record.last.identity), record, id
                 )
+
+
+def _adopted_row(match: Match, old: Stored, source: Source) -> Row:
+    row = stored_row(old.item, source.key)
+    if match.document.edits is Edits.DOCUMENT:
+        return row._replace(passages=[min(possible_passages(old.item), key=len)])
+    return row
 
 
 def _is_placed(match: Match, old: Stored) -> bool:

@@ -13,6 +13,7 @@ from hive.importers.marks import Marks, link_mark
 from hive.importers.matching import Match, Stored
 from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.rows.adoption import Adoption
+from hive.importers.rows.erasures import ChangedErasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
     key_columns,
@@ -21,19 +22,21 @@ from hive.importers.rows.identities import (
     require_columns,
     text_mark,
     text_rows,
+    with_erased_ids,
 )
+from hive.importers.rows.paragraphs import pair_edits
 from hive.importers.rows.planning import (
     Action,
-    Event,
     Record,
     Row,
     RowPlan,
     State,
     erased_keys,
     erased_marks,
-    event_for,
+    key_part,
     plan_rows,
 )
+from hive.importers.rows.sketches import continued_paragraphs, event_for, sketch_of
 from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
 from hive.importers.target import Target
@@ -65,6 +68,10 @@ class Change:
         self.ended = [record for record in self.ended if record not in kept]
 
     @property
+    def is_note(self) -> bool:
+        return self.source.kind is Kind.TEXTS and self.document.edits is Edits.DOCUMENT
+
+    @property
     def new_rows(self) -> list[Row]:
         return [row for row, _ in (*self.plan.added, *self.plan.updated)]
 
@@ -81,7 +88,9 @@ class Changes:
         options: Options,
         scope: Scope,
     ) -> None:
+        self._client = client
         self._history = history
+        self._erasures = ChangedErasures(history)
         self._target = target
         self._marks = marks
         self._options = options
@@ -106,17 +115,15 @@ class Changes:
         options = self._options
         before = self._sources.known(Kind.TEXTS, document)
         similar: list[Source] = []
-        if not before and self._history.sources and document.edits is not Edits.DOCUMENT:
+        is_note = document.edits is Edits.DOCUMENT
+        if not before and self._history.sources and (document.named_location or not is_note):
             before, similar = self._find_source(Kind.TEXTS, document, text_rows(document, ())[0])
         if before and options.sync and not options.key:  # or erased rows would lose their ids
             require_columns([document], before.key)
         earlier_keys = (source.key for source in ([before] if before else similar))
-        key = key_columns(document, options.key, *earlier_keys)
-        if before and not (key or options.again) and erased_keys(self._history.records(before.id)):
-            require_columns([document], before.key)
-        is_followed = options.sync or bool(document.named_location)
-        is_table = is_followed and document.edits is not Edits.DOCUMENT
-        if not (before or is_table or (key and document.records)):
+        key = [] if is_note else key_columns(document, options.key, *earlier_keys)
+        is_followed = bool(document.named_location) or (options.sync and not is_note)
+        if not (before or is_followed or (key and document.records)):
             return False
         rows, duplicates = text_rows(document, key)
         if duplicates and (options.sync or options.key):
@@ -137,7 +144,7 @@ class Changes:
         similar = self._sources.similar(kind, rows)
         related = similar + self._sources.replaced_by(kind, rows)
         moved = self._sources.moved(document, rows, related)
-        if similar and not moved and self._options.sync:
+        if similar and not moved and self._options.sync and document.edits is not Edits.DOCUMENT:
             self.warnings.append(
                 f"{document.path} is a new source, although another has most of its rows. "
                 "Files continue each other only under the same --source"
@@ -178,6 +185,37 @@ class Changes:
         erased = self._erased(has_links=False) if changes else set()
         for change in changes:
             self._plan(change, erased)
+            if changed := self._changed_since_erasure(change):
+                self._plan(change, erased | {key_part(row.identity) for row in changed})
+
+    def _changed_since_erasure(self, change: Change) -> list[Row]:
+        """The erased rows that neither their identity nor their text reveals."""
+        plan = change.plan
+        if self._options.again or not (plan.added and self._history.sources):
+            return []
+        new = [row for row, _ in (*plan.added, *plan.forgotten)]
+        own = self._history.records(change.source.id, *(source.id for source in change.similar))
+        earlier = self._passage_records(change.document)
+        erased = [record for record in (*own, *earlier) if record.state is State.ERASED]
+        if change.is_note:
+            stored = continued_paragraphs(plan.outdated, new)
+        else:
+            stored = [record for record in own if record.state is State.CURRENT]
+        found = self._erasures.among(new, change.rows, erased + stored)
+        before = self._history.sources.get(change.source.id)
+        if before and (before.key != change.source.key or not before.key):
+            found += with_erased_ids(change.document, change.rows, own, before.key)
+        return found
+
+    def _passage_records(self, document: Document) -> list[Record]:
+        source = self._sources.known(Kind.PASSAGES, document)
+        return self._history.records(source.id) if source else []
+
+    def _is_edited_note(self, change: Change) -> bool:
+        """A file that seems renamed may be another note from the same template."""
+        is_new = change.source.id not in self._history.sources
+        is_same_file = is_new or bool(self._sources.known(Kind.TEXTS, change.document))
+        return change.is_note and is_same_file and not self._options.keep_old
 
     def _release_shared(self, changes: Sequence[Change]) -> None:
         """A link that several sources state ends with the last of them."""
@@ -250,7 +288,9 @@ class Changes:
             stated = {row.identity for row, _ in (*plan.known, *plan.added, *plan.updated)}
             change.replaced = [x for x in plan.outdated if x.last.identity in stated]
             plan.outdated = [x for x in plan.outdated if x.last.identity not in stated]
-        if self._options.sync:
+        if is_edited_note := self._is_edited_note(change):
+            pair_edits(self._client, self._history, plan)
+        if self._options.sync or is_edited_note:
             change.ended = plan.outdated
             plan.outdated = []
         if change.source.kind.has_links:
@@ -272,16 +312,29 @@ class Changes:
         erased = erased_marks(self._history.records(*related))
         return {item for item, mark in marks.items() if mark in erased}
 
+    def changed_erasures(self, match: Match) -> set[Item]:
+        """The erased texts that have changed, in a file that is matched by content."""
+        document = match.document
+        if self._options.again or not (match.new and self._history.sources):
+            return set()
+        if not document.records and self._marks.manifest_for(self._target.record, document):
+            return set()  # `passages` has decided
+        rows = text_rows(document, ())[0]
+        new = [row for row in rows if row.value not in match.equal]
+        found = self._erasures.among(new, rows, self._passage_records(document))
+        return {row.value for row in found if isinstance(row.value, Item)}
+
     def note_passages(self, document: Document, ids: Iterable[tuple[Item, str]]) -> None:
         """Records the ids of texts that are no rows. An erased one has no id."""
         known = self._sources.known(Kind.PASSAGES, document)
         source = self._sources.continue_with(known, Kind.PASSAGES, document, [])
         noted = {event.id or event.erasure_mark for event in self._history.events(source.id)}
-        events = [
-            Event(Action.STORED if id else Action.LEFT_OUT, "", "", "", text_mark(item.text), id)
-            for item, id in ids
-            if (id or text_mark(item.text)) not in noted
-        ]
+        new = {item: id for item, id in ids if (id or text_mark(item.text)) not in noted}
+        rows = {row.value: row for row in text_rows(document, ())[0]} if new else {}
+        events = []
+        for item, id in new.items():
+            row = rows[item]._replace(identity="", content="")
+            events.append(event_for(Action.STORED if id else Action.LEFT_OUT, row, id=id))
         if events:
             self._history.declare(source)
             self._history.note(source.id, document.name, events)
@@ -292,7 +345,7 @@ class Changes:
         events = [event_for(Action.LEFT_OUT, row) for row, record in plan.forgotten if not record]
         events += [record.event(Action.RELEASED) for record in change.released]
         events += [
-            record.last._replace(identity=row.identity)
+            record.last._replace(identity=row.identity, sketch=sketch_of(row))
             for row, record in plan.known
             if record.last.identity != row.identity
         ]

@@ -82,6 +82,15 @@ def chunks(values: Sequence[T], count: int) -> Iterator[Sequence[T]]:
     return (values[first : first + count] for first in range(0, len(values), count))
 
 
+def _format_event(event: Event) -> str:
+    return " ".join((*event[:5], event.sketch))
+
+
+def _parse_event(line: str) -> Event:
+    action, record, identity, content, erasure_mark, *sketch = line.split(" ", 5)
+    return Event(action, record, identity, content, erasure_mark, sketch="".join(sketch))
+
+
 def is_unknown_operation(error: Exception) -> bool:
     return str(error).startswith("unknown operation")
 
@@ -195,7 +204,7 @@ class History:
             self.checked.add(id)
         elif kind == EVENTS:
             source, _names, lines = values
-            events = [Event(*str(line).split(" ", 4)) for line in lines]
+            events = [_parse_event(str(line)) for line in lines]
             self._batches[source].append(Batch(entry.id, entry.clock, events))
             self._source_of[entry.id] = source
         elif kind == IDS:
@@ -222,7 +231,13 @@ class History:
         """Those that happened, oldest first."""
         if source not in self._events:
             self._events[source] = [
-                Event(event.action, event.record or f"{batch.id}.{number}", *event[2:5], id)
+                Event(
+                    event.action,
+                    event.record or f"{batch.id}.{number}",
+                    *event[2:5],
+                    id,
+                    event.sketch,
+                )
                 for batch in self._batches[source]
                 for number, (event, id) in enumerate(
                     zip(batch.events, self._ids.get(batch.id, ()), strict=False)
@@ -269,9 +284,7 @@ class History:
 
     def begin(self, source: str, name: str, events: Iterable[Event]) -> str:
         """Returns the batch to `finish`. `name` is what `hive forget --source` finds it by."""
-        return self._add(
-            EVENTS, source, hashed_names(name), [" ".join(event[:5]) for event in events]
-        )
+        return self._add(EVENTS, source, hashed_names(name), list(map(_format_event, events)))
 
     def finish(self, batch: str, ids: Sequence[str | None]) -> None:
         self._add(IDS, batch, ids)

@@ -7,20 +7,21 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from itertools import chain, islice
+from itertools import chain, islice, permutations
 from operator import attrgetter
 from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.graph.model import Fact
 from hive.importers.formats.records import field_of
-from hive.importers.model import FIELDS, Document, Item
+from hive.importers.model import FIELDS, Document, Edits, Item
 from hive.importers.passages import canonical
-from hive.importers.rows.planning import Row
+from hive.importers.rows.planning import Record, Row, erased_keys, key_part
 from hive.memory.deltas.metadata import parse_metadata
 
 DEFAULT_KEYS: Final = (["id"], ["key"])
 DUPLICATES_SHOWN: Final = 20
+KEY_GUESS_COUNT_MAX: Final = 256
 _COMPARED: Final = attrgetter(*(name for name in FIELDS if name != "source"))
 
 
@@ -70,7 +71,7 @@ def possible_contents(stored: Item) -> list[str]:
 
 
 def has_columns(document: Document, names: Sequence[str]) -> bool:
-    return set(map(_column_name, names)) <= set(map(_column_name, _columns(document)))
+    return set(map(column_name, names)) <= set(map(column_name, _columns(document)))
 
 
 def require_columns(documents: Sequence[Document], names: Sequence[str]) -> None:
@@ -87,10 +88,10 @@ def require_columns(documents: Sequence[Document], names: Sequence[str]) -> None
 
 def key_columns(document: Document, *preferred: Sequence[str]) -> list[str]:
     """The first of the `preferred` and the default keys that the document has."""
-    if not document.records:
-        return list(map(_column_name, next(filter(None, preferred), ())))
+    if not document.items:
+        return list(map(column_name, next(filter(None, preferred), ())))
     keys = (key for key in (*preferred, *DEFAULT_KEYS) if key and has_columns(document, key))
-    return list(map(_column_name, next(keys, ())))
+    return list(map(column_name, next(keys, ())))
 
 
 def _columns(document: Document) -> dict[str, None]:
@@ -106,8 +107,14 @@ def text_rows(document: Document, key: Sequence[str]) -> tuple[list[Row], str]:
             places[values].append(record.place.rpartition(":")[2])
             for piece, position in enumerate(record.positions):
                 identities[position] = _identity(key, values, piece)
+    cells = {position: record.cells for record in document.records for position in record.positions}
     rows = [
-        text_row(item, document.name, identities.get(position, ""))
+        Row(
+            *text_row(item, document.name, identities.get(position, ""))[:4],
+            cells=cells.get(position),
+            key=key if position in identities else (),
+            passages=document.passages_of(item) if document.edits is Edits.DOCUMENT else (),
+        )
         for position, item in enumerate(document.items)
     ]
     repeated = [
@@ -116,6 +123,27 @@ def text_rows(document: Document, key: Sequence[str]) -> tuple[list[Row], str]:
         if len(lines) > 1
     ]
     return rows, f"{document.path} has duplicate ids: {_listed(repeated, '; ')}" if repeated else ""
+
+
+def with_erased_ids(
+    document: Document, rows: Sequence[Row], records: Sequence[Record], former_key: Sequence[str]
+) -> list[Row]:
+    """The rows that have an erased id in columns that are no longer the key.
+
+    Those are any columns with distinct values, among them at least half of the source's ids.
+    """
+    keyed = [record for record in records if "/" in record.last.identity]
+    if not (erased := erased_keys(keyed)):
+        return []
+    ids = {key_part(record.last.identity) for record in keyed}
+    guesses = permutations(map(column_name, _columns(document)), len(former_key) or 1)
+    found = []
+    for key in chain([tuple(former_key)], islice(guesses, KEY_GUESS_COUNT_MAX)):
+        by_id = {digest_of(_key_values(row.cells, key)): row for row in document.records}
+        is_distinct = len(by_id) == len(document.records)
+        if is_distinct and 2 * len(ids & by_id.keys()) >= min(len(ids), len(by_id)):
+            found += [at for id in erased & by_id.keys() for at in by_id[id].positions]
+    return [rows[position] for position in sorted(found)]
 
 
 def stored_row(item: Item, key: Sequence[str]) -> Row:
@@ -131,12 +159,12 @@ def stored_row(item: Item, key: Sequence[str]) -> Row:
 
 
 def _key_values(cells: Mapping[str, Any], key: Iterable[str]) -> tuple[str, ...]:
-    named = {_column_name(name): value for name, value in cells.items() if value is not None}
+    named = {column_name(name): value for name, value in cells.items() if value is not None}
     return tuple([canonical(str(named.get(name, ""))) for name in key])
 
 
 @lru_cache(maxsize=1_024)
-def _column_name(name: str) -> str:
+def column_name(name: str) -> str:
     return "".join(name.lower().replace("_", " ").replace("-", " ").split())
 
 

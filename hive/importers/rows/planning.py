@@ -36,6 +36,11 @@ class Row(NamedTuple):
     erasure_mark: str
     """Of its text or triple. It recognises an erased row in any source."""
     value: Item | Fact
+    cells: Mapping[str, object] | None = None
+    key: Sequence[str] = ()
+    """The columns that gave it its identity."""
+    passages: Sequence[str] = ()
+    """Set for a paragraph."""
 
 
 class Action(StrEnum):
@@ -62,6 +67,8 @@ class Event(NamedTuple):
     content: str
     erasure_mark: str
     id: str = ""
+    sketch: str = ""
+    """See `sketches`."""
 
 
 class Loss(StrEnum):
@@ -95,11 +102,6 @@ def key_part(identity: str) -> str:
 
 def erased_keys(records: Iterable[Record]) -> set[str]:
     return {key_part(record.last.identity) for record in records if record.state is State.ERASED}
-
-
-def event_for(action: Action, row: Row, record: Record | None = None, id: str = "") -> Event:
-    """Without `record`, the event begins one."""
-    return Event(action, record.last.record if record else "", *row[:3], id)
 
 
 def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Record]:

@@ -20,7 +20,8 @@ from hive.importers.patience import OUTAGE_REASONS
 from hive.importers.rows.adoption import StoredLink
 from hive.importers.rows.changes import Change, Changes
 from hive.importers.rows.history import History, chunks
-from hive.importers.rows.planning import Action, Event, Record, Row, State, event_for
+from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.sketches import event_for
 from hive.memory.deltas.bodies import REMOVED
 
 EDIT_BATCH_COUNT: Final = 256
@@ -128,7 +129,7 @@ class RowWriter:
             with self._batch(change, [record.event(Action.ENDED) for record in records]) as ids:
                 for record in records:
                     ids.append(self._edit("update", record, **removal))
-                    self._report.removed += 1
+                    self._report.removed += bool(ids[-1])
                     self._advance(1)
 
     def _write_links(self, change: Change) -> None:

@@ -1,0 +1,152 @@
+"""Recognises an erased row or paragraph that has no id and has changed. Pure.
+
+The erased text is gone, so the history keeps a *sketch* of each row: a letter, and short digests.
+
+    c   a row without an id: each of its cells. The first cell with a letter is its *main* part
+    p   a paragraph: its passages, which are its main parts, and its nearest heading
+    k   a row with an id: all its other cells together, in case the table loses its ids
+
+A new row is an erased one if they are alike, no other new row is closer to the erased one, and no
+stored row is as close to the new one. This only leaves rows out. It never replaces a record.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Iterable, Iterator, Sequence, Set
+from itertools import chain, islice
+from typing import Final, NamedTuple
+
+from hive.importers.formats.records import field_of
+from hive.importers.model import Item
+from hive.importers.passages import canonical, nearest_heading
+from hive.importers.rows.identities import column_name, digest_of
+from hive.importers.rows.planning import Action, Event, Record, Row, State
+
+CELLS: Final = "c"
+PARAGRAPH: Final = "p"
+KEYED: Final = "k"
+PART_COUNT_MAX: Final = 32
+CANDIDATE_COUNT_MAX: Final = 64
+"""A row is compared with this many records: those that share its rarest parts."""
+_LABELS: Final = ("tags", "kind", "source", "priority", "confidence")
+"""Unrelated texts often agree in these fields."""
+
+
+class Sketch(NamedTuple):
+    kind: str
+    main: frozenset[str]
+    parts: frozenset[str]
+    """Including the main ones."""
+
+    @classmethod
+    def parse(cls, text: str) -> Sketch:
+        first, _, rest = text[1:].partition(";")
+        main = frozenset(first.split(",")) - {""}
+        return cls(text[:1], main, main.union(rest.split(",")) - {""})
+
+    def closeness(self, new: Sketch) -> int:
+        """0 unless they share a passage, most cells, or half of the cells with the main one."""
+        shares_main = not self.main.isdisjoint(new.parts)
+        score = 2 * len(self.parts & new.parts) + shares_main
+        is_alike = score > len(self.parts) if self.kind == CELLS else shares_main
+        return score if is_alike else 0
+
+
+def event_for(action: Action, row: Row, record: Record | None = None, id: str = "") -> Event:
+    """Without `record`, the event begins one."""
+    return Event(action, record.last.record if record else "", *row[:3], id, sketch_of(row))
+
+
+def sketch_of(row: Row) -> str:
+    if row.passages and isinstance(row.value, Item):
+        main = (digest_of(canonical(passage)) for passage in row.passages[:PART_COUNT_MAX])
+        return f"{PARAGRAPH}{','.join(main)};{digest_of(nearest_heading(row.value))[:5]}"
+    return _keyed_sketch(row) if row.key else _cell_sketch(row)
+
+
+def _values(row: Row, without: Sequence[str] = ()) -> list[str]:
+    return [
+        canonical(str(value)).casefold()
+        for name, value in (row.cells or {}).items()
+        if value not in (None, "") and field_of(name) not in _LABELS
+        if column_name(name) not in without
+    ]
+
+
+def _keyed_sketch(row: Row) -> str:
+    return KEYED + digest_of(*sorted(_values(row, without=row.key)))
+
+
+def _cell_sketch(row: Row) -> str:
+    values = sorted(_values(row), key=lambda value: not any(map(str.isalpha, value)))
+    digests = [digest_of(value)[:8] for value in values[:PART_COUNT_MAX]]
+    return f"{CELLS}{digests[0]};{','.join(sorted(digests[1:]))}" if len(digests) > 1 else ""
+
+
+def _queries(row: Row) -> Iterator[Sketch]:
+    """A table may have gained or lost its ids since the erasure."""
+    yield Sketch.parse(sketch_of(row) if row.passages else _cell_sketch(row))
+    if row.cells and not row.key:
+        yield Sketch.parse(_keyed_sketch(row))
+
+
+class _Index:
+    def __init__(self, records: Iterable[Record]) -> None:
+        self.by_part: dict[str, list[tuple[Sketch, Event]]] = defaultdict(list)
+        for record in records:
+            sketch = Sketch.parse(record.last.sketch)
+            for part in sketch.parts:
+                self.by_part[part].append((sketch, record.last))
+
+    def alike(self, new: Sketch) -> dict[Event, int]:
+        """The last events of the records, with their closeness."""
+        holders = sorted((self.by_part.get(part, []) for part in sorted(new.parts)), key=len)
+        candidates = islice(chain.from_iterable(holders), CANDIDATE_COUNT_MAX)
+        return {event: score for old, event in candidates if (score := old.closeness(new))}
+
+
+class ErasedSketches:
+    """Expired records do not count, because the next rows of a log resemble them."""
+
+    def __init__(self, records: Sequence[Record]) -> None:
+        erased = [
+            record
+            for record in records
+            if record.state is State.ERASED
+            if record.erased_marks or record.last.action == Action.LEFT_OUT
+        ]
+        self._erased = _Index(erased)
+        self._records = records
+        self._stored: _Index | None = None
+
+    def find(self, new: Iterable[Row], present: Set[str]) -> list[Row]:
+        """`present` has the file's erasure marks. An erased row with one of them is unchanged."""
+        claims: dict[Event, dict[int, list[Row]]] = defaultdict(lambda: defaultdict(list))
+        for row in new if self._erased.by_part else ():
+            for sketch in _queries(row):
+                alike = self._erased.alike(sketch)
+                rival_score = self._closest_stored(sketch) if alike else 0
+                for event, score in alike.items():
+                    if score > rival_score and event.erasure_mark not in present:
+                        claims[event][score].append(row)
+        return [row for by_score in claims.values() for row in by_score[max(by_score)]]
+
+    def _closest_stored(self, sketch: Sketch) -> int:
+        if self._stored is None:
+            self._stored = _Index(old for old in self._records if old.state is State.CURRENT)
+        return max(self._stored.alike(sketch).values(), default=0)
+
+
+def continued_paragraphs(dropped: Sequence[Record], new: Sequence[Row]) -> list[Record]:
+    """The dropped paragraphs that account for a new one with their passage.
+
+    They keep their nearest heading, or the file has not gained an occurrence of the passage.
+    """
+    sketches = Counter(Sketch.parse(sketch_of(row)) for row in new) if dropped else Counter()
+    old = {record: Sketch.parse(record.last.sketch) for record in dropped}
+    gained = Counter(sketch.main for sketch in sketches.elements())
+    gained -= Counter(sketch.main for sketch in old.values())
+    return [
+        record for record, sketch in old.items() if sketch in sketches or not gained[sketch.main]
+    ]
