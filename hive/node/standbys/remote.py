@@ -15,6 +15,7 @@ import trio
 
 from hive.errors import HiveError, TransportError
 from hive.node.concurrency.waiting import Failures, delays_s
+from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import DEADLINE_S, Channel, Session
 from hive.node.standbys.messages import ITEM_COUNT_MAX, Compare, Outcome
@@ -36,7 +37,7 @@ SETTLE_S: Final = 5
 
 
 class Remote:
-    """Another full standby. `routes` lists the ways to it, the best first."""
+    """Another full standby. `routes` lists the ways to it, the one over a link first."""
 
     def __init__(
         self,
@@ -44,12 +45,14 @@ class Remote:
         channel: Channel,
         replica: Replica,
         routes: Callable[[], Sequence[str]],
+        is_linked: Callable[[], bool],
         log: Log,
     ) -> None:
         self.chain = chain
         self._channel = channel
         self._replica = replica
         self._routes = routes
+        self._is_linked = is_linked
         self._log = log
         self._session: Session | None = None
         self._unsent: dict[str, dict[bytes, None]] = {}
@@ -152,7 +155,12 @@ class Remote:
         self.failure = str(error)
 
     async def _connect(self) -> Session:
-        session = self._session or await connect(self._channel, self._routes(), self._is_peer)
+        session = self._session
+        if session is None:
+            session = await connect(self._channel, self._routes(), self._is_peer)
+        elif Route.parse(session.route).address and self._is_linked():
+            # Dialling won the race, but it costs a TLS handshake for each request.
+            session = session._replace(route=self._routes()[0])
         self._session = session
         return session
 

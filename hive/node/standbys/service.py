@@ -207,7 +207,8 @@ class Standbys:
 
     def _new_remote(self, chain: Chain) -> Remote:
         routes = partial(self.routes_to, _peer_of(chain))
-        return Remote(chain, self.channel, self.replica, routes, self._log)
+        is_linked = partial(self._facades.network.is_connected, _peer_of(chain))
+        return Remote(chain, self.channel, self.replica, routes, is_linked, self._log)
 
     def routes_to(self, peer: PeerId) -> list[str]:
         """Over a link, through a relay, or by dialling, which works before the first handshake."""
