@@ -23,10 +23,11 @@ from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
 from hive.node import clocks
 from hive.node.facades.network import Network
+from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.records import (
     datagram_renewed,
 )
-from hive.node.identity.rotation import Rotating, end_former_generations
+from hive.node.identity.rotation import Rotating, end_former_generations, take_over_rotations
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import FIND_AGENT, RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.node.issuer.own_machines import gains_by_renewal
@@ -111,6 +112,9 @@ class Renewer:
         await node.agents.maintain()
         if is_online or node.identity.issuer_service.is_open:
             await end_former_generations(node)
+
+    async def take_over_rotations(self, directory: AgentDirectory) -> None:
+        await take_over_rotations(self._node, directory)
 
     def _tries_new_key(self) -> bool:
         """Whether to renew early, because no known peer has completed a handshake since the start.

@@ -21,6 +21,7 @@ from hive.node import clocks
 from hive.node.config import NodeConfig
 from hive.node.facades.records import Records
 from hive.node.home import AGENT_PREFIX, NODE
+from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
@@ -157,7 +158,7 @@ def member(node: Rotating, key_name: str) -> Signed[Member] | None:
 def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
     """The write that records a pending task: revoke the previous generation of a rotated key.
 
-    No other node may do it, because its store could lack logs that the seal must list.
+    Only a standby may take it over: another node's store could lack logs that the seal must list.
     """
     return _kept({**_begun(reader), name: generation})
 
@@ -165,6 +166,20 @@ def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
 async def record_begun(node: Rotating, name: str, generation: int) -> None:
     """Commits the write of `begun`."""
     await _update(node, lambda: begun(node.store, name, generation))
+
+
+async def take_over_rotations(node: Rotating, directory: AgentDirectory) -> None:
+    """Continues the agents' unfinished rotations, which a retiring standby may have begun."""
+    await directory.refresh()
+    with_files = node.identity.renewal.agents()
+    names = {signed.record.inception: name for name, signed in with_files.items()}
+    rotated = (entry.inception for entry in directory.entries.values() if entry.generation)
+    for agent in dict.fromkeys(rotated):
+        await trio.lowlevel.checkpoint()
+        name = row.name if (row := node.agents.table.of(agent)) else names.get(agent)
+        signed = node.agents.newest_record(agent)
+        if name and signed and end_of(node.trust, signed.record) is None:
+            await record_begun(node, AGENT_PREFIX + name, signed.record.generation)
 
 
 async def _update(node: Rotating, write: Callable[[], PutMeta]) -> None:

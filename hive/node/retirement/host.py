@@ -19,7 +19,9 @@ if TYPE_CHECKING:
     from hive.node.facades.records import Records
     from hive.node.facades.writes import Writes
     from hive.node.home import Home
+    from hive.node.identity.agent_directory import AgentDirectory
     from hive.node.identity.agents import Agents
+    from hive.node.identity.renewer import Renewer
     from hive.node.identity.services import IdentityServices
     from hive.node.outbox.queue import Outbox
     from hive.node.pool.service import Pool
@@ -31,6 +33,7 @@ if TYPE_CHECKING:
 
 
 class Host(Coordinating, Protocol):
+    agent_directory: AgentDirectory
     agents: Agents
     approvals: Approvals
     facades: Facades
@@ -43,6 +46,7 @@ class Host(Coordinating, Protocol):
     outbox: Outbox
     pool: Pool | None
     records: Records
+    renewer: Renewer
     roster: NodeRoster
     settings: NodeConfig
     signers: Signers

@@ -191,6 +191,8 @@ class RetirementService:
         signed = node.trust.recalled(chain.leaf) if chain and chain.org == node.own.org else None
         if signed is None or not isinstance(signed.record, NodeRecord):
             raise StateError("it does not know the retiring node")
+        if node.standbys.is_member:
+            await node.renewer.take_over_rotations(node.agent_directory)
         watch = node.identity.clone_watch
         async with watch.lock:
             revocation = await watch.revoke_node(signed.record, RETIRED, step.kept)
