@@ -11,11 +11,12 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final
 
 from hive.custody.signer import HeldKey
 from hive.lazy_dataclass import dataclass
-from hive.trust.crypto.keys import Ed25519Key
+from hive.trust.crypto.keys import Ed25519Key, PublicKey
 
 SEEDS: Final = "seeds"
 STANDBY_SEEDS: Final = "standby-seeds-"
@@ -31,21 +32,33 @@ class DerivedKeys:
     seeds: Sequence[bytes]
     custody_class: str
     shared: Sequence[bytes] = ()
+    """The workload seed, and then its successors."""
     of_standbys: Sequence[bytes] = ()
     """These give the keys of existing agents, and never a new one."""
 
     def __bool__(self) -> bool:
         return bool(self.seeds or self.shared or self.of_standbys)
 
+    def with_salts(self, salts: Sequence[bytes]) -> DerivedKeys:
+        """Adds a successor of the workload seed for each secret salt."""
+        if not self.shared:
+            return self
+        first = self.shared[0]
+        later = (hmac.digest(first, b"hive/workload-salt/1\0" + salt, "sha256") for salt in salts)
+        return replace(self, shared=[first, *later])
+
+    def is_shared(self, key: PublicKey, name: str, generation: int) -> bool:
+        return any(derive(seed, name, generation).public == key for seed in self.shared)
+
     def new(self, name: str, generation: int, *, is_shared: bool = False) -> HeldKey:
-        """The key from the newest seed, or from the shared one."""
+        """The key from the newest seed, or from the newest shared one."""
         seed = (self.shared if is_shared else self.seeds)[-1]
         return HeldKey(derive(seed, name, generation), self.custody_class)
 
     def after(self, key: HeldKey, name: str, generation: int) -> HeldKey:
         """The successor of the key of a generation. That of a shared key is shared too."""
-        keys = (derive(seed, name, generation).public for seed in self.shared)
-        return self.new(name, generation + 1, is_shared=key.public in keys)
+        is_shared = self.is_shared(key.public, name, generation)
+        return self.new(name, generation + 1, is_shared=is_shared)
 
     def find(self, name: str, generation: int, key_digest: bytes) -> HeldKey | None:
         """The key with this digest, if any seed gives it."""

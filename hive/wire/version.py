@@ -80,5 +80,8 @@ PACED_LINKS: Final = 12
 POOLS: Final = 13
 """The first version with the frames of pools."""
 
+WORKLOAD_SALTS: Final = 13
+"""The first version whose nodes follow a change of the workload seed."""
+
 OWN: Final = Versions(4, 13)
 """The versions that this code speaks."""

@@ -10,6 +10,7 @@ from hive.api.admin.agents import admit_own
 from hive.api.admin.invites import cancel_exposed_invites
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.standby_delivery import deliver_to_standbys
 from hive.custody import device
 from hive.custody.file import FileKeyring
 from hive.custody.location import is_device, parse
@@ -22,9 +23,11 @@ from hive.node.home import ISSUER, ORG, ROOT
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources.custody import status
 from hive.node.presentation.views import View
+from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.trust import signing
-from hive.trust.identity.standbys import is_issuer_key_stolen
+from hive.trust.identity.standbys import is_issuer_key_stolen, thefts
 from hive.trust.links import keys_of
+from hive.wire.version import WORKLOAD_SALTS
 
 Custody = Annotated[str, "Where to generate keys: `file`, or the URI of a token or of Vault."]
 
@@ -73,7 +76,30 @@ async def keys_reseed(call: Call) -> View:
     """Derive new agent keys from a new seed. Two rotations move an existing agent to it."""
     async with changing_keys(call, ""), call.node.agents.creating:
         await call.node.agents.add_seed()
+    if call.node.workloads.rules.signed and thefts(call.node.trust, call.node.own.org):
+        await _reseed_workloads(call)
     return {"seeds": len(call.node.signers.derived.seeds)}
+
+
+async def _reseed_workloads(call: Call) -> None:
+    """Does nothing while a node has an older release, which could not sign with the new keys."""
+    node = call.node
+    network = node.facades.network
+    older = sorted(
+        contact.chain.name
+        for contact in network.org_contacts()
+        if network.is_older_than(contact.peer, WORKLOAD_SALTS)
+        if not node.trust.is_locally_revoked(contact.chain)
+    )
+    kept = "workloads still use the same seed"
+    if not (node.address and node.standbys.is_member):
+        call.warnings.append(f"{kept}: repeat this command on a running first node or standby")
+    elif older:
+        call.warnings.append(f"{kept}: upgrade {', '.join(older)}, and repeat this command")
+    else:
+        await node.standbys.catch_up()
+        await node.workloads.rules.reseed()
+        await deliver_to_standbys(call, WorkloadRules.name, "new workloads get the old seed there")
 
 
 @operation(destructive=True)

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Container, Iterable, Iterator, Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple, TypeAlias, cast
 
 import trio
@@ -74,8 +75,7 @@ _Parent: TypeAlias = Signed[IssuerRecord] | Signed[NodeRecord]
 
 @dataclass(frozen=True, slots=True)
 class NewAgent:
-    """An agent to create. If `key` is given, the agent signs for itself; otherwise the node derives
-    a key."""
+    """An agent to create. Without a `key`, the node derives one."""
 
     name: str
     capabilities: Sequence[Capability]
@@ -86,6 +86,10 @@ class NewAgent:
     custody_class: str = ""
     is_shared: bool = False
     """True to derive the key from the seed that the organisation's nodes share."""
+
+    @property
+    def custody(self) -> str:
+        return CLIENT if self.key and not self.is_shared else DERIVED
 
 
 class Listed(NamedTuple):
@@ -328,10 +332,15 @@ class Agents:
                     raise StateError(told, hint=error.hint) from None
             return made
 
-    async def issue_again(self, new: NewAgent) -> None:
+    async def issue_again(self, new: NewAgent, agent: Inception) -> None:
         """Signs a new generation-0 record for an existing agent, superseding its current one."""
         async with self.creating:
-            await self._create([new])
+            signed = self.newest_record(agent)
+            assert signed is not None
+            record = signed.record
+            await self._create(
+                [replace(new, key=record.key, next_key_digest=record.next_key_digest)]
+            )
 
     async def ensure_seed(self) -> None:
         """Adds a seed if this node has none, or if a thief of a standby may have it."""
@@ -387,7 +396,7 @@ class Agents:
         with trio.CancelScope(shield=True):  # an admitted record must get its row
             outcomes = await self._admit([signed.to_bytes() for signed in made])
             await self.table.add(
-                (signed.record, CLIENT if each.key else DERIVED, each.origin)
+                (signed.record, each.custody, each.origin)
                 for each, signed, outcome in zip(wanted, made, outcomes, strict=False)
                 if outcome == "admitted"
             )
@@ -622,11 +631,8 @@ class Agents:
         await self.table.set_note(_SCANNED, marker)
 
     def _found_origin(self, record: AgentRecord) -> str:
-        derived = self._signers.derived
-        if not derived.shared:
-            return ""
-        key = derived.new(record.name, record.generation, is_shared=True)
-        return shared_origin(record.name) if key.public == record.key else ""
+        is_shared = self._signers.derived.is_shared(record.key, record.name, record.generation)
+        return shared_origin(record.name) if is_shared else ""
 
     def _authority(self) -> bytes:
         """Identifies the keys of the organisation and issuer that sign this node's agents."""

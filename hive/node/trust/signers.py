@@ -6,6 +6,8 @@ is present only while its agent is active (see `hive.node.identity.agents`).
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from hive.custody.derived import SEEDS, DerivedKeys
 from hive.custody.device import DeviceSigner
 from hive.custody.file import FileKeyring
@@ -42,6 +44,7 @@ class Signers:
         self.in_devices: dict[str, DeviceSigner] = {}
         """The current keys that are in a device, by name."""
         self.derived = DerivedKeys((), keyring.custody_class)
+        self._workload_salts: Sequence[bytes] = ()
         self.refresh()
 
     def refresh(self) -> None:
@@ -62,13 +65,17 @@ class Signers:
             if isinstance(named.signer, DeviceSigner) and named.signer.public == publics[named.name]
         }
         if isinstance(self.keyring, FileKeyring):
-            self.derived = self.keyring.derived()
+            self.derived = self.keyring.derived().with_salts(self._workload_salts)
+
+    def set_workload_salts(self, salts: Sequence[bytes]) -> None:
+        self._workload_salts = salts
+        self.derived = self.derived.with_salts(salts)
 
     def add_seed(self) -> None:
         """Derives new keys from a new seed from now on."""
         assert isinstance(self.keyring, FileKeyring)
         self.keyring.add_seed()
-        self.derived = self.keyring.derived()
+        self.derived = self.keyring.derived().with_salts(self._workload_salts)
 
     def make_room_for_seed(self) -> None:
         assert isinstance(self.keyring, FileKeyring)

@@ -62,9 +62,9 @@ class WorkloadEnrolment:
         rebuilt = shared_origin(rule.agent).partition("*")[0]
         return self._agents.table.count(rule.origin) + self._agents.table.count(rebuilt)
 
-    def require_unrevoked(self, agent: Inception) -> None:
-        """Raises `NotPermitted` if any signer has ever revoked a record of this agent."""
-        if self._issuer.trust.is_ever_revoked(self._issuer.org, agent):
+    def require_unrevoked(self, *agents: Inception) -> None:
+        """Raises `NotPermitted` if any signer has ever revoked a record of these agents."""
+        if any(self._issuer.trust.is_ever_revoked(self._issuer.org, agent) for agent in agents):
             raise NotPermitted(
                 "this workload's agent was revoked",
                 hint="a revoked subject is never accepted again: give the workload a new subject",
@@ -79,15 +79,30 @@ class WorkloadEnrolment:
         assert name is not None
         for each in self._rules.all:  # under another rule, the subject had another name
             if each.issuer == rule.issuer and (other := each.agent_name(subject)):
-                self.require_unrevoked(self._rules.inception_of(other))
+                self.require_unrevoked(*self._rules.inceptions_of(other))
                 self.require_unrevoked(moved_workload(other))
-        agent = self._rules.inception_of(name)
+        agent = self._identity_of(name)
         if self._agents.record_of(agent) is None:
-            await self._create_once(rule, subject, name, agent)
+            await self._create_once(rule, subject, name)
+            agent = self._identity_of(name)  # the issuer may know it under another seed
         elif self._needs_issuer_record(agent):
             await self._move_to_issuer(rule, subject, name, agent)
         await self._add_row(agent, name, rule.origin + subject)
         return agent
+
+    def _identity_of(self, name: str) -> Inception:
+        """An agent keeps the identity from the seed that it was created with."""
+        *earlier, newest = self._rules.inceptions_of(name)
+        if (row := self._agents.table.get(name)) and row.inception in (*earlier, newest):
+            return row.inception
+        return next(filter(self._agents.record_of, earlier), newest)
+
+    def is_outdated(self, agent: Inception) -> bool:
+        """True if the agent's record here is revoked, as after a rotation on another node."""
+        trust = self._issuer.trust
+        record = self._agents.record_of(agent)
+        chain = trust.chain_of(record) if record else None
+        return chain is not None and trust.is_locally_revoked(chain)
 
     async def record_of(self, rule: Rule, subject: str) -> RecordId:
         """The record of the subject's agent, for another node of the organisation that asks."""
@@ -98,35 +113,36 @@ class WorkloadEnrolment:
         return record
 
     def _needs_issuer_record(self, agent: Inception) -> bool:
-        """True if a node signed the agent's record, and the issuer should now replace it.
+        """True if the agent's record should be replaced with one from the issuer.
 
-        That is so if this node has the issuer key, if the record is revoked, or if it is about to
-        expire and this node cannot renew it.
+        That is so if it is outdated. One that a node signed is also replaced if this node has the
+        issuer key, or if it is about to expire and this node cannot renew it.
         """
+        if not self._issuer.is_open and self.is_outdated(agent):
+            return True
         trust, record = self._issuer.trust, self._agents.record_of(agent)
         chain = trust.chain_of(record) if record else None
         if chain is None or chain.subjects[-1].generation:  # only a first record can be replaced
             return False
         if (signer := chain.subjects[-2]).kind != NodeRecord.LABEL:
             return False
-        if self._issuer.is_open or trust.is_locally_revoked(chain):
+        if self._issuer.is_open:
             return True
         own = self._issuer.node_as_issuer()
         can_renew = own is not None and own[0].record.inception == signer.inception
         return not (can_renew or chain.is_valid_within_org_at(signing.now_ms() + URGENT_MS))
 
     async def _move_to_issuer(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
-        """Replaces a record that a node signed with one from the issuer. A failure is only
-        logged."""
+        """Replaces the agent's record with one from the issuer. A failure is only logged."""
         try:
             async with self._creating:
                 self._agents.follow_rotation(agent)  # a newer record may be stored
                 if not self._needs_issuer_record(agent):
                     return
                 if self._issuer.is_open:
-                    await self._agents.issue_again(_new_agent(rule, subject, name))
+                    await self._agents.issue_again(_new_agent(rule, subject, name), agent)
                 else:
-                    await self._fetch(rule, subject, agent)
+                    await self._fetch(rule, subject, name)
                 self._agents.follow_rotation(agent)
         except HiveError as error:
             self._log.write("warning", "workload_not_renewed", agent=name, reason=str(error))
@@ -138,18 +154,18 @@ class WorkloadEnrolment:
         if signed and isinstance(signed.record, AgentRecord) and row is None:
             await self._agents.table.add([(signed.record, DERIVED, origin)])
 
-    async def _create_once(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
+    async def _create_once(self, rule: Rule, subject: str, name: str) -> None:
         is_crowded = self._creating.statistics().tasks_waiting >= WAITING_COUNT_MAX
         if is_crowded or not self._rates.take(rule.name, clocks.read().monotonic_us):
             message = f"too many new subjects at once under rule {rule.name}"
             raise ResourceError(message, hint="retry in a few seconds")
         async with self._creating:
-            if self._agents.record_of(agent) is not None:
+            if self._agents.record_of(self._identity_of(name)) is not None:
                 return
             if self._agents.find(name):
                 hint = "the operator can give the rule other agent names"
                 raise NotPermitted(f"another agent is already named {name}", hint=hint)
-            if self._issuer.is_open or not await self._fetch(rule, subject, agent):
+            if self._issuer.is_open or not await self._fetch(rule, subject, name):
                 await self._create(rule, subject, name)
 
     async def _create(self, rule: Rule, subject: str, name: str) -> None:
@@ -163,11 +179,11 @@ class WorkloadEnrolment:
         await self._agents.create([_new_agent(rule, subject, name)])
         self._log.write("info", "workload_enrolled", rule=rule.name, agent=name)
 
-    async def _fetch(self, rule: Rule, subject: str, agent: Inception) -> bool:
+    async def _fetch(self, rule: Rule, subject: str, name: str) -> bool:
         """Gets the agent from the issuer. False if this node must create it instead."""
         until_us, error = self._last_failures.get(rule.name, (0, None))
         if error is None or until_us < clocks.read().monotonic_us:
-            error = await self._ask(rule, subject, agent)
+            error = await self._ask(rule, subject, name)
             if isinstance(error, ResourceError | AgentCapReached):
                 self._last_failures[rule.name] = clocks.read().monotonic_us + PAUSE_US, error
         if isinstance(error, _IssuerUnreachable) and self._issuer.node_as_issuer():
@@ -176,7 +192,7 @@ class WorkloadEnrolment:
             raise type(error)(str(error), hint=error.hint)
         return True
 
-    async def _ask(self, rule: Rule, subject: str, agent: Inception) -> HiveError | None:
+    async def _ask(self, rule: Rule, subject: str, name: str) -> HiveError | None:
         try:
             with trio.fail_after(ASK_S):
                 reply = await self._ask_issuer(rule, subject)
@@ -189,7 +205,7 @@ class WorkloadEnrolment:
                 hint="retry, or use a node that was invited with `hive invite NODE --writer`",
             )
         await self._admit(reply.records)
-        if self._agents.record_of(agent) is not None:
+        if self._agents.record_of(self._identity_of(name)) is not None:
             return None
         return reply.error()
 

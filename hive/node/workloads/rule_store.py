@@ -2,26 +2,31 @@
 
 Every node derives the same key for the same agent name. A workload is therefore one identity on all
 of them: it can forget on one node what it wrote on another, and one revocation ends it everywhere.
+
+The seed in the keyring never changes, because a node refuses rules with another one. After a theft,
+the rules gain a secret salt, and new keys come from the seed and that salt. The thief lacks the
+salt, and a data backup lacks the seed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
 from typing import Final, Protocol
 
 import trio
 
-from hive.custody.derived import SHARED_SEED
+from hive.custody.derived import SHARED_SEED, derive
 from hive.custody.file import FileKeyring, StoredKey
-from hive.errors import ConfigError, MalformedFrame, NotPermitted, StateError
+from hive.errors import ConfigError, DamagedMetadata, MalformedFrame, NotPermitted, StateError
 from hive.node import clocks
 from hive.node.issuer.service import IssuerService
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
-from hive.node.workloads.rules import Rule, merged_rules
+from hive.node.workloads.rules import Rule, merged_rules, salts_of, with_salt
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
@@ -53,6 +58,8 @@ class RuleStore:
         self._changing = trio.Lock()
         self.on_change: Callable[[], None] = lambda: None
         self.standbys: _Standbys | None = None
+        with suppress(DamagedMetadata):  # the node must start; each use of the rules reports it
+            signers.set_workload_salts(salts_of(self.all))
 
     def has_standbys(self) -> bool:
         return self.standbys is not None and self.standbys.is_member
@@ -94,11 +101,17 @@ class RuleStore:
             self.signed.version if self.signed and self.seed and not self._ended(self.signed) else 0
         )
 
+    def inceptions_of(self, agent_name: str) -> list[Inception]:
+        """The identity that each seed gives a workload's agent, oldest seed first."""
+        found = []
+        for seed in self._signers.derived.shared:
+            key, following = (derive(seed, agent_name, at).public for at in (0, 1))
+            found.append(identity_of(AgentRecord, self._issuer.org, key, following.digest))
+        return found
+
     def inception_of(self, agent_name: str) -> Inception:
-        """The identity that a workload's agent has, or will have, on every node."""
-        derived = self._signers.derived
-        key, following = (derived.new(agent_name, at, is_shared=True).public for at in (0, 1))
-        return identity_of(AgentRecord, self._issuer.org, key, following.digest)
+        """The identity that a new workload's agent gets on every node."""
+        return self.inceptions_of(agent_name)[-1]
 
     def require_issuer(self) -> tuple[Signed[IssuerRecord], StoredKey]:
         if (found := self._issuer.issuer()) is None:
@@ -118,6 +131,10 @@ class RuleStore:
                 hint = "recover it from a key backup, or start another node that has it"
                 raise StateError(f"the key {SHARED_SEED} is missing on this node", hint=hint)
             await self._sign(rules, seed, self.signed.version if self.signed else 0)
+
+    async def reseed(self) -> None:
+        """Derives the keys of new agents, and of further rotations, from a new seed."""
+        await self.change(lambda rules: with_salt(rules, clocks.entropy(SEED_BYTES)))
 
     async def _new_seed(self, key: StoredKey) -> bytes:
         """Standbys that each add a first rule during a partition must choose the same seed.
@@ -191,6 +208,7 @@ class RuleStore:
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(RULES_META, rules.to_body())])
         self.signed = rules
+        self._signers.set_workload_salts(salts_of(rules.rules))
         vars(self).pop("_by_id", None)
         self.on_change()
 

@@ -47,6 +47,7 @@ _TRUST_DOMAIN: Final = re.compile(SPIFFE + r"[a-z0-9._-]+")
 _HASH_LENGTH: Final = 20
 _OPTION: Final = "\0"
 """Starts an option. A real audience is printable."""
+_SALT: Final = "\0salt"
 _CONDITIONAL: Final = "claims:"
 _CLAIM: Final = re.compile(r"[^=\s]+=(?=.)[^*]*\*?[^*]*")
 _SCOPE: Final = re.compile(r"[!#-\[\]-~]+")
@@ -283,6 +284,29 @@ def succeeding(rules: Sequence[Rule], new: Rule, *, is_shared: bool) -> Rule:
             hint="leave one out, or choose other agent names",
         )
     return new
+
+
+def with_salt(rules: tuple[Rule, ...], salt: bytes) -> tuple[Rule, ...]:
+    """Adds the salt of a new workload seed, as a removed rule that older nodes keep and ignore."""
+    carrier = Rule(
+        name="",
+        issuer=_SALT,
+        audiences=(),
+        subject=salt.hex(),
+        agent=_SALT + salt.hex(),
+        capabilities=(),
+        agent_count_max=1,
+        keys="",
+        ca_file="",
+        algorithms=(),
+        is_removed=True,
+    )
+    return with_rule(rules, carrier)
+
+
+def salts_of(rules: Sequence[Rule]) -> list[bytes]:
+    """Oldest first."""
+    return [rule.subject.encode() for rule in rules if rule.issuer == _SALT]
 
 
 def merged_rules(*lists: Sequence[Rule]) -> tuple[Rule, ...]:

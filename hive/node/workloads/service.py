@@ -98,9 +98,8 @@ class Workloads:
         key, now_ms = hashlib.sha256(untrusted.encode(errors="replace")).digest(), signing.now_ms()
         at_ms, found = self._verified.get(key) or (0, None)
         is_recent = 0 <= now_ms - at_ms < CACHED_MS_MAX
-        if not (
-            found and is_recent and now_ms < found.expires_at_ms and found.rule in self.rules.active
-        ):
+        is_current = found and now_ms < found.expires_at_ms and found.rule in self.rules.active
+        if not (found and is_recent and is_current) or self.enrolment.is_outdated(found.agent):
             found = await self._verify(untrusted)
             self._verified.put(key, (now_ms, found))
         self.enrolment.require_unrevoked(found.agent)
@@ -121,7 +120,7 @@ class Workloads:
         for each in self.rules.all:  # another rule may know this account by another claim
             name = each.agent_name(subject_of(each, claims))
             if name and each.trusts(claims.get("iss"), claims["sub"]):
-                self.enrolment.require_unrevoked(self.rules.inception_of(name))
+                self.enrolment.require_unrevoked(*self.rules.inceptions_of(name))
         return Workload(await self.enrolment.agent_of(rule, subject), rule.id, expires_at_ms)
 
     def key_set(self, rule: Rule) -> KeySet:
