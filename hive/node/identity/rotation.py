@@ -40,14 +40,15 @@ from hive.protocol.seals.head_collection import CollectedHeads
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import Signed, page_envelopes, sign_record
 from hive.trust.identity.rotation import end_of_former
-from hive.trust.identity.standbys import marked_nodes
+from hive.trust.identity.standbys import has_standby_mark, marked_nodes
 from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
-from hive.trust.revocation import ROTATED
+from hive.trust.revocation import COMPROMISED, ROTATED
 from hive.trust.seals.head_tree import HeadPage
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
 ROTATED_META: Final = "rotated"
+_ORIGIN_NOTE: Final = "rotated-from/"
 _UPDATING: Final = threading.Lock()
 NOTHING_BEGUN: Final = PutMeta(ROTATED_META, b"")
 """Clears the pending rotations of a cloned store. The clone must not finish them, because its seal
@@ -165,7 +166,42 @@ def begun(reader: StoreReader, name: str, generation: int) -> PutMeta:
 
 async def record_begun(node: Rotating, name: str, generation: int) -> None:
     """Commits the write of `begun`."""
+    await _note_origin(node, name, generation)
     await _update(node, lambda: begun(node.store, name, generation))
+
+
+async def _note_origin(node: Rotating, name: str, generation: int) -> None:
+    """On a standby, saves the unrevoked record from which an agent's pending rotations began."""
+    own = node.trust.chain_of(node.own.record)
+    if name == NODE or not (own and has_standby_mark(own.capabilities)):
+        return
+    if (old := member(node, name)) is None or old.record.generation >= generation:
+        return
+    table = node.agents.table
+    origin = table.note(_ORIGIN_NOTE + name) or old.id
+    is_recovery = _is_compromised(node, old.id)
+    await table.set_note(_ORIGIN_NOTE + name, b"" if is_recovery else origin)
+
+
+async def _extend_missed_revocation(node: Rotating, name: str) -> None:
+    """Revokes the new key too, if another standby has revoked the agent without knowing it."""
+    if name == NODE or not (origin := node.agents.table.note(_ORIGIN_NOTE + name)):
+        return
+    watch = node.identity.clone_watch
+    new = member(node, name)
+    if new and _is_compromised(node, RecordId(origin)) and not _is_compromised(node, new.id):
+        async with watch.lock:
+            await watch.revoke_member(new.record, COMPROMISED, ())
+    await node.agents.table.set_note(_ORIGIN_NOTE + name, b"")
+
+
+def _is_compromised(node: Rotating, record: RecordId) -> bool:
+    """Whether the member itself is revoked as compromised, and not only its issuer."""
+    chain = node.trust.chain_of(record) if node.trust.recalled(record) else None
+    if chain is None or not node.trust.is_ever_revoked(chain.org, chain.identity):
+        return False
+    ended = node.trust.locally_ended_by(chain)
+    return ended is not None and ended.reason == COMPROMISED
 
 
 async def take_over_rotations(node: Rotating, directory: AgentDirectory) -> None:
@@ -230,12 +266,13 @@ async def _is_ended(
     new, trust = member(node, name), node.trust
     if new is None or new.record.generation < generation:
         return False  # the rotation is in progress or was refused
-    if end_of(trust, new.record) is not None:
-        return True
     try:
-        collected[name] = await _end_former(node, name, new)
+        if end_of(trust, new.record) is None:
+            collected[name] = await _end_former(node, name, new)
+        await _extend_missed_revocation(node, name)
     except (StateError, NotPermitted, TransportError, CustodyUnavailable) as error:
         node.log.write("warning", "former_key_stands", key=name, reason=str(error))
+        return False
     return end_of(trust, new.record) is not None
 
 

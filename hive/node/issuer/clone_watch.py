@@ -24,7 +24,7 @@ from hive.node.trust import signing
 from hive.node.trust.seals import sized
 from hive.trust.envelope import page_envelopes, sign_record
 from hive.trust.identity.clones import clones_in, keeping, kept_by, sources_of
-from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.records import AgentRecord, NodeRecord, RevocationRecord
 from hive.trust.revocation import make_revocation
 from hive.wire.ids import Inception, RecordId
 
@@ -91,24 +91,26 @@ class CloneWatch:
         self.log_new()
         for clone, cause in self._facades.records.clones_to_revoke():
             if self._issuer_service.is_open:
-                await self.revoke_node(clone, cause.reason, kept_by(cause))
+                await self.revoke_member(clone, cause.reason, kept_by(cause))
                 label = full_label(clone.name, clone.inception)
                 self._log.write("warning", "copy_revoked", identity=label)
         await self._adopt_agents()
 
-    async def revoke_node(self, node: NodeRecord, reason: str, kept: Sequence[bytes]) -> RecordId:
-        """Revokes a node without an operator here. The caller holds `lock`."""
+    async def revoke_member(
+        self, member: NodeRecord | AgentRecord, reason: str, kept: Sequence[bytes]
+    ) -> RecordId:
+        """Revokes a node or an agent without an operator here. The caller holds `lock`."""
         facades = self._facades
         signer, key = self._issuer_service.require_issuer()
-        collected = await self._heads.collect(node, reason, kept=kept)
-        seal = await facades.seals.make(node, collected)
+        collected = await self._heads.collect(member, reason, kept=kept)
+        seal = await facades.seals.make(member, collected)
         draft = partial(
             make_revocation,
             federation=facades.federation,
             org=facades.own.org,
             signer_record=signer.id,
-            subject=Inception(node.inception),
-            generation=node.generation,
+            subject=Inception(member.inception),
+            generation=member.generation,
             reason=reason,
             at_ms=signing.now_ms(),
             seal=[*seal, *keeping(kept)],

@@ -195,7 +195,7 @@ class RetirementService:
             await node.renewer.take_over_rotations(node.agent_directory)
         watch = node.identity.clone_watch
         async with watch.lock:
-            revocation = await watch.revoke_node(signed.record, RETIRED, step.kept)
+            revocation = await watch.revoke_member(signed.record, RETIRED, step.kept)
         for warning in await node.secure_seal(revocation):
             node.log.write("warning", "seal_not_copied", reason=warning)
 
