@@ -1,13 +1,16 @@
 """What backups lack, and what a restored node reports."""
 
 import shutil
+from copy import copy
 
 import pytest
 import trio
 
 from hive.custody.backup_record import record_backup
+from hive.node import clocks
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.monitoring.health import is_ready_for_reads
+from hive.protocol.erasure.receipts import ErasureQuery, Progress
 from simulations.nodes import homes, operators
 
 pytestmark = pytest.mark.integration
@@ -235,5 +238,62 @@ def test_the_remedy_for_a_started_trial_removes_only_the_copy(in_world):
         await world.advance(30)
         assert world.node("acme-2").store.has(bytes.fromhex(await write(world, "acme-1")))
         assert "enrolled_from_copy" not in await findings(world, "acme-1")
+
+    in_world(scenario, names=("acme-1", "acme-2", "bell-1"))
+
+
+def test_two_restored_nodes_wait_for_the_third_until_it_is_retired(in_world):
+    async def scenario(world):
+        restored = ("acme-1", "acme-2")
+        await world.stop("acme-3")
+        for name in restored:
+            await homes.back_up(world.machines[name])
+        for name in restored:
+            await homes.restore_original(world.machines[name])
+        for name in restored:
+            await world.restart(name)
+        await world.advance(40)
+        for name in restored:
+            assert (await findings(world, name))["first_catch_up"]["detail"] == "waits for: acme-3"
+        await world.call("acme-1", "retire", name="acme-3", accept_losses=True)
+        for name in restored:
+            await await_readiness(world, name)
+
+    in_world(scenario, names=("acme-1", "acme-2", "acme-3"))
+
+
+def test_a_node_restored_with_an_old_organisation_key_says_so(in_world):
+    async def scenario(world):
+        await homes.back_up(world.machines["acme-1"])
+        await world.call("acme-1", "org_rotate", key="org")
+        await world.advance(10)
+        await homes.lose_disk(world.machines["acme-1"])
+        await world.restart("acme-1")
+        await world.advance(30)
+        assert "--only org" in (await findings(world, "acme-1"))["org_key_outdated"]["remedy"]
+
+    in_world(scenario, names=PARTNERS)
+
+
+def test_a_former_holder_answers_only_holders_and_signs_for_nothing_that_it_stores(in_world):
+    async def scenario(world):
+        await add_eu_node(world, "acme-4")
+        handed_over = await write(world, "acme-4")
+        stored = (await world.call("acme-1", "remember", text="Not regional"))["id"]
+        await set_policy(world)
+        await world.call("acme-1", "compact")
+
+        def answer(asker, id):
+            receipts = copy(world.node("acme-1").peer.erasure)
+            receipts._report = lambda sender, target, progress, now: [progress]
+            query = ErasureQuery("acme/eu/customers", bytes.fromhex(id))
+            return receipts._answer(query, world.node(asker).own.peer, clocks.read())
+
+        assert answer("acme-4", handed_over) == [Progress.ERASED]
+        assert answer("acme-4", stored) == [Progress.PENDING]
+        assert answer("acme-2", handed_over) == []
+        await operators.enrol_node(world.machines["bell-1"], world.add("bell-2"), region="eu-west")
+        await world.settle()
+        assert answer("bell-2", handed_over) == []
 
     in_world(scenario, names=("acme-1", "acme-2", "bell-1"))

@@ -4,8 +4,8 @@ restored node those that were written after its backup.
 The state is stored, because a node that restarts halfway has data but is not complete. Later
 catch-ups are not tracked: a node with data keeps serving, as in any partition.
 
-A restored node does not tell its peers that it is catching up. If a whole organisation is restored,
-its nodes would otherwise wait for each other.
+A peer that is itself catching up is no source. But a restored node stops waiting once it has
+fetched from every possible source, so that the nodes of a restored organisation all become ready.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
-from hive.protocol.connections.new_peers import DONE, FIRST_CATCH_UP_META, PENDING
+from hive.protocol.connections.new_peers import AFTER_RESTORE, DONE, FIRST_CATCH_UP_META, PENDING
 from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import PutMeta
 from hive.store.backups.backup import RESTORED
@@ -30,8 +30,6 @@ from hive.wire.ids import PeerId, peer_id
 POLL_S: Final = 0.2
 STALLED_US: Final = 30 * SECOND_US
 """Once one source has nothing more, peers that deliver nothing for this long are not awaited."""
-AFTER_RESTORE: Final = b"restored"
-"""The stored state of a restored node. Release 0.8 takes it for `DONE`."""
 NOTICE: Final = "This node has not finished its first catch-up, so this answer may be incomplete."
 
 
@@ -60,6 +58,8 @@ class FirstCatchUp:
         self._fetched_from: list[PeerId] = []
         """The linked peers that have had nothing more to give at some moment. Under steady writes,
         that may never be true of all at once."""
+        self._fetched_from_pending: list[PeerId] = []
+        """The same for the peers that are catching up too. Used only after a restore."""
         self._progress: tuple[int, bool] = (0, False)
         self._progressed_us = 0
 
@@ -93,23 +93,30 @@ class FirstCatchUp:
             if self._fetched_from or facades.trust.own_exits():
                 return []
             unknown = facades.governance.orgs_without(facades.roster.local_members())
-            return [member.name for member in members] + unknown
+            return self._not_fetched(members) + unknown
         groups = [own] + [
             [member for member in own if access.may_be_in((member.region,), prefix)]
             for prefix in access.rules.region_prefixes()
             if access.may_hold(facades.own.peer, prefix)
         ]
         return [
-            member.name
+            name
             for group in groups
             if not any(self._has_supplied(member) for member in group)
-            for member in group
+            for name in self._not_fetched(group)
+        ]
+
+    def _not_fetched(self, members: list[Member]) -> list[str]:
+        return [
+            member.name
+            for member in members
+            if peer_id(member.node, member.org) not in self._fetched_from_pending
         ]
 
     def stop_awaiting_partners(self) -> None:
         """For a restored node that is its organisation's only one, and reaches no partner."""
         facades = self._facades
-        if self.is_after_restore and not (self._is_done or facades.network.connected_count):
+        if self.is_after_restore and not (self._is_done or facades.network.caught_up_peers()):
             orgs = [member.org for member in self._other_members()]
             if facades.own.org not in orgs:
                 self._finish()
@@ -151,6 +158,12 @@ class FirstCatchUp:
         if self.is_after_restore:  # nothing is compared with a peer that may have been revoked
             is_withheld = self._facades.access.is_withheld_from
             linked = [peer for peer in network.caught_up_peers() if not is_withheld(peer)]
+            self._fetched_from_pending = [
+                peer
+                for peer in network.linked_peers()
+                if peer not in linked and not is_withheld(peer)
+                if peer in self._fetched_from_pending or network.has_fetched_from(peer)
+            ]
         self._fetched_from = [
             peer for peer in linked if peer in self._fetched_from or network.has_fetched_from(peer)
         ]

@@ -1,8 +1,8 @@
 """Tells neighbours that this node has not finished its first catch-up.
 
 Two new nodes have equal, empty replicas. Without this notice, each would conclude from the other
-that it has nothing to fetch. A node that never sends it, as in releases up to 0.5, counts as
-complete.
+that it has nothing to fetch, and so would two restored nodes. A node that never sends it, as in
+releases up to 0.5, counts as complete.
 """
 
 from __future__ import annotations
@@ -23,6 +23,8 @@ from hive.wire.version import CATCH_UP_NOTICES
 FIRST_CATCH_UP_META: Final = "first-catch-up"
 PENDING: Final = b"pending"
 DONE: Final = b"done"
+AFTER_RESTORE: Final = b"restored"
+"""The pending state of a restored node. Release 0.8 takes it for `DONE`."""
 
 
 @record("catch-up-notice", 1, bytes_max=64)
@@ -46,7 +48,7 @@ class NewPeers(Component):
         self._notified: dict[PeerId, None] = {}
 
     def _is_pending(self) -> bool:
-        return self.core.reader.meta(FIRST_CATCH_UP_META) == PENDING
+        return self.core.reader.meta(FIRST_CATCH_UP_META) in (PENDING, AFTER_RESTORE)
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
         if not self._is_pending():
