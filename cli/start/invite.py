@@ -225,12 +225,15 @@ def invite(
     if made.get("is_name_in_use") and standby:
         session.say(
             f"Note: {name} has already joined, and keeps its data if it passes this invite. If a "
-            f"new node replaces it, run `hive revoke {name}` before joining."
+            f"new node replaces it, run `hive retire {name}` after joining."
         )
     elif made.get("is_name_in_use"):
+        removal = f"`hive revoke {name}` before joining"
+        if kind == "node":
+            removal = f"`hive retire {name}` after joining"
         session.say(
             f"Note: your organisation already has a node or agent named {name}. Choose another "
-            f"name or, if this replaces it, run `hive revoke {name}` before joining."
+            f"name or, if this replaces it, run {removal}."
         )
     if made.get("addresses") and all(map(is_loopback, made["addresses"])):
         session.say(

@@ -102,9 +102,11 @@ def test_the_lost_disk_recipe_while_the_partner_is_off_loses_nothing(machines, p
     machines.ask("a", "up", "--detach")
     found = machines.findings("a")["enrolled_from_copy"]
     assert (found["severity"], found["detail"][-6:]) == ("warning", "bell-1")
-    follow(machines, "enrolled_from_copy", "revoke")  # wrongly takes bell to be gone for good
+    retire = *re.search("`hive (retire [^`]*)`", found["remedy"])[1].split(), "--yes"
+    assert "`hive governance reset`" in machines.run("a", *retire).stderr
     assert "`hive governance reset`" in machines.run("a", "remember", "hello").stderr
     machines.ask("a", "governance", "reset", "--yes")
+    machines.ask("a", *retire)  # wrongly takes bell to be gone for good
     machines.until("a", "remember", "hello")
     machines.ask("b", "up", "--detach")
     eventually(lambda: texts(machines, "a") == set())

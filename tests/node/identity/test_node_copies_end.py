@@ -92,10 +92,9 @@ def test_a_copy_listed_in_keep_stays_valid_and_a_copy_found_later_is_revoked(
                 for each in (await a.call("doctor"))["findings"]
                 if each["code"] == "enrolled_from_copy"
             ]
-            hint = re.search(
-                r"`hive revoke (\S+) --reason retired --keep (\S+)`", finding["remedy"]
-            )
-            done = await a.call("revoke", name=hint[1], reason="retired", keep=[hint[2]])
+            old = re.search(r"`hive retire (\S+)`", finding["remedy"])[1]
+            new = finding["detail"].split()[0]
+            done = await a.call("revoke", name=old, reason="retired", keep=[new])
             assert (done["copies"], done["sealed_chains"]) == ([], 0)
 
             async with a.node.identity.clone_watch.lock:

@@ -135,12 +135,8 @@ def test_the_founder_recovers_from_a_lost_disk(
     start(laptop)
     eventually(lambda: shows(laptop, late, "after the backup"), "the founder catches up")
     assert ask(laptop, "show", secret)["state"] == "forgotten"
-    follow(
-        laptop,
-        findings(laptop)["enrolled_from_copy"]["remedy"],
-        r"revoke \S+ --reason retired",
-        retired="retired --yes",
-    )
+    remedy = findings(laptop)["enrolled_from_copy"]["remedy"]
+    follow(laptop, remedy, "retire", retire="retire --yes")
     require_working(laptop)
     assert shows(b, late, "after the backup")
     assert shows(laptop, remember(b, "b still writes", "--durability", "quorum:2"), "b still")

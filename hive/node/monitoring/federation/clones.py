@@ -32,8 +32,7 @@ def findings(node: Node) -> list[View]:
         is_own = copy.inception == node.own.inception
         is_original_up = _is_up(node, node.own.org, inception)
         if is_own and not is_original_up and (absent := absent_holders(node)):
-            keep = "" if node.identity.issuer_service.is_open else f" --keep {new}"
-            found.append(_incomplete(old, keep, absent))
+            found.append(_incomplete(old, absent))
             continue
         found.append(
             {
@@ -50,10 +49,11 @@ def findings(node: Node) -> list[View]:
 
 
 def _remedy(old: str, new: str, *, is_original_up: bool) -> str:
-    """A running original was probably not replaced, so removing only the copy comes first."""
-    replaced = (
-        f"If it replaces the original, run `hive revoke {old} --reason retired --keep {new}`."
-    )
+    """A running original was probably not replaced, so removing only the copy comes first.
+
+    A copy that tested a backup has no roles to hand over, so a revocation is enough.
+    """
+    replaced = f"If it replaces the original, run `hive retire {old}`."
     tried = (
         f"If it only tested a backup, run `hive revoke {new} --reason retired` and delete its home."
     )
@@ -82,7 +82,7 @@ def absent_holders(node: Node) -> list[str]:
     return absent + node.governance.orgs_without(known)
 
 
-def _incomplete(old: str, keep: str, absent: list[str]) -> View:
+def _incomplete(old: str, absent: list[str]) -> View:
     return {
         "code": "enrolled_from_copy",
         "step": 9,
@@ -90,8 +90,7 @@ def _incomplete(old: str, keep: str, absent: list[str]) -> View:
         "cause": "This home was restored or copied, and some holders are out of contact. It may "
         "lack later writes, and show text that was forgotten since.",
         "remedy": "Start those nodes and this one (`hive up`), then run `hive doctor` again. If "
-        "they are gone for good, "
-        f"run `hive revoke {old} --reason retired{keep}` on the issuer's node. If you only "
+        f"they are gone for good, run `hive retire {old}` on the issuer's node. If you only "
         "tested a backup, stop this node and delete its home instead.",
         "detail": f"this node enrolled from a copy of {old}; absent: {listed_names(absent)}",
     }

@@ -186,9 +186,7 @@ def _voter_findings(node: Node) -> list[View]:
         return []
     configuration = node.governance.status().configuration
     left = [peer for peer in configuration.electorate if peer not in lost]
-    replacement = (
-        "name all the voters again without it: `hive governance voters --voter ORG/NODE …`"
-    )
+    replacement = "its organisation runs `hive retire NAME --to NODE`"
     if not configuration.is_quorum(left):
         effect = "Those that are left are no quorum, so writes under a policy stop."
         replacement = "the root holders must run `hive governance reset`"
