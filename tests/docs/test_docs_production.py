@@ -59,7 +59,6 @@ def shell(tmp_path, request):
 
 
 def test_the_guide_builds_a_federation_that_survives_any_loss(shell, tmp_path):
-
     assert "hipaa" in shell.run("hive remember Flu -n acme/healthcare --home acme-4").stderr
     assert "eu-" in shell.run("hive remember Bruno -n acme/eu --home acme-3").stderr
     trades = shell.output("hive list -n acme/finance --json --home acme-4")

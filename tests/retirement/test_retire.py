@@ -324,3 +324,94 @@ def test_a_drained_node_serves_no_read_that_it_would_have_to_log(in_acme):
         assert not drained.notes
         with pytest.raises(HiveError):
             await texts(world, WRITER, "acme/hr")
+
+
+def test_a_node_that_misses_one_handshake_counts_as_running(in_acme):
+    @in_acme
+    async def scenario(world):
+        channel = world.node(WRITER).standbys.channel
+        accept = channel._accept
+        busy_until_s = trio.current_time() + 6
+
+        async def accept_late(request):
+            await trio.sleep_until(busy_until_s)
+            return await accept(request)
+
+        channel._accept = accept_late
+        assert (await world.call(FIRST, "retire", name=WRITER, plan_only=True))["is_running"]
+
+
+def test_a_writer_without_tokens_hands_over_its_subject_cases(in_acme):
+    @in_acme
+    async def scenario(world):
+        await world.call(WRITER, "remember", text="Olaf Nyberg has gout")
+        erased = await world.call(WRITER, "subject_erase", term="Olaf Nyberg", allow_broad=True)
+        await world.call(FIRST, "retire", name=WRITER)
+        assert await world.call(STANDBY, "subject_certificate", case=erased["case"])
+
+
+def test_cut_off_writes_stop_it_until_they_are_restored(in_acme):
+    @in_acme
+    async def scenario(world):
+        world.partition(STANDBY, WRITER)
+        await world.call(WRITER, "remember", text="Late", durability="quorum:2")
+        await world.remove(WRITER)
+        await world.call(FIRST, "revoke", name=WRITER, wait_s=1)
+        await world.settle()
+        assert "cut-off writes" in await refusal(world, FIRST, STANDBY)
+        await world.call(STANDBY, "cut_off_restore", prefix="acme")
+        await world.call(FIRST, "retire", name=STANDBY)
+        assert await texts(world, FIRST) == {"Late"}
+
+
+def test_a_backup_that_this_region_may_not_hold_stops_it(in_world):
+    async def scenario(world):
+        first = world.machines[FIRST]
+        await operators.enrol_node(first, world.add("acme-2"), "", "eu-west")
+        await world.settle()
+        await set_policy(world, "acme/eu", 'regions = ["eu-*"]')
+        await world.call("acme-2", "remember", text="Lives in Linz", namespace="acme/eu")
+        await world.remove("acme-2")
+        await world.advance(20)
+        terms = {"sources": [str(world.machines["acme-2"].home.store)], "accept_losses": True}
+        assert "did not admit all" in await refusal(world, FIRST, "acme-2", **terms)
+        await operators.enrol_standby(first, world.add("acme-3"), "", "eu-west")
+        await world.call("acme-3", "retire", name="acme-2", **terms)
+        assert await texts(world, "acme-3", "acme/eu") == {"Lives in Linz"}
+
+    in_world(scenario, names=(FIRST,))
+
+
+def test_the_successor_of_a_lost_first_node_supplies_its_standbys_with_keys(in_acme, tmp_path):
+    @in_acme
+    async def scenario(world):
+        await operators.promote(world.machines[FIRST], world.machines["acme-3"])
+        drafted = await world.call(FIRST, "governance_draft", action="voters", voters=[STANDBY])
+        await world.call(FIRST, "governance_apply", charter=drafted["charter"])
+        await world.advance(3)
+        await world.call(FIRST, "backup", path=str(tmp_path / "data"))
+        world.node(FIRST).keyring.backup(tmp_path / "keys", b"a long backup passphrase")
+        await world.remove(FIRST)
+        await world.advance(20)
+        terms = {
+            "name": FIRST,
+            "to": STANDBY,
+            "sources": [str(tmp_path / "data"), str(tmp_path / "keys")],
+            "passphrase": base64.b64encode(b"a long backup passphrase").decode(),
+            "accept_losses": True,
+        }
+        with pytest.raises(ConfigError, match="not on acme-2"):
+            await world.call("acme-3", "retire", **terms)
+        await world.call(STANDBY, "retire", **terms)
+        await world.call(STANDBY, "org_rotate", key="issuer")
+        await world.advance(40)
+        assert held_keys(world.node("acme-3")) == ("issuer",)
+
+
+def test_a_first_node_stays_until_a_standby_has_the_rotated_issuer_key(in_acme):
+    @in_acme
+    async def scenario(world):
+        await world.call(FIRST, "org_rotate", key="issuer")
+        assert "try again in a minute" in await refusal(world, FIRST, FIRST)
+        await world.advance(40)
+        assert (await world.call(FIRST, "retire", name=FIRST))["state"] == "retired"

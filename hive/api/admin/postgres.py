@@ -12,7 +12,7 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
-from hive.api.cut_off.recovering import recover
+from hive.api.cut_off.recovering import Recovered, recover
 from hive.api.governance import decide
 from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.deltas.log import State
@@ -129,8 +129,8 @@ async def follow_archived_log(call: Call) -> None:
         call.warnings.append(f"this reset drops any later entries that only Postgres has: {error}")
 
 
-async def recover_from_database(call: Call, url: str) -> int:
-    """Takes the deltas that only a lost node's database has. Returns how many were admitted."""
+async def recover_from_database(call: Call, url: str) -> Recovered:
+    """Takes the deltas that only a lost node's database has."""
     try:
         from hive.store.postgres.database import Database
         from hive.store.postgres.mirror import Mirror
@@ -147,7 +147,7 @@ async def recover_from_database(call: Call, url: str) -> int:
             f"{recovered.refused_count:,} of the deltas in Postgres were not admitted. Keep the "
             "database, and repeat this on a node that may hold them"
         )
-    return recovered.admitted_count
+    return recovered
 
 
 async def _restore_records(call: Call, database: Database) -> None:

@@ -6,32 +6,86 @@ import base64
 from collections.abc import Sequence
 from contextlib import ExitStack
 from pathlib import Path
+from typing import NamedTuple
 
 from hive.api.admin.postgres import recover_from_database
 from hive.api.admin.repair import recover_from
 from hive.api.calls.call import Call
+from hive.api.cut_off.recovering import Recovered
+from hive.api.retirement.names import named
 from hive.custody.file import read_backup
 from hive.errors import ConfigError
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.home import ORG
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.issuer.standby_role import ROLE_META, StoredRole
+from hive.node.node import Node
 from hive.node.retirement.keys import KEY_FILES, held_keys, inherit_keys
 from hive.node.trust import signing
+from hive.protocol.ports import StoreReader, noted
 from hive.store.backups.backup import blaming_backup, opened_backup
+from hive.wire.ids import RecordId
 
 
-async def collect(call: Call, sources: Sequence[str], passphrase: str) -> list[str]:
-    """Returns a line about each source. Entries that were refused become the call's warnings."""
-    lines = []
+class Collected(NamedTuple):
+    lines: list[str]
+    """One about each source."""
+    is_complete: bool
+    """False if entries were left out. The call's warnings say why."""
+
+
+async def collect(call: Call, sources: Sequence[str], passphrase: str, to: str) -> Collected:
+    """`to` names the successor, if the operator chose one."""
+    key_backups = list(filter(_is_key_backup, sources))
+    if key_backups and to:
+        _require_successor(call.node, to)
+    lines = [await _collect_keys(call, Path(file), passphrase) for file in key_backups]
+    is_complete = True
     for source in sources:
+        if source in key_backups:
+            continue
         if "://" in source:
-            lines.append(f"{await recover_from_database(call, source):,} entries from Postgres")
-        elif Path(source).is_file():  # noqa: ASYNC240
-            lines.append(await _collect_keys(call, Path(source), passphrase))
+            recovered = await recover_from_database(call, source)
+            lines.append(f"{recovered.admitted_count:,} entries from Postgres")
         else:
-            with ExitStack() as stack:
-                with blaming_backup():
-                    reader = stack.enter_context(opened_backup(Path(source)))
-                recovered = await recover_from(call, reader)
-                lines.append(f"{recovered.admitted_count:,} entries from the backup")
-    return lines
+            recovered = await _collect_data(call, Path(source), has_keys=bool(key_backups))
+            lines.append(f"{recovered.admitted_count:,} entries from the backup")
+        is_complete = is_complete and not recovered.refused_count
+    return Collected(lines, is_complete)
+
+
+async def _collect_data(call: Call, folder: Path, *, has_keys: bool) -> Recovered:
+    with ExitStack() as stack:
+        with blaming_backup():
+            reader = stack.enter_context(opened_backup(folder))
+        if reader.record(RecordId(bytes.fromhex(call.node.settings.federation))) is None:
+            hint = "pass the lost node's own backup to --from"
+            raise ConfigError("the backup belongs to another federation", hint=hint)
+        recovered = await recover_from(call, reader)
+        if has_keys:
+            await _inherit_standbys(call.node, reader)
+        return recovered
+
+
+def _is_key_backup(source: str) -> bool:
+    return "://" not in source and Path(source).is_file()
+
+
+def _require_successor(node: Node, to: str) -> None:
+    if all(entry.member.node != node.own.inception for entry in named(node, to)):
+        raise ConfigError(
+            f"the backup's keys would be stored on this node, and not on {to}",
+            hint=f"run this command on {to}",
+        )
+
+
+async def _inherit_standbys(node: Node, backup: StoreReader) -> None:
+    """The standbys that a lost first node invited fetch rotated keys from this node from now on."""
+    lost = noted(backup, ROLE_META, StoredRole.from_body_untrusted)
+    if lost and not backup.meta(STANDBY_META) and ORG in held_keys(node):
+        role = node.identity.issuer_service.standby_role
+        write = role.add_recipients(lost.recipients, node.own.inception)
+        await commit_in_order(node.store, [write])
 
 
 async def _collect_keys(call: Call, file: Path, passphrase: str) -> str:

@@ -71,18 +71,25 @@ async def retire(
     retired = [entry.member for entry in entries if entry.is_retired]
     unfinished = [member for member in retired if member.node in voters]  # after `revoke`
     if len(retired) == len(entries) and not unfinished:
-        return _already_retired(retired[-1], await collect(call, sources, passphrase))
+        collected = await collect(call, sources, passphrase, to)
+        return _already_retired(retired[-1], collected.lines)
     _require_issuer(node)
     wanted = [entry.member.node for entry in (*entries, *(named(node, to) if to else ()))]
     survey = await node.holdings.survey(wanted)
     subject = unfinished[0] if unfinished else choose_subject(node, entries, survey)
     if sources and survey.find(subject.node):
         raise ConfigError(f"{subject.name} is running, so it needs no backup", hint="omit --from")
-    if collected := await collect(call, sources, passphrase):
+    collected = await collect(call, sources, passphrase, to)
+    if sources:
         survey = await node.holdings.survey(among=[member.node for member, _ in survey.answered])
     plan = Plan(node, subject, survey, to)
     await plan.check()
-    result = _view(plan, collected, [] if unfinished else list(plan.losses()))
+    if not collected.is_complete:
+        plan.obstacles.append(
+            "this node did not admit all entries from --from: repeat the command on a standby that "
+            "may hold them, or omit --from to go on without them"
+        )
+    result = _view(plan, collected.lines, [] if unfinished else list(plan.losses()))
     is_gone = not (plan.is_running or unfinished)
     if plan_only:
         result["losses"] += await handover.revoke(plan, is_dry_run=True) if is_gone else []

@@ -164,6 +164,11 @@ class Plan:
             to = self._to or ("STANDBY" if self.is_own else self.label(self._others[0].member))
             command = f"hive retire {self.name} --to {to}"
             yield f"{only}. Only its own operator can hand them over: run `{command}` there"
+        elif ISSUER in self._sole_keys and any(self._has_mark(other) for other, _ in self._others):
+            yield (
+                "no standby has the current issuer key yet: try again in a minute, or see "
+                "`hive doctor` on the standby"
+            )
         elif self._sole_keys and not (self.moves_keys and self.issuers):
             yield f"{only}. To hand them over, {invite}, and name it with --to"
         elif self.is_running and self.is_standby and not self.standbys:

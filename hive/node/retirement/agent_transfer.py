@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hive.errors import NotPermitted
-from hive.node.identity.agent_table import DERIVED
+from hive.node.identity.agent_table import DERIVED, AgentFilter
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.holdings import REPLY_S
 from hive.node.retirement.host import Host
@@ -27,6 +27,19 @@ from hive.wire.ids import DIGEST_BYTES, Inception
 def _histories(node: Host) -> tuple[str, ...]:
     kinds = node.kinds
     return kinds.cases.name, kinds.receipts.name, kinds.captures.name, kinds.imports.name
+
+
+async def has_state_to_move(node: Host) -> bool:
+    """False for a node with only its default agent, and no token, subject case or import."""
+    agents, _ = await node.agents.page(AgentFilter(), 2)
+    if len(agents) > 1 or node.tokens.all(count=1):
+        return True
+    for name in _histories(node):
+        kind = node.standbys.kinds[name]
+        await kind.revision()
+        if any(kind.rows()):
+            return True
+    return False
 
 
 async def answer_rows(node: Host, session: Session, request: WantRows) -> Rows:

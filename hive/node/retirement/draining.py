@@ -11,6 +11,7 @@ from typing import Final
 import trio
 
 from hive.errors import MalformedFrame, StateError
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
@@ -22,6 +23,7 @@ from hive.node.standbys.channel import Session
 from hive.node.trust.signing import now_ms
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.durability.commands import MeasureLag
+from hive.protocol.ports import all_cut_offs
 from hive.wire.ids import Digest
 
 PAGE_COUNT: Final = 1_024
@@ -72,6 +74,12 @@ class Drain:
         )
         if count := sum(action.is_open(now_ms()) for action in actions if action):
             yield f"{count} writes on {name} await approval: see `hive policy pending`"
+        cut_off = filter(node.facades.history.awaits_restore, all_cut_offs(node.store))
+        if any(kept.delta.header.kind != Kind.FORGET for kept in cut_off):
+            yield (
+                f"{name} has cut-off writes, which do not move: see `hive cut-off list` there, and "
+                "restore or drop them"
+            )
         if node.pool:
             membership = node.pool.membership
             others = set(membership.voters) - {membership.own}

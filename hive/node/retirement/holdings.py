@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import accumulate
 from typing import Annotated, Final, NamedTuple, Protocol
 
 import trio
 
-from hive.errors import HiveError
+from hive.errors import HiveError, TransportError
 from hive.lazy_dataclass import dataclass
 from hive.node.concurrency.waiting import until
 from hive.node.retirement.host import Host
@@ -21,11 +22,13 @@ from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.codec import Array, Flag, Text
 from hive.wire.ids import Inception, peer_id
 from hive.wire.schema import Record, record
+from hive.wire.version import POOLS
 
 NODE_COUNT_MAX: Final = 64
 """How many nodes a survey asks."""
 NAME_COUNT_MAX: Final = 512
 REPLY_S: Final = 20
+RETRY_COUNT: Final = 2
 GREETING_S: Final = 3
 """How long a node that has just joined or started may take to become known."""
 POLL_S: Final = 0.1
@@ -109,7 +112,7 @@ class HoldingsService:
     async def survey(
         self, first: Sequence[bytes] = (), among: Sequence[bytes] | None = None
     ) -> Survey:
-        """Takes up to seven seconds if a node is silent. An offline node asks nobody.
+        """Takes up to 15 seconds if a node is silent. An offline node asks nobody.
 
         In a large organisation, it prefers the nodes in `first`, issuers and connected nodes.
         With `among`, all others count as silent.
@@ -145,7 +148,10 @@ class HoldingsService:
         return Survey(node, answered, [member for member in others if member.node not in answers])
 
     async def connect(self, other: bytes) -> Session:
-        """A session with another node of the organisation. Raises `TransportError`."""
+        """A session with another node of the organisation. Raises `TransportError`.
+
+        A busy node can miss the handshake's deadline, so a connected one gets further attempts.
+        """
         node = self._node
         peer = peer_id(Inception(other), node.own.org)
         await until(lambda: node.network.contact(peer), POLL_S, GREETING_S)
@@ -153,7 +159,14 @@ class HoldingsService:
         if (contact := node.network.contact(peer)) and contact.record:
             routes.insert(1, node.identity.router.route_to(contact))
         routes = list(dict.fromkeys(routes))
-        return await connect(node.standbys.channel, routes, lambda chain: chain.identity == other)
+        attempt = partial(connect, node.standbys.channel, routes, lambda to: to.identity == other)
+        for _ in range(RETRY_COUNT):
+            try:
+                return await attempt()
+            except TransportError:
+                if not node.network.is_connected(peer) or node.network.is_older_than(peer, POOLS):
+                    raise
+        return await attempt()
 
     def _interest(self, region: str) -> tuple[str, ...]:
         node = self._node

@@ -61,7 +61,7 @@ class Progress(Record):
     notes: Annotated[tuple[str, ...], Array(_TEXT, NOTE_COUNT_MAX)] = ()
     """The obstacles that a check found, or another action's warnings."""
     has_agents: Annotated[bool, Flag()] = False
-    """In a check: the node has a token, or more than its default agent."""
+    """In a check: the node has agents, tokens or their histories to hand over."""
 
 
 @record("log-lengths", 1, bytes_max=SEAL_BYTES_MAX)

@@ -14,8 +14,7 @@ import trio
 
 from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError, TransportError
 from hive.node.home import ISSUER
-from hive.node.identity.agent_table import AgentFilter
-from hive.node.retirement.agent_transfer import AgentTransfer, answer_rows
+from hive.node.retirement.agent_transfer import AgentTransfer, answer_rows, has_state_to_move
 from hive.node.retirement.draining import Drain, answer_lengths
 from hive.node.retirement.gate import WriteGate
 from hive.node.retirement.holdings import REPLY_S, SurveyingHost
@@ -150,8 +149,7 @@ class RetirementService:
         match step.action:
             case Action.CHECK:
                 drain = Drain(node, await node.holdings.survey(among=step.running), region)
-                agents, _ = await node.agents.page(AgentFilter(), 2)
-                has_agents = len(agents) > 1 or bool(node.tokens.all(count=1))
+                has_agents = await has_state_to_move(node)
                 return Progress(notes=tuple(await drain.obstacles()), has_agents=has_agents)
             case Action.DRAIN:
                 await self.gate.close()
