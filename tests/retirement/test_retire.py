@@ -415,3 +415,25 @@ def test_a_first_node_stays_until_a_standby_has_the_rotated_issuer_key(in_acme):
         assert "try again in a minute" in await refusal(world, FIRST, FIRST)
         await world.advance(40)
         assert (await world.call(FIRST, "retire", name=FIRST))["state"] == "retired"
+
+
+def test_the_last_two_holders_cannot_retire_at_once(in_world):
+    async def scenario(world):
+        holders = ("acme-2", "acme-3")
+        for name in holders:
+            await operators.enrol_node(world.machines[FIRST], world.add(name), "", "eu-west")
+        await world.settle()
+        await set_policy(world, "acme/eu", 'regions = ["eu-*"]')
+        await world.call("acme-2", "remember", text="Lives in Linz", namespace="acme/eu")
+        await world.advance(2)
+
+        async def retire(name):
+            with suppress(StateError):
+                await world.call(FIRST, "retire", name=name)
+
+        async with trio.open_nursery() as nursery:
+            for name in holders:
+                nursery.start_soon(retire, name)
+        assert set(holders) & set(world.members)
+
+    in_world(scenario, names=(FIRST,))
