@@ -21,6 +21,7 @@ def test_a_revocation_wins_over_a_rotation_during_a_partition(custody, rotation_
 
         for _ in range(2):
             await world.call(STANDBY, "rotate", name="bot")
+        await world.advance(5)
         assert await works(world, FIRST, token)
 
     with_standby(scenario)

@@ -25,6 +25,8 @@ class InviteMakers:
     async def should_answer(self, maker: str) -> bool:
         """Raises `StateError` if it is this node's turn, but its copy may be out of date."""
         standbys = self._node.standbys
+        if self._is_revoked():
+            return False
         if maker in ("", self._node.own.name):
             await standbys.settled()
             return True
@@ -42,6 +44,8 @@ class InviteMakers:
 
     def is_responsible(self, maker: str) -> bool:
         """An estimate of `should_answer` from the open links, which does not wait."""
+        if self._is_revoked():
+            return False
         node = self._node
         linked = [
             member.name
@@ -49,6 +53,12 @@ class InviteMakers:
             if node.network.is_connected(peer_id(member.identity, member.org))
         ]
         return maker in ("", node.own.name) or self._is_first(maker, linked)
+
+    def _is_revoked(self) -> bool:
+        """A retired standby may still run, but can no longer tell the others of a use."""
+        node = self._node
+        own = node.trust.chain_of(node.own.record)
+        return own is not None and node.standbys.is_member and node.trust.is_locally_revoked(own)
 
     def _is_first(self, maker: str, reached: Collection[str]) -> bool:
         return maker not in reached and all(self._node.own.name <= name for name in reached)
