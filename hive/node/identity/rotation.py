@@ -172,8 +172,7 @@ async def record_begun(node: Rotating, name: str, generation: int) -> None:
 
 async def _note_origin(node: Rotating, name: str, generation: int) -> None:
     """On a standby, saves the unrevoked record from which an agent's pending rotations began."""
-    own = node.trust.chain_of(node.own.record)
-    if name == NODE or not (own and has_standby_mark(own.capabilities)):
+    if not _is_shared_agent(node, name):
         return
     if (old := member(node, name)) is None or old.record.generation >= generation:
         return
@@ -185,7 +184,9 @@ async def _note_origin(node: Rotating, name: str, generation: int) -> None:
 
 async def _extend_missed_revocation(node: Rotating, name: str) -> None:
     """Revokes the new key too, if another standby has revoked the agent without knowing it."""
-    if name == NODE or not (origin := node.agents.table.note(_ORIGIN_NOTE + name)):
+    if not (
+        _is_shared_agent(node, name) and (origin := node.agents.table.note(_ORIGIN_NOTE + name))
+    ):
         return
     watch = node.identity.clone_watch
     new = member(node, name)
@@ -193,6 +194,11 @@ async def _extend_missed_revocation(node: Rotating, name: str) -> None:
         async with watch.lock:
             await watch.revoke_member(new.record, COMPROMISED, ())
     await node.agents.table.set_note(_ORIGIN_NOTE + name, b"")
+
+
+def _is_shared_agent(node: Rotating, name: str) -> bool:
+    own = node.trust.chain_of(node.own.record)
+    return name != NODE and own is not None and has_standby_mark(own.capabilities)
 
 
 def _is_compromised(node: Rotating, record: RecordId) -> bool:
