@@ -251,6 +251,19 @@ def test_an_import_history_cursor_skips_nothing_after_a_handover(in_pool):
         assert page["blocks"] == ["first", "second"]
 
 
+def test_an_import_links_cursor_continues_after_a_handover(in_pool, monkeypatch):
+    @in_pool
+    async def _(world, primary, follower, other):
+        monkeypatch.setattr("hive.api.memories.import_history.LINK_PAGE_COUNT", 2)
+        for subject in "abc":
+            await world.call(follower, "link", subject=subject, relation="feeds", object="pump")
+        first = await world.call(follower, "import_links")
+        await world.stop(primary)
+        rest = await world.call(follower, "import_links", cursor=first["cursor"])
+        assert [link["subject"] for link in first["links"] + rest["links"]] == list("abc")
+        assert not rest["cursor"]
+
+
 def test_a_long_write_continues_after_a_late_renewal_of_the_lease(in_pool):
     @in_pool
     async def _(world, primary, follower, other):

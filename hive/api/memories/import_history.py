@@ -261,8 +261,13 @@ async def import_links(
         found = await trio.to_thread.run_sync(_erased_links, call.node.store, call.agent, name)
         return {"links": [], "erased": found, "cursor": ""}
     author = call.agent.hex()
-    key = await call.shared.cursors.own_key(call.node, "import-links", call.agent, name)
-    after = int.from_bytes(open_cursor(key, cursor)) if cursor else 0
+    is_by_time = call.node.pool is not None  # each node of a pool numbers its rows differently
+    query = "import-links-by-time" if is_by_time else "import-links"
+    key = await call.shared.cursors.key(call.node, query, call.agent, name)
+    position = open_cursor(key, cursor) if cursor else b""
+    after = {"after": int.from_bytes(position[:8]), "id": position[8:]}
+    order = ("hlc", "id") if is_by_time else ("row",)
+    is_later = "(hlc, id) > (:after, :id)" if is_by_time else "row > :after"
     named = await paced_map(call.node.store.delta, parse_ids(versions))
     column = "row" if versions else "subject"
     wanted = json.dumps([held.row for held in named if held] if versions else list(subjects))
@@ -274,22 +279,24 @@ async def import_links(
             for number, origin in enumerate(index.origins)
             if origin.namespace == name and (versions or origin.author == author)
         ]
-        sql = f"""SELECT row, lower(hex(id)), subject, relation, object, valid_from, valid_until,
-                observed_by, (SELECT author_name FROM origins WHERE number = origin), ends_at,
+        sql = f"""SELECT {order[0]}, lower(hex(id)), subject, relation, object,
+                valid_from, valid_until, observed_by,
+                (SELECT author_name FROM origins WHERE number = origin), ends_at,
                 (SELECT lower(hex(min(i.id))) FROM invalidations i
                     WHERE i.target = l.id AND i.org = l.org AND i.space = l.space)
-            FROM links l WHERE {condition} AND row > :after
+            FROM links l WHERE {condition} AND {is_later}
                 AND origin IN (SELECT value FROM json_each(:origins))
-            ORDER BY row LIMIT {LINK_PAGE_COUNT}"""
-        values = {"wanted": wanted, "after": after, "origins": json.dumps(origins)}
+            ORDER BY {", ".join(order)} LIMIT {LINK_PAGE_COUNT}"""
+        values = {"wanted": wanted, "origins": json.dumps(origins), **after}
         return index.db.execute(sql, values).fetchall()
 
     rows = await call.node.graph.read(select, need=Need([name]))
     links = await paced_map(lambda row: _stored_link(call, row[1:], import_source), rows)
-    return {
-        "links": list(filter(None, links)),
-        "cursor": seal_cursor(key, rows[-1][0].to_bytes(8)) if len(rows) == LINK_PAGE_COUNT else "",
-    }
+    next_cursor = ""
+    if len(rows) == LINK_PAGE_COUNT:
+        last_id = bytes.fromhex(rows[-1][1]) if is_by_time else b""
+        next_cursor = seal_cursor(key, rows[-1][0].to_bytes(8) + last_id)
+    return {"links": list(filter(None, links)), "cursor": next_cursor}
 
 
 def _erased_links(store: StoreReader, agent: Inception, namespace: str) -> dict[str, int]:
