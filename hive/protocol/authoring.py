@@ -29,7 +29,16 @@ from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import origins_in
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
-from hive.protocol.commands import Answer, Author, Authored, Command, Declined
+from hive.protocol.commands import (
+    Answer,
+    Author,
+    Authored,
+    Command,
+    Declined,
+    Done,
+    ReleaseBatch,
+    Stage,
+)
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
@@ -49,7 +58,7 @@ from hive.wire.clock import (
     hlc_wall_us,
     iso_time,
 )
-from hive.wire.ids import ZERO_DIGEST, DeltaId, Inception, RecordId
+from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, Inception, RecordId
 
 PARKED_US_MAX: Final = 6 * SECOND_US
 """How long a write waits for a lease."""
@@ -62,6 +71,7 @@ _OVERTAKEN: Final = (
     refusals.BEING_CUT,
 )
 FENCED: Final = Refusal(refusals.NO_LEASE, "this node is no longer the primary of its pool")
+UNSTAGED: Final = Refusal(refusals.NO_LEASE, "no majority of the pool has confirmed the write")
 _NOBODY: Final = RequestId(0)
 _SAMPLE: Final = Draft(Kind.MEMORY, MemoryBody(bytes(SALT_BYTES), "sample", "", (), 0, 0))
 
@@ -92,6 +102,7 @@ class _Request:
     is_reissue: bool = False
     presigned: tuple[Unsigned, bytes] | None = None
     fence: Callable[[int], bool] | None = None
+    stage: Stage | None = None
     done: Callable[[Answer], None] | None = None
     """Takes the answer in place of a `Reply`."""
 
@@ -104,6 +115,7 @@ class _Job:
     namespace: str
     requests: deque[_Request] = field(default_factory=deque)
     unsigned: Unsigned | None = None
+    stage: Stage | None = None
     is_in_ingress: bool = False
     parked_until_us: int = 0
 
@@ -116,7 +128,7 @@ class Authoring(Component):
     """
 
     version = ANY_VERSION
-    commands = (Author,)
+    commands = (Author, ReleaseBatch)
 
     def __init__(
         self,
@@ -144,6 +156,8 @@ class Authoring(Component):
         self._queued = 0
         self.drain_refusal: Callable[[], Refusal | None] = lambda: None
         """Refuses all new writes while the node is being retired."""
+        self.is_in_doubt: Callable[[Digest], bool] = lambda chain: False
+        """Whether another node of a pool may store a batch of this log that was refused here."""
 
     @property
     def queued_count(self) -> int:
@@ -208,13 +222,20 @@ class Authoring(Component):
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         """Queues a command's drafts, or declines it at once if it cannot succeed."""
+        if isinstance(command, ReleaseBatch):
+            outputs = self._ingress.release_own(command.token, command.refusal, now)
+            return [Reply(request, Done()), *self._dispatch(outputs, now)]
         assert isinstance(command, Author)
         if refusal := self._command_refusal(command, now):
             return [_declined(request, refusal)]
         if not command.drafts:
             return [Reply(request, Authored(()))]
         queued = _Request(
-            request, deque(command.drafts), presigned=command.presigned, fence=command.fence
+            request,
+            deque(command.drafts),
+            presigned=command.presigned,
+            fence=command.fence,
+            stage=command.stage,
         )
         return self._enqueue(command, queued, now)
 
@@ -379,6 +400,9 @@ class Authoring(Component):
         if refusal := self._log_refusal(job, head, now):
             return self._fail(job, refusal)
         chain = chain_digest(job.author, self.core.own.inception, job.namespace)
+        job.stage = next((request.stage for request in job.requests if request.stage), None)
+        if job.stage is None and self.is_in_doubt(chain):
+            return self._fail(job, FENCED)
         newest = Hlc(max(newest, self.core.quarantine.withdrawn.last_hlc(chain)))
         drafts = [self.citing(draft, job.namespace) for draft in drafts]
         job.unsigned, provided = job.requests[0].presigned or (
@@ -452,7 +476,7 @@ class Authoring(Component):
         if not signature:
             refusal = Refusal(refusals.LEAF_NOT_VALID, "signing with the agent's key failed")
             return self.concluded(OwnConcluded(batch, batch, (), (refusal,)), now)
-        outputs = self._ingress.arrive_own(sign_off(unsigned, signature), batch, now)
+        outputs = self._ingress.arrive_own(sign_off(unsigned, signature), batch, now, job.stage)
         return self._dispatch(outputs, now)
 
     def concluded(self, outcome: OwnConcluded, now: Now) -> Effects:
@@ -468,7 +492,9 @@ class Authoring(Component):
         effects = self._assign_ids(job, outcome.admitted, outcome.flight)
         is_presigned = job.requests and job.requests[0].presigned
         retried = () if is_presigned else (refusals.GAP, refusals.NO_LEASE)
-        if outcome.refused and outcome.refused[0].reason not in retried:
+        if UNSTAGED in outcome.refused:
+            effects += self._fail(job, UNSTAGED)
+        elif outcome.refused and outcome.refused[0].reason not in retried:
             effects += self._refused(job, outcome.refused[0], now)
         return [*effects, *self._start_batch(job, now)]
 

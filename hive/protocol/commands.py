@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from typing import TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, Unsigned
 from hive.memory.deltas.log import Held
+from hive.memory.deltas.run import Run
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
 from hive.wire.ids import DeltaId, Inception
+
+Stage: TypeAlias = Callable[[Token, Sequence[Run]], None]
+"""Takes a log's batch with its receipt. Ingress holds the batch until `ReleaseBatch`."""
 
 
 class Command:
@@ -42,6 +48,15 @@ class Author(Command):
     fence: Callable[[int], bool] | None = None
     """Must hold at the monotonic time at which each batch is dated. A pool's primary that wakes
     from a freeze would otherwise date an old write after those of its successor."""
+    stage: Stage | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseBatch(Command):
+    """Lets ingress store or refuse a batch that it gave to a `Stage`; answered by `Done`."""
+
+    token: Token
+    refusal: Refusal | None
 
 
 @dataclass(frozen=True, slots=True)

@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 
+from simulations.nodes.pools.runner import run_pool
 from simulations.nodes.script import FOUNDER, Step
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
@@ -24,6 +25,13 @@ def test_a_standby_that_drops_tokens_is_caught(monkeypatch):
 def test_a_primary_that_does_not_wait_for_its_followers_is_caught(monkeypatch):
     monkeypatch.setattr("hive.node.pool.primary.Primary._is_replicated", lambda *_: True)
     assert broken_promises(case_of(load("pools"), 0)) == {"C2"}
+
+
+def test_a_primary_that_stores_a_write_without_staging_it_is_caught(monkeypatch):
+    monkeypatch.setattr("hive.protocol.ingress.local_batches._stage", lambda batch: None)
+    options = {"outage": "partition", "victim": "primary", "ms": "0", "seconds": "7"}
+    report = run_pool(0, [Step(number, FOUNDER, "disrupt", options) for number in (1, 2)])
+    assert "took effect late" in str(report.violations)
 
 
 def test_a_retirement_that_drops_a_writers_agents_is_caught(monkeypatch):

@@ -15,11 +15,12 @@ from hive.api.calls.operation import Operation
 from hive.api.idempotency_keys import LIFETIME_US, Attempt, KeyStore, Saved, may_have_effect
 from hive.api.pool.requests import Request, encode_response
 from hive.api.registry import find_operation
-from hive.errors import HiveError, QuorumNotMet, Refused, Unauthenticated
+from hive.errors import HiveError, Refused, Unauthenticated
 from hive.node import clocks
 from hive.node.concurrency.turns import Overloaded, Patience
 from hive.node.memories.admission import error_of
 from hive.node.node import Node
+from hive.node.pool.primary import unknown_outcome
 from hive.node.pool.service import Pool
 from hive.node.pool.table import Term
 from hive.node.pool.voting import now_us
@@ -56,16 +57,6 @@ class LocalApi(Protocol):
 
 class NotPrimary(Exception):
     """The call had no effect, and can be tried again at the next primary."""
-
-
-def unknown_outcome(pool: Pool) -> QuorumNotMet:
-    return QuorumNotMet(
-        f"pool {pool.name} lost its primary or its majority during the call, which may have taken "
-        "effect",
-        hint="repeat it only if it has a key or an Idempotency-Key: it can still take effect when "
-        "the former primary returns",
-        is_retryable=False,
-    )
 
 
 class Executor:
@@ -123,7 +114,7 @@ class Executor:
             except Refused as error:
                 if FENCED.detail not in str(error):
                     raise
-                raise (unknown_outcome(self._pool) if error.ids else NotPrimary()) from None
+                raise (unknown_outcome(self._pool.name) if error.ids else NotPrimary()) from None
 
     async def _run(self, operation: Operation, request: Request, term: Term) -> View:
         primary = self._pool.primary
@@ -136,13 +127,13 @@ class Executor:
             # An error such as a conflict can reveal a write, which the next read must then see.
             if not (isinstance(error, Overloaded) or await primary.replicate(term)):
                 if may_have_effect(error):
-                    raise unknown_outcome(self._pool) from None
+                    raise unknown_outcome(self._pool.name) from None
                 raise error_of(FENCED) from None
             raise
         if operation.name == "signing_prepare":
             primary.stays_until_s = trio.current_time() + SIGNING_S
         if not await primary.replicate(term):
-            raise NotPrimary if operation.read_only else unknown_outcome(self._pool)
+            raise NotPrimary if operation.read_only else unknown_outcome(self._pool.name)
         return result
 
     async def _run_once(self, operation: Operation, request: Request, term: Term) -> View | Saved:

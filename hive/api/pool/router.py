@@ -11,10 +11,11 @@ import trio
 from hive.api.calls.call import Caller, find_agent
 from hive.api.calls.operation import Operation, validate
 from hive.api.idempotency_keys import Saved
-from hive.api.pool.executor import Executor, LocalApi, NotPrimary, unknown_outcome
+from hive.api.pool.executor import Executor, LocalApi, NotPrimary
 from hive.api.pool.requests import Request, decode_response
 from hive.errors import TransportError
 from hive.node.concurrency import turns
+from hive.node.pool.primary import unknown_outcome
 from hive.node.pool.service import WAIT_S, Pool
 from hive.node.pool.voting import now_us
 from hive.node.presentation.views import View
@@ -151,4 +152,4 @@ class Router:
         except TransportError:
             if is_repeatable:
                 raise NotPrimary from None
-            raise unknown_outcome(pool) from None
+            raise unknown_outcome(pool.name) from None

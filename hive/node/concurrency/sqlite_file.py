@@ -60,6 +60,18 @@ class SqliteFile:
             for sql, rows in statements:
                 writer.executemany(sql, rows)
 
+    async def truncate_log(self) -> bool:
+        """Empties the write-ahead log, which keeps deleted rows. False if the file is in use."""
+        if self.is_read_only or not self._path.exists():
+            return not self._path.exists()
+        with self._errors():
+            writer = self._open()[0]
+            rows = await trio.to_thread.run_sync(
+                lambda: writer.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchall(),
+                limiter=self._one_thread,
+            )
+        return not rows[0][0]
+
     def _open(self) -> list[sqlite3.Connection]:
         if self._connections:
             return self._connections

@@ -20,7 +20,7 @@ from hive.protocol.recovery.healing import STEP_US
 from hive.protocol.refusals import Refusal
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import Inception, PeerId, RecordId
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId, RecordId
 
 SIGNER_SET_COUNT: Final = 32
 _HEADER_BYTES_MAX: Final = 4_096
@@ -50,6 +50,17 @@ class Writes:
     def refuse_while(self, refusal: Callable[[], Refusal | None]) -> None:
         """Refuses every new write, also the node's own, whenever `refusal` returns one."""
         self._authoring.drain_refusal = refusal
+
+    def guard_logs(self, is_in_doubt: Callable[[Digest], bool]) -> None:
+        """Refuses unstaged writes to the logs that are in doubt: see `hive.node.pool.staging`."""
+        self._authoring.is_in_doubt = is_in_doubt
+
+    def is_admitted(self, id: DeltaId) -> bool:
+        """Whether a delta is stored, or has passed ingress and is about to be."""
+        return self._core.pending.has(id)
+
+    def is_storing(self, id: DeltaId) -> bool:
+        return self.is_admitted(id) and not self._core.reader.has(id)
 
     def is_idle(self) -> bool:
         """Whether no local write is queued or on its way to the disk."""

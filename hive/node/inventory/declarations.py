@@ -398,13 +398,14 @@ INVENTORY: Final = (
         place="IdempotencyCache",
     ),
     Item(
-        "A pool's claims, idempotency keys and cursor secret",
+        "A pool's claims, idempotency keys, cursor secret and writes in progress",
         Scope.DERIVED,
         Backup.LEFT_OUT,
         Restore.KEPT,
         Move.DROPPED,
-        Erasure.NO_TEXT,
+        Erasure.ERASED,
         files=("pool.sqlite", "pool.sqlite-*"),
+        place="StagedWrites",
     ),
     Item(
         "The names of claims",

@@ -7,7 +7,7 @@ through `hive.node.erasure.places`. A class here counts once `hive.node.inventor
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
@@ -26,6 +26,7 @@ from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
+from hive.node.pool.stored import STATE_META, TABLE_FILE
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.storage.services import StorageServices
 from hive.protocol.erasure.receipts import Progress, erasable
@@ -39,6 +40,9 @@ from hive.store.lmdb.erasure.rewrite import erased_count, is_scrubbed, unscrubbe
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.progress import erasure_backlog, is_attached
 
+if TYPE_CHECKING:
+    from hive.node.pool.service import Pool
+
 
 class Holding(Reviewing, Protocol):
     """The parts of a node that hold text."""
@@ -48,6 +52,7 @@ class Holding(Reviewing, Protocol):
     graph: GraphIndexer
     held_review: HeldReview
     outbox: Outbox
+    pool: Pool | None
     storage: StorageServices
 
 
@@ -155,6 +160,33 @@ class Indexes(_NodePlace):
 
 class IdempotencyCache(_NodePlace):
     """Saved HTTP responses. `hive.api.idempotency_keys` removes all text before it saves one."""
+
+
+class StagedWrites(_NodePlace):
+    """The batches that a pool's primary is about to store. A backup leaves them out."""
+
+    async def review(self) -> None:
+        node = self._node
+        if node.pool:
+            await node.pool.table.scrub()
+        elif (node.home.path / TABLE_FILE).exists() and not self._store.is_read_only:
+            from hive.node.pool.table import scrub_unused
+
+            await scrub_unused(node.home.path, has_left=self._store.meta(STATE_META) is None)
+
+    def has_remnants(self) -> bool:
+        return bool(self._node.pool and self._node.pool.table.staged)
+
+    def progress(self, erased: Held) -> Progress:
+        header = erased.delta.header
+        remnant = self._node.pool.table.remnants.get(header.chain) if self._node.pool else None
+        has_copy = remnant and remnant.first_sequence <= header.sequence
+        return Progress.PENDING if has_copy else Progress.ERASED
+
+    def handover_progress(self, namespace: str) -> Progress:
+        remnants = self._node.pool.table.remnants if self._node.pool else {}
+        has_copy = any(remnant.namespace == namespace for remnant in remnants.values())
+        return Progress.PENDING if has_copy else Progress.ERASED
 
 
 class Claims(_NodePlace):

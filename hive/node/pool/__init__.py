@@ -15,4 +15,5 @@ confirms the previous batch. Claims and idempotency keys travel the same way, in
     channel    messages and requests over the links     voting     runs the election
     source     answers fetches, and grants leases       fetcher    follows another node
     primary    takes over, acknowledges, hands over     service    readiness and stopping
+    staging    gives a majority each write before the primary stores it
 """

@@ -10,20 +10,22 @@ from typing import Final
 
 import trio
 
-from hive.errors import HiveError
+from hive.errors import HiveError, QuorumNotMet
 from hive.node import clocks
 from hive.node.pool import claims, succession
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
+from hive.node.pool.staging import Staging
 from hive.node.pool.stored import STATE_META
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
-from hive.protocol.authoring import FENCED
+from hive.protocol.authoring import FENCED, UNSTAGED
 from hive.protocol.commands import Answer, Author, Authored, Declined
 from hive.protocol.pool.election import DRIFT_US, Election
 from hive.protocol.pool.messages import Phase
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES
+from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId, PeerId
 
 CURSOR_SECRET: Final = b"cursor-secret"
@@ -33,6 +35,15 @@ FINISH_S: Final = 10
 """How long a handover waits for the calls in progress."""
 TRANSFER_S: Final = 3
 CHECK_S: Final = 0.25
+
+
+def unknown_outcome(pool: str) -> QuorumNotMet:
+    return QuorumNotMet(
+        f"pool {pool} lost its primary or its majority during the call, which may have taken "
+        "effect",
+        hint="read whether it did, or repeat it if it has `once`, a key or an Idempotency-Key",
+        is_retryable=False,
+    )
 
 
 class Primary:
@@ -60,6 +71,7 @@ class Primary:
         self.is_handing_over = False
         self.stays_until_s = 0.0
         """A handover waits until then, for the second half of a client-signed write."""
+        self.staging = Staging(node, table, self.replicate)
         source.grant_lease = self._grant_lease
 
     @property
@@ -89,6 +101,10 @@ class Primary:
         """Writes only under the lease. If a busy pool renews it late, the write continues then."""
         written: tuple[DeltaId, ...] = ()
         fence = partial(self.has_lease, term)
+        own = self._node.own
+        chain = chain_digest(command.agent, own.inception, command.namespace)
+        if self._node.access.may_hold(own.peer, command.namespace):
+            command = replace(command, stage=partial(self.staging.submit, term))
         while True:
             rest = replace(command, drafts=command.drafts[len(written) :], fence=fence)
             answer = await self._node.driver.ask(rest)
@@ -96,6 +112,9 @@ class Primary:
                 return Authored(written + answer.ids)
             assert isinstance(answer, Declined)
             written += answer.already
+            is_in_doubt = self.staging.is_in_doubt(chain)
+            if answer.refusal == UNSTAGED or (is_in_doubt and not await self.replicate(term)):
+                raise unknown_outcome(self._membership.pool)
             if answer.refusal != FENCED or not await self._regains_lease(term):
                 return Declined(answer.refusal, written)
 
@@ -109,6 +128,7 @@ class Primary:
 
     async def replicate(self, term: Term) -> bool:
         """Waits until all that is stored here may be acknowledged. False if that never happens."""
+        refused = [batch for batch in self.staging.clear_finished() if batch.term == term]
         await self._table.save()
         wanted = self._source.publish()
         deadline = trio.current_time() + CONFIRM_S
@@ -117,6 +137,7 @@ class Primary:
                 return False
             await self._source.confirmed.wait(trio.current_time() + CHECK_S)
         self._acknowledged = max(self._acknowledged, wanted)
+        self.staging.end_doubt(refused)
         return True
 
     def _is_replicated(self, term: Term, wanted: Progress) -> bool:
@@ -181,7 +202,7 @@ class Primary:
             return
         self._prepare_table(term)
         self._lease_ends_us = {}
-        if await self.replicate(term):
+        if await self.staging.finish_inherited(term) and await self.replicate(term):
             self._served = term
             self._node.log.write("info", "pool_primary", term=term.number)
             self._source.answer_now()

@@ -169,6 +169,7 @@ class Pool:
                     self.channel.nursery = nursery
                     nursery.start_soon(self.voting.run)
                     nursery.start_soon(self.primary.run)
+                    nursery.start_soon(self.primary.staging.run)
                     nursery.start_soon(self._prepare_search)
                     nursery.start_soon(self._keep_up)
                     task_status.started()
@@ -215,6 +216,7 @@ class Pool:
                 self._majority_at_s = trio.current_time()
             if is_current := self.is_current():
                 self.current_at_us = now_us()
+                self.primary.staging.end_doubt_before(self.primary.term)
             if not self.is_stopping:
                 is_ready = is_current and self.can_search
                 self.voting.set_phase(Phase.READY if is_ready else Phase.UNREADY)
@@ -259,5 +261,8 @@ class Pool:
             if marks or unused:
                 await commit_in_order(self._node.store, [*unused, *marks])
             await self.table.drop_old()
+            self.primary.staging.clear_finished()
+            if self.table.remnants:
+                await self.table.scrub()
         except HiveError as error:
             self._node.log.write("warning", "pool_upkeep_failed", reason=str(error))

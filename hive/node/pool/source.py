@@ -15,7 +15,7 @@ from hive.memory.proofs.bundle import cited_records
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
 from hive.node.pool.host import PoolHost
-from hive.node.pool.table import NO_TERM, PoolTable, Term
+from hive.node.pool.table import NO_TERM, PoolTable, Term, staged_in
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.node.presentation.views import is_damaged
 from hive.protocol.pool.messages import (
@@ -111,7 +111,11 @@ class Source:
         deltas, row, has_all_rows = self._rows_after(follower.confirmed.row)
         if not self._may_hold(peer, deltas):
             return None
-        entries, sequence = self._table.changes_after(follower.confirmed.table_sequence)
+        sequence = follower.confirmed.table_sequence
+        entries, sequence = self._table.changes_after(sequence) if has_all_rows else ((), sequence)
+        staged = filter(None, map(staged_in, entries))
+        if not all(self._node.access.may_hold(peer, batch.namespace) for batch in staged):
+            return None
         is_complete = has_all_rows and len(entries) < BATCH_COUNT
         follower.is_due = not is_complete
         # A node whose fetches fail gets no lease, or it would hold up writes for ever.

@@ -1,4 +1,4 @@
-"""The pool's claims, idempotency keys and cursor secret. It holds no memory's text and no name.
+"""The pool's claims, idempotency keys, cursor secret and staged batches (see `staging`).
 
 Only the primary decides values. It versions them by generation, term and a counter, and on every
 node the highest version of a key wins. Each node numbers its changes, so that others can follow.
@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from contextlib import closing
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -16,15 +17,19 @@ import trio
 from hive.node import clocks
 from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.node.pool.stored import TABLE_FILE
-from hive.protocol.pool.messages import BATCH_COUNT, TableEntry
-from hive.wire.ids import PeerId
+from hive.protocol.pool.messages import BATCH_COUNT, StagedBatch, TableEntry
+from hive.wire.ids import Digest, PeerId
 
 FOR_EVER_MS: Final = 2**62
 OWNED_COUNT_MAX: Final = 10_000
 """For each agent; the oldest are dropped first."""
+STAGED_KEPT_MS: Final = 30 * 86_400_000
 
+_STAGED: Final = b"staged/"
+_TAKEOVER: Final = b"takeover"
 _VERSION: Final = struct.Struct(">QQQ")
 _SCHEMA: Final = """
+PRAGMA secure_delete = ON;
 CREATE TABLE IF NOT EXISTS entries
     (sequence INTEGER PRIMARY KEY, key UNIQUE, version, kept_until_ms, owner, value);
 CREATE INDEX IF NOT EXISTS by_owner ON entries (owner, kept_until_ms);
@@ -46,6 +51,18 @@ class Term(NamedTuple):
 NO_TERM: Final = Term(0, 0)
 
 
+class Remnant(NamedTuple):
+    """The file may have the text of a log's deltas from `first_sequence` on."""
+
+    namespace: str
+    first_sequence: int
+
+
+def staged_in(entry: TableEntry) -> StagedBatch | None:
+    is_staged = entry.value and entry.key.startswith(_STAGED)
+    return StagedBatch.from_body_untrusted(entry.value) if is_staged else None
+
+
 class PoolTable:
     """A change is visible here at once, and to other nodes after `save`. Raises `StoreError`."""
 
@@ -59,6 +76,11 @@ class PoolTable:
         self._saving = trio.Lock()
         self._assigned = self.sequence
         """The number of the last change that is saved or being saved."""
+        self.staged: dict[Digest, tuple[Term, StagedBatch]] = {}
+        self.remnants: dict[Digest, Remnant] = {}
+        query = f"SELECT {_FIELDS} FROM entries WHERE substr(key, 1, ?) = ? AND length(value)"
+        for row in self._file.query(query, len(_STAGED), _STAGED):
+            self._note_staged(TableEntry(*row))
 
     def close(self) -> None:
         self._file.close()
@@ -138,6 +160,49 @@ class PoolTable:
         expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(_now_ms(),)]
         await self._file.write(expired, (_TRIM, owners))
 
+    def stage(self, term: Term, chain: Digest, batch: StagedBatch) -> None:
+        self.put(term, _STAGED + chain, batch.to_body(), _now_ms() + STAGED_KEPT_MS)
+
+    def unstage(self, term: Term, chain: Digest) -> None:
+        """Has no effect on a batch that was staged in a later term."""
+        if chain in self.staged:
+            self.put(term, _STAGED + chain, b"", _now_ms() + STAGED_KEPT_MS)
+
+    def adopt_staged(self, term: Term) -> dict[Digest, StagedBatch]:
+        """Moves the batches since the last takeover to this term, and outdates all others."""
+        self._discard_outdated()
+        adopted = {chain: batch for chain, (_, batch) in self.staged.items()}
+        for chain, batch in adopted.items():
+            self.stage(term, chain, batch)
+        self.put(term, _TAKEOVER, b"", FOR_EVER_MS)  # last, so that no node gets it before them
+        return adopted
+
+    async def scrub(self) -> None:
+        """Removes the text of all batches that are no longer staged from the files."""
+        if self._file.is_read_only:
+            return
+        async with self._saving:
+            self._discard_outdated()
+            kept = _remnants_of(self.staged)
+            if self._unsaved:
+                await self._write(list(self._unsaved.values()))
+            if await self._file.truncate_log():
+                self.remnants = _remnants_of(self.staged) | kept
+
+    def _discard_outdated(self) -> None:
+        takeover = self._entry(_TAKEOVER)
+        for chain, (term, _) in list(self.staged.items()):
+            if takeover and term < _term_of(takeover):
+                self.unstage(term, chain)
+
+    def _note_staged(self, entry: TableEntry) -> None:
+        chain = Digest(entry.key.removeprefix(_STAGED))
+        if batch := staged_in(entry):
+            self.staged[chain] = _term_of(entry), batch
+            self.remnants.setdefault(chain, Remnant(batch.namespace, batch.first_sequence))
+        else:
+            self.staged.pop(chain, None)
+
     def _entry(self, key: bytes) -> TableEntry | None:
         if unsaved := self._unsaved.get(key):
             return unsaved
@@ -147,8 +212,31 @@ class PoolTable:
     def _merge(self, entry: TableEntry) -> None:
         old = self._entry(entry.key)
         if entry.version > old.version if old else entry.kept_until_ms > _now_ms():
+            self._unsaved.pop(entry.key, None)  # changes are saved in their order
             self._unsaved[entry.key] = entry
             self._grown_owners[entry.owner] = None
+            if entry.key.startswith(_STAGED):
+                self._note_staged(entry)
+
+
+def _remnants_of(staged: dict[Digest, tuple[Term, StagedBatch]]) -> dict[Digest, Remnant]:
+    return {
+        chain: Remnant(batch.namespace, batch.first_sequence)
+        for chain, (_, batch) in staged.items()
+    }
+
+
+def _term_of(entry: TableEntry) -> Term:
+    return Term(*_VERSION.unpack(entry.version)[:2])
+
+
+async def scrub_unused(home: Path, *, has_left: bool) -> None:
+    """For a node that runs without its pool. A member keeps the staged batches."""
+    with closing(PoolTable(home)) as table:
+        if has_left:
+            for chain, (term, _) in list(table.staged.items()):
+                table.unstage(term, chain)
+        await table.scrub()
 
 
 def _now_ms() -> int:

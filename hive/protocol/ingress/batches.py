@@ -19,6 +19,7 @@ from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import State
 from hive.memory.deltas.receipt import Receipt, ReceiptProof, receipt_proofs
 from hive.memory.deltas.run import Run
+from hive.protocol.commands import Stage
 from hive.protocol.ingress.outcomes import Output, StoreWrites
 from hive.protocol.ingress.verdicts import Arrival, Judgement, Verdict, View, Voided
 from hive.protocol.limits.bounded import BoundedMap
@@ -48,6 +49,9 @@ class Submission:
     judgements: list[Judgement] = field(default_factory=list)
     passed: list[Judgement] = field(default_factory=list)
     refused: list[Refusal] = field(default_factory=list)
+    stage: Stage | None = None
+    is_held: bool = False
+    """`stage` has the runs, and has not released them."""
 
 
 @dataclass(slots=True)
@@ -73,8 +77,9 @@ class IngressBatch:
 
     @property
     def is_ready(self) -> bool:
-        """Whether no verification or signature is outstanding."""
-        return self.is_verified and not self.is_signing
+        """Whether no verification, signature or release is outstanding."""
+        is_held = any(submission.is_held for submission in self.submissions)
+        return self.is_verified and not (self.is_signing or is_held)
 
     # Step 10: verifying each signature once.
 

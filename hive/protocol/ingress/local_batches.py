@@ -19,6 +19,7 @@ from hive.memory.deltas.log import State
 from hive.memory.deltas.receipt import Receipt, ReceiptProof
 from hive.memory.deltas.run import Run
 from hive.protocol import refusals
+from hive.protocol.commands import Stage
 from hive.protocol.ingress.batches import Committer, IngressBatch, Submission, split_run
 from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.outcomes import (
@@ -109,11 +110,14 @@ class LocalBatches:
         self._committer = Committer(ingress.view)
         self._next_token = next_token
         self._queue = LocalQueue(ingress.view.access.holders.may_cite)
+        self._stages: dict[Token, Stage | None] = {}
+        """For the runs in the queue."""
         self.batches: list[IngressBatch] = []
 
-    def add(self, runs: Sequence[Run], token: Token) -> None:
+    def add(self, runs: Sequence[Run], token: Token, stage: Stage | None = None) -> None:
         """Queues runs of one log. `token` identifies them in `OwnConcluded`."""
         self._queue.add(token, runs)
+        self._stages[token] = stage
 
     @property
     def can_begin(self) -> bool:
@@ -125,7 +129,7 @@ class LocalBatches:
         batch = IngressBatch(self._next_token(), [])
         outputs: list[Output] = []
         for token, runs in self._queue.next():
-            submission = Submission(token)
+            submission = Submission(token, stage=self._stages.pop(token, None))
             outputs += self._begin(submission, runs, now)
             batch.add(submission)
         return batch, outputs
@@ -147,8 +151,19 @@ class LocalBatches:
         """Records the signature of a batch's receipt. It is empty if signing failed."""
         for batch in self.batches:
             if batch.token == token and batch.is_signing:
-                batch.is_signing, batch.signature = False, signature
+                batch.is_signing = False
+                batch.signature = signature
+                if signature and any(submission.stage for submission in batch.submissions):
+                    _stage(batch)
                 return
+
+    def release(self, token: Token, refusal: Refusal | None) -> None:
+        """Only the oldest batch has a receipt, so only its submissions can be held."""
+        for submission in self.batches[0].submissions:
+            if submission.token == token:
+                submission.is_held = False
+                if refusal:
+                    submission.refused.append(refusal)
 
     def advance(self, batch: IngressBatch, now: Now) -> list[Output]:
         """Runs the batch's next stage: the steps before the receipt is signed, or those after."""
@@ -253,6 +268,15 @@ class LocalBatches:
         self._ingress.view.store.withdraw([judgement.run for judgement in judgements])
         for judgement in judgements:
             self._committer.charge(judgement, is_back=True)
+
+
+def _stage(batch: IngressBatch) -> None:
+    receipts = iter(batch.receipts())
+    for submission in batch.submissions:
+        runs = [judgement.run.received(next(receipts)) for judgement in submission.passed]
+        if submission.stage and not submission.refused:
+            submission.is_held = True
+            submission.stage(submission.token, runs)
 
 
 def _refuse(submission: Submission, judgement: Judgement, verdict: Verdict) -> list[Output]:

@@ -22,6 +22,7 @@ from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.deltas.run import Run, alone, name_in_untrusted
 from hive.memory.proofs.fork import fork_proof
 from hive.protocol import refusals
+from hive.protocol.commands import Stage
 from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, split_run
 from hive.protocol.ingress.checks import Ingress
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
@@ -138,9 +139,16 @@ class IngressPipeline:
             verdict = self._ingress.conclude(judgement, now)
         return None if isinstance(verdict, Passed) else refusal_of(verdict)
 
-    def arrive_own(self, runs: Sequence[Run], token: Token, now: Now) -> list[Output]:
+    def arrive_own(
+        self, runs: Sequence[Run], token: Token, now: Now, stage: Stage | None = None
+    ) -> list[Output]:
         """Submits local runs. The result is an `OwnConcluded` with this token."""
-        self._own.add(runs, token)
+        self._own.add(runs, token, stage)
+        return self._drain(now)
+
+    def release_own(self, token: Token, refusal: Refusal | None, now: Now) -> list[Output]:
+        """Admits or refuses local runs that were given to a `Stage`."""
+        self._own.release(token, refusal)
         return self._drain(now)
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> list[Output]:

@@ -154,6 +154,18 @@ class PoolDeltas(Record):
     """Those that the pool's own organisation wrote."""
 
 
+@record("pool-staged", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class StagedBatch(Record):
+    """The value of a table entry: deltas of one log that the primary is about to store."""
+
+    namespace: Annotated[str, Text(1_024)]
+    first_sequence: Number
+    last_id: Id
+    records: _Blobs
+    envelopes: _Blobs
+
+
 @record("pool-locate", 1, bytes_max=32_768)
 @dataclass(frozen=True, slots=True)
 class Locate(Record):

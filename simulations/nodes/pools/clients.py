@@ -36,6 +36,8 @@ class Clients:
         """The ids of all acknowledged notes."""
         self._kept: list[str] = []
         self._forgotten: list[str] = []
+        self._retracted: list[str] = []
+        """The keys that were forgotten after a put had failed."""
         self._cursor = ""
         self._events = Counter[str]()
 
@@ -123,13 +125,39 @@ class Clients:
         (self._kept if is_kept else self._forgotten).append(id)
         await self._check_notes(self.any_node())
 
+    async def write_and_repeat(self, node: str, other: str) -> None:
+        """Repeats a failed write with `once` at another node, as its error advises."""
+        self._note_count += 1
+        text = f"Note {self._note_count}"
+        for name in (node, other):
+            with suppress(HiveError):
+                self._kept.append((await self._call(name, "remember", text=text, once=True))["id"])
+                return
+
+    async def put_or_retract(self, node: str, other: str) -> None:
+        """Forgets the key of a failed put at another node."""
+        self._note_count += 1
+        key = f"draft/{self._note_count}"
+        try:
+            await self._call(node, "remember", text=key, key=key, if_absent=True)
+        except HiveError:
+            with suppress(HiveError):
+                with suppress(NotFound):
+                    await self._call(other, "forget", key=key)
+                self._retracted.append(key)
+
     async def _check_notes(self, node: str) -> None:
         kept = list(self._kept)
         forgotten = list(self._forgotten)
+        retracted = list(self._retracted)
         page = await self._call(node, "list", count=1_000, brief=True)
         listed = {memory["id"] for memory in page["memories"]}
         wrong = [id for id in kept if id not in listed] + [id for id in forgotten if id in listed]
         self._session.expect(GUARANTEE, node, "acknowledged writes and forgets missed", wrong, [])
+        texts = Counter(memory["text"] for memory in page["memories"])
+        late = [text for text, count in texts.items() if count > 1 and text.startswith("Note")]
+        late += [key for key in retracted if key in texts]
+        self._session.expect(GUARANTEE, node, "failed writes that took effect late", late, [])
 
     async def follow_feed(self) -> bool:
         """Reads one page. Returns whether it had events."""

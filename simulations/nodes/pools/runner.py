@@ -2,6 +2,7 @@
 
 Guarantee C2: writes and claims are linearizable, a read sees all that was acknowledged before it,
 and a feed skips nothing. A restart fails no call. Without any one node, writes resume in time.
+A write that failed with its primary takes effect before the next primary serves, or never.
 """
 
 from __future__ import annotations
@@ -48,6 +49,7 @@ class _Run:
         for step in script:
             if step.verb == "disrupt":
                 await self._run_step(step)
+        await self._world.advance(BEAT_S)  # for the writes that only a returned node has
         await self._clients.check()
         await self._world.settle(full_mesh_wait_s=0)
 
@@ -61,6 +63,7 @@ class _Run:
             nursery.start_soon(self._watch, is_over)
             await _next_beat()
             await trio.sleep(BEAT_S + int(step.options["ms"]) / 1_000)
+            await self._start_doubtful_write(nursery)
             await self._disrupt(step)
             world.heal()
             for name in POOL:
@@ -69,6 +72,14 @@ class _Run:
             is_over.set()
         if step.options["outage"] == "stop" and step.options["victim"] != "both":
             self._session.expect(GUARANTEE, "", "failed in a restart", self._clients.failures, [])
+
+    async def _start_doubtful_write(self, nursery: trio.Nursery) -> None:
+        """Starts a write at the primary just before the fault."""
+        primary = primary_of(self._world) or POOL[0]
+        (other,) = self._stream.sample([name for name in POOL if name != primary], 1)
+        writes = (self._clients.write_and_repeat, self._clients.put_or_retract)
+        nursery.start_soon(self._stream.sample(writes, 1)[0], primary, other)
+        await trio.sleep(self._stream.sample((0, 0, 0.002, 0.01), 1)[0])
 
     async def _start_calls(self, nursery: trio.Nursery, is_over: trio.Event) -> None:
         while not is_over.is_set():
