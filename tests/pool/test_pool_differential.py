@@ -86,7 +86,8 @@ class Caller:
             return sorted(map(self.comparable, value), key=json.dumps)
         if isinstance(value, str):
             value = re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z|another \d+ s", "TIME", value)
-            return re.sub(r"\b[0-9a-f]{8,}\b", self.label, value)
+            value = re.sub(r"\b[0-9a-f]{8,}\b", self.label, value)
+            return re.sub(r"#\d*(, #\d*)+", lambda ids: str(sorted(ids[0].split(", "))), value)
         return value
 
     def label(self, digits):
