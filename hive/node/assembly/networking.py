@@ -7,7 +7,6 @@ from functools import partial
 from hive.node.assembly.parts import NodeParts
 from hive.node.home import NODE
 from hive.node.identity.addresses import AdvertisedAddresses
-from hive.node.issuer.standby import STANDBY_META
 from hive.node.issuer.standby_keys import StandbyKeys
 from hive.node.listener import RELAYED_LABELS, Listener
 from hive.node.network.first_catch_up import FirstCatchUp
@@ -77,14 +76,16 @@ def build_first_contacts(node: NodeParts) -> None:
         node.log,
         node.settings.outbound_proxy,
     )
-    is_first_node = node.identity.issuer_service.is_open and not node.store.meta(STANDBY_META)
+    issuer = node.identity.issuer_service
+    # A full standby has the issuer key from its first start, but must fetch the private namespaces.
+    is_issuer = issuer.is_open and not issuer.standby_role.stored.redeemed
     node.networking.first_catch_up = FirstCatchUp(
         node.facades,
         node.store,
         node.log,
         has_seeds=bool(node.settings.bootstrap),
-        is_issuer=is_first_node,
-        is_founder=is_first_node and _is_of_root_holder(node),
+        is_issuer=is_issuer,
+        is_founder=is_issuer and _is_of_root_holder(node),
     )
 
 
