@@ -90,6 +90,7 @@ class UpdateOptions(Place, Queueing, MemoryChanges, total=False):
     """Options of `update`."""
 
     if_current: bool
+    branch: bool
 
 
 class SearchOptions(Place, ReadOptions, HistoryFilters, total=False):

@@ -60,6 +60,8 @@ class Match:
     """Whether an item is forgotten only because of its passage."""
     missing: list[Stored] = field(default_factory=list)
     """The other current memories that the file no longer has."""
+    twins: dict[Stored, Stored] = field(default_factory=dict)
+    """Further current versions, each with its equal above. Two standbys write them while apart."""
 
 
 def key_of(where: str, item: Item, name: str | None = None) -> str:
@@ -102,6 +104,7 @@ class Matcher:
         self._superseded = {version.supersedes for version in stored}.union(left_behind)
         self._by_id = {version.id: version for version in stored}
         self._by_key: dict[str, Stored] = {}
+        self._twins: dict[str, list[Stored]] = {}
         self._by_import_id: dict[str, Stored] = {}
         self._keys_by_name: dict[str, list[str]] = defaultdict(list)
         self._gone = set(marks.taken)
@@ -139,6 +142,9 @@ class Matcher:
             if version.supersedes or undated in self._marks.taken or key not in self._marks.taken:
                 keys.append(undated)
         self._gone.difference_update(keys, other_marks)
+        for twin in dict.fromkeys(map(self._by_key.get, keys)):
+            if twin and self._is_current(twin):
+                self._twins[version.id] = [*self._twins.pop(twin.id, ()), twin]
         self._by_key.update(dict.fromkeys(keys, version))
         if self._is_current(version):
             self._texts[item.source_name].add(item.text)
@@ -190,6 +196,8 @@ class Matcher:
             self._pair(match, earlier, document.edits if before else Edits.DOCUMENT)
         if last and document.edits is not Edits.LOG:
             match.missing = self._missing(match, last)
+        found = *match.equal.values(), *match.predecessors.values(), *match.deleted, *match.missing
+        match.twins = {twin: old for old in found for twin in self._twins.pop(old.id, ())}
         return match
 
     def _missing(self, match: Match, last: Manifest) -> list[Stored]:

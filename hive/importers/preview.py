@@ -65,7 +65,7 @@ class Preview:
             else:
                 report.imported += len(rows.added) + len(rows.updated)
                 report.updated += len(rows.updated)
-                report.removed += len(change.ended)
+                report.removed += len(change.ended) + len(change.conflicts)
                 report.forgotten += len(rows.forgotten)
         left_out: Counter[str] = Counter()
         for document in self._documents:
@@ -111,6 +111,8 @@ class Preview:
                 found["update"].append(f"{self._stored(change, record)} -> {_shown(row.value)}")
             for kind, records in (("end", change.ended), ("outdated", change.plan.outdated)):
                 found[kind] += [self._stored(change, record) for record in records[room(kind)]]
+            for conflict in change.conflicts[room("end")]:
+                found["end"].append(f"the concurrent version {conflict.id[:12]}")
         return {kind: examples for kind, examples in found.items() if examples}
 
     def _stored(self, change: Change, record: Record) -> str:

@@ -406,6 +406,17 @@ class Life:
         """A memory with other versions, at the same time."""
         return Life(versions, self.now_ms, self._retained_after_ms, self._displaced)
 
+    def at_head(self, head: Version) -> Life:
+        """The memory as an update of this one of its `heads` sees it."""
+        life = self.having(self.versions)
+        life.current = head
+        return life
+
+    def survivor_of(self, removed: Version) -> Version | None:
+        """The head that should be current once another is removed; None for a removed memory."""
+        others = [head for head in self.heads if head.id != removed.id and not head.is_removal]
+        return others[-1] if others and not self.heads[-1].is_removal else None
+
     def named_by(self, id: bytes) -> Life:
         """The memory that an id names. Once its family is forgotten or expired, its key is free."""
         version, count = self.standing_for(id), 0

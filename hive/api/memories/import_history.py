@@ -75,6 +75,9 @@ class ImportStates(TypedDict):
     expired: list[str]
     absent: list[str]
     reissued: dict[str, str]
+    heads: NotRequired[
+        Annotated[dict[str, list[str]], "Concurrent versions by id, the current one last."]
+    ]
 
 
 class StoredLink(TypedDict):
@@ -202,6 +205,7 @@ async def import_states(
     namespace: Namespace = None,
     versions: VersionIds = (),
     confined: Annotated[bool, "Also for the operator, ids of other namespaces are absent."] = False,
+    heads: Annotated[bool, "Also report the memories that have concurrent versions."] = False,
 ) -> ImportStates:
     """Report which imported entries are erased, lost or re-issued."""
     name = _readable(call, namespace)
@@ -220,7 +224,17 @@ async def import_states(
             result[state].append(id.hex())
         elif state != id:
             result["reissued"][id.hex()] = state.hex()
+    if heads:
+        found = {id.hex(): await _heads(call, names[0], id) for id in parse_ids(versions)}
+        result["heads"] = {id: latest for id, latest in found.items() if len(latest) > 1}
     return result
+
+
+async def _heads(call: Call, namespace: str, id: DeltaId) -> list[str]:
+    held = call.node.store.delta(id)
+    if held is None or held.delta.header.namespace != namespace:
+        return []
+    return [head.id.hex() for head in (await call.node.lives.of(id)).heads]
 
 
 def _state(call: Call, namespaces: Sequence[str], id: DeltaId) -> DeltaId | _Loss:

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import memory_draft
+from hive.api.calls.drafts import memory_draft, require_authority
 from hive.api.lookup import current_in
 from hive.errors import NotPermitted, StateError
 from hive.memory.deltas.authoring import Draft
@@ -16,7 +16,7 @@ from hive.memory.deltas.delta import PARENT_COUNT_MAX
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import hints_in, with_hints
-from hive.memory.life_cycle import Life
+from hive.memory.life_cycle import Life, Version
 from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import VERSION_COUNT_MAX
 from hive.wire.ids import DeltaId
@@ -65,6 +65,15 @@ async def next_ordered_version(
         return await next_version(call, life, own, new, parents)
     is_new_text = new.text != _dated(current).text
     return await successor(call, life, own, new, parents, is_new_text=is_new_text)
+
+
+async def renewal(call: Call, life: Life, head: Version) -> Draft | None:
+    """The draft that makes a head the latest version, unchanged; None if it was just erased."""
+    life = life.at_head(head)
+    if (held := current_in(call, life)) is None:
+        return None
+    require_authority(call.node, call.chain.leaf, held, "update")
+    return await successor(call, life, held, _dated(held), ())
 
 
 def conflicts_of(life: Life, current: Held) -> list[DeltaId]:

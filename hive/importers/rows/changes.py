@@ -7,12 +7,13 @@ from collections.abc import Callable, Container, Iterable, Sequence
 from dataclasses import field
 from pathlib import Path
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, NotFound
 from hive.graph.model import Fact
 from hive.importers.marks import Marks, link_mark
 from hive.importers.matching import Match, Stored
 from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.rows.adoption import Adoption
+from hive.importers.rows.conflicts import Conflict, reconcile
 from hive.importers.rows.erasures import ChangedErasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
@@ -60,6 +61,8 @@ class Change:
     """Links that have a new version."""
     released: list[Record] = field(default_factory=list)
     """What would be ended or replaced, if nobody else stated it."""
+    conflicts: list[Conflict] = field(default_factory=list)
+    """The surplus versions that a sync ends."""
 
     def release(self, is_kept: Callable[[Record], bool]) -> None:
         kept = dict.fromkeys(filter(is_kept, (*self.replaced, *self.ended)))
@@ -158,6 +161,8 @@ class Changes:
             self.adoption.finish_batches(change.source)
         texts = [change for change in self.all if not change.source.kind.has_links]
         links = [change for change in self.all if change.source.kind.has_links]
+        for change in texts if self._options.sync else ():
+            change.conflicts = reconcile(self._history, change.source.id, change.document.name)
         incomplete = list(filter(self._may_lack_texts, texts))
         self._plan_texts(texts, incomplete, compare)
         behind = [
@@ -296,6 +301,29 @@ class Changes:
         if change.source.kind.has_links:
             change.replaced += [old for _, old in plan.updated]
         change.release(lambda record: record.last.action == Action.BORROWED)
+        edited = [*change.ended, *(old for _, old in plan.updated)]
+        names = {record.last.record for record in edited}
+        change.conflicts = [
+            conflict
+            for conflict in change.conflicts
+            if conflict.record in names or not conflict.is_with_agent
+        ]
+
+    def imported_twins(self, match: Match) -> list[Stored]:
+        """Those of `match.twins` that an import of this file wrote."""
+        records = self._passage_records(match.document) if match.twins else []
+        ids = {self._history.current_id(record.last.id) for record in records}
+        twins = (twin for twin in match.twins if twin.id in ids)
+        return [twin for twin in twins if self._are_distinct(twin.id, match.twins[twin].id)]
+
+    def _are_distinct(self, id: str, other: str) -> bool:
+        """False for two copies of one relocated version, which end together."""
+        if {id, other} <= set(self._history.heads([id]).get(id, ())):
+            return True
+        try:
+            return len({self._client.call("get", id=version)["id"] for version in (id, other)}) > 1
+        except NotFound:  # it has just been erased
+            return False
 
     def erased_among(self, items: Sequence[Item]) -> set[Item]:
         """The texts that were erased after any agent had imported them."""

@@ -27,7 +27,7 @@ from hive.errors import ConfigError, StateError
 from hive.importers.marks import Marks, SharedLines
 from hive.importers.model import Caller
 from hive.importers.rows.authority import Authority
-from hive.importers.rows.planning import Event, Loss, Record, records_of
+from hive.importers.rows.planning import Event, Loss, Record, join_records, records_of
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     ERASED,
@@ -230,7 +230,7 @@ class History:
     def events(self, source: str) -> list[Event]:
         """Those that happened, oldest first."""
         if source not in self._events:
-            self._events[source] = [
+            events = [
                 Event(
                     event.action,
                     event.record or f"{batch.id}.{number}",
@@ -244,6 +244,8 @@ class History:
                 )
                 if id is not None
             ]
+            is_texts = self._kinds.get(source) is Kind.TEXTS
+            self._events[source] = join_records(events) if is_texts else events
         return self._events[source]
 
     def unfinished(self, source: str) -> list[Batch]:
@@ -273,6 +275,14 @@ class History:
             for id in found[Loss.ABSENT]:
                 if written_ms[id] <= self._expired_up_to_ms:  # retention also removes headers
                     self._losses[id] = Loss.EXPIRED
+
+    def heads(self, ids: Sequence[str]) -> dict[str, list[str]]:
+        """For those whose memory has concurrent versions: their ids, the current one last."""
+        heads: dict[str, list[str]] = {}
+        for some in chunks(ids, VERSION_ID_COUNT_MAX):
+            found = self._client.call("import_states", versions=some, heads=True, **self._place)
+            heads |= found["heads"]
+        return heads
 
     def current_id(self, id: str) -> str:
         """What the id of a record's event has become through a move, relocation or restore."""

@@ -104,6 +104,20 @@ def erased_keys(records: Iterable[Record]) -> set[str]:
     return {key_part(record.last.identity) for record in records if record.state is State.ERASED}
 
 
+def join_records(events: Iterable[Event]) -> list[Event]:
+    """Gives one record to a memory that two standbys have each adopted."""
+    by_version: dict[tuple[str, str], str] = {}
+    names: dict[str, str] = {}
+    joined = []
+    for event in events:
+        name = event.record
+        if event.id:
+            name = by_version.setdefault((event.id, event.content), names.get(name, name))
+        name = names.setdefault(event.record, name)
+        joined.append(event if name == event.record else event._replace(record=name))
+    return joined
+
+
 def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Record]:
     """The state after `events`, oldest first. `losses` has the ids that are not readable."""
     records: dict[str, Record] = {}

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from typing import Any, Final, cast
 
-from hive.errors import NotFound, NotPermitted, Refused
+from hive.errors import NotFound, NotPermitted, Refused, StateError
 from hive.graph.model import Fact, format_time
 from hive.importers import links
 from hive.importers.model import Caller, Item, Report, batches
@@ -65,6 +65,7 @@ class RowWriter:
             (self._write_links if change.source.kind.has_links else self._write_texts)(change)
         for change in self._changes.all:
             (self._end_links if change.source.kind.has_links else self._end_texts)(change)
+            self._end_conflicts(change)
 
     @contextmanager
     def _batch(self, change: Change, events: Sequence[Event]) -> Iterator[list[str | None]]:
@@ -123,14 +124,36 @@ class RowWriter:
         return id
 
     def _end_texts(self, change: Change) -> None:
-        removal = Item(REMOVED).as_changes() | {"verbatim": False}
-        del removal["source"]  # a forget by source must still find it
+        removal = _removal()
         for records in chunks(change.ended, EDIT_BATCH_COUNT):
             with self._batch(change, [record.event(Action.ENDED) for record in records]) as ids:
                 for record in records:
                     ids.append(self._edit("update", record, **removal))
                     self._report.removed += bool(ids[-1])
                     self._advance(1)
+
+    def _end_conflicts(self, change: Change) -> None:
+        if not change.conflicts:
+            return
+        records = {record.last.record: record for record in self._history.records(change.source.id)}
+        for conflicts in chunks(change.conflicts, EDIT_BATCH_COUNT):
+            events = [records[conflict.record].event(Action.STORED) for conflict in conflicts]
+            with self._batch(change, events) as ids:
+                for conflict in conflicts:
+                    ids.append(self._end_head(conflict.id))
+                    self._advance(1)
+
+    def _end_head(self, id: str) -> str | None:
+        """The new id of the head that stays; None if the memory has none."""
+        try:
+            done = self._client.call(
+                "update", id=id, branch=True, **self._edit_options, **_removal()
+            )
+        except (NotFound, StateError) as error:  # erased or replaced meanwhile
+            self.left_out[f"ending a concurrent version: {error}"] += 1
+            return None
+        self._report.removed += 1
+        return None if done["supersedes"] in (id, None) else str(done["id"])
 
     def _write_links(self, change: Change) -> None:
         plan = change.plan
@@ -177,6 +200,12 @@ class RowWriter:
         end = format_time(start_ms) if is_retracted else None
         reason = "changed in its source" if retracts else "no longer in its source"
         return self._edit("kg_invalidate", record, valid_until=end, reason=reason)
+
+
+def _removal() -> dict[str, Any]:
+    changes = Item(REMOVED).as_changes() | {"verbatim": False}
+    del changes["source"]  # a forget by source must still find it
+    return changes
 
 
 def _storing(step: _Step) -> Event:
