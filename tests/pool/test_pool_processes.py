@@ -3,6 +3,7 @@
 import itertools
 import json
 import signal
+import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -12,6 +13,7 @@ from node_world import eventually
 
 from hive import connect
 from tests.custody.key_stores import require
+from tests.forking import forking_hive
 from tests.pool.processes import BALANCER, CONFIGURATION, NAMES, PATIENCE_S, RIGHTS, real_pool
 
 pytestmark = pytest.mark.slow
@@ -96,7 +98,8 @@ def test_idempotency_keys_and_cursors_work_at_every_node(pool, token, call):
 
 def test_an_agent_with_its_own_key_writes_through_the_balancer(pool):
     key = pool.folder / "notary.key"
-    public_key = pool.hive("n1", f"agent keygen {key}")
+    command = [forking_hive(), "agent", "keygen", key]
+    public_key = subprocess.check_output(command, text=True).strip()
     pool.hive("n2", f"agent issue notary --allow {RIGHTS} --public-key '{public_key}'")
     with connect(pool.url, token=pool.hive("n2", "token create --agent notary"), key=key) as client:
         for name in NAMES:
