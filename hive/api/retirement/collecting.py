@@ -20,7 +20,7 @@ from hive.node.home import ORG
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.issuer.standby_role import ROLE_META, StoredRole
 from hive.node.node import Node
-from hive.node.retirement.keys import KEY_FILES, held_keys, inherit_keys
+from hive.node.retirement.keys import KEY_FILES, are_foreign, held_keys, inherit_keys
 from hive.node.trust import signing
 from hive.protocol.ports import StoreReader, noted
 from hive.store.backups.backup import blaming_backup, opened_backup
@@ -95,6 +95,11 @@ async def _collect_keys(call: Call, file: Path, passphrase: str) -> str:
         raise ConfigError("the passphrase is not base64", hint="use `hive retire`") from None
     before = held_keys(call.node)
     found = await signing.in_thread(read_backup, file, secret)
+    if are_foreign(call.node, found):
+        raise ConfigError(
+            f"{file.name} belongs to another organisation, or its keys are outdated",
+            hint="pass the lost node's newest key backup to --from, or omit this one",
+        )
     await inherit_keys(call.node, [series for series in found if series.name in KEY_FILES])
     new = {key.removeprefix("next ") for key in held_keys(call.node) if key not in before}
     return f"keys from {file.name}: {', '.join(sorted(new)) or 'none that this node needs'}"

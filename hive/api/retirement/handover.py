@@ -91,8 +91,8 @@ async def revoke(plan: Plan, *, is_dry_run: bool = False) -> list[str]:
     """Returns what the seal may lack. A drained node has reported its logs, so it lacks nothing."""
     node = plan.node
     kept = plan.step.kept
-    if node.standbys.is_member and not is_dry_run:
-        await node.renewer.take_over_rotations(node.agent_directory)
+    if not is_dry_run:
+        await node.retirement.take_over_rotations()
     async with node.identity.clone_watch.lock:
         done = await revocations.revoke(
             node,

@@ -201,6 +201,8 @@ async def revoke(
             is_drained = await _try_drain(call, plan, max(wait_s, DRAIN_S_MIN))
         elif plan:
             is_drained = plan.is_running
+        if plan and not dry_run:
+            await node.retirement.take_over_rotations()
         done = await clones.revoke(
             node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s, is_drained=is_drained
         )

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import Final
 
 from hive.api.retirement.names import clones_of, label_of, named
 from hive.errors import ConfigError, StateError
 from hive.memory.durability import shortfall
 from hive.node import clocks
+from hive.node.concurrency.waiting import until
 from hive.node.home import ISSUER, ORG, ROOT
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
@@ -16,8 +18,11 @@ from hive.node.retirement.messages import Action, Step
 from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.consensus.quorum import quorum_size
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby
-from hive.wire.ids import Inception, peer_id
+from hive.wire.ids import Inception, PeerId, peer_id
 from hive.wire.version import POOLS
+
+DETECTION_S: Final = 45
+POLL_S: Final = 0.5
 
 
 class Plan:
@@ -152,10 +157,28 @@ class Plan:
             self.obstacles += found.notes
             has_agents = found.has_agents or bool(self._to)
             self.moves_agents = has_agents and not self.is_standby and self.successor is not None
-        elif node.network.is_connected(peer):
+            if has_agents and self._to is None and not (self.is_standby or self.step.kept):
+                self.obstacles.append(
+                    f"the agents and tokens of {self.name} end with it; `hive retire` moves them"
+                )
+        elif await self._stays_connected(peer):
             is_old = node.network.is_older_than(peer, POOLS)
             remedy = "upgrade or stop it" if is_old else "try again in a minute, or stop it"
             self.obstacles.append(f"{self.name} is connected, but cannot be drained: {remedy}")
+
+    async def _stays_connected(self, peer: PeerId) -> bool:
+        """A stream outlasts a network cut, so `retire` waits for the failure detector."""
+        network = self.node.network
+
+        def is_gone() -> bool:
+            contact = network.contact(peer)
+            return not network.is_connected(peer) or bool(contact and contact.is_dead)
+
+        if network.is_older_than(peer, POOLS):
+            return network.is_connected(peer)
+        if self._to is not None:
+            await until(is_gone, POLL_S, DETECTION_S)
+        return not is_gone()
 
     def _key_obstacles(self) -> Iterator[str]:
         invite = "start a standby or add one with `hive invite NAME --standby`"

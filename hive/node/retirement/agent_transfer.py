@@ -6,9 +6,9 @@ here, and whose key or record comes from that node. Device locations are never a
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 
-from hive.errors import NotPermitted
+from hive.errors import NotPermitted, StateError
 from hive.node.identity.agent_table import DERIVED, AgentFilter
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.holdings import REPLY_S
@@ -21,6 +21,8 @@ from hive.node.standbys.channel import Session
 from hive.node.standbys.kind import Row
 from hive.node.standbys.messages import Rows
 from hive.node.standbys.replica import admit_all
+from hive.trust.records import RevocationRecord
+from hive.trust.revocation import ROTATED
 from hive.wire.ids import DIGEST_BYTES, Inception
 
 
@@ -40,6 +42,19 @@ async def has_state_to_move(node: Host) -> bool:
         if any(kind.rows()):
             return True
     return False
+
+
+async def unmovable_agents(node: Host) -> list[str]:
+    """The unrevoked agents whose keys are in a device or ssh-agent. Standbys share such places."""
+    if node.standbys.is_member or not await has_state_to_move(node):
+        return []
+    return [
+        signed.record.name
+        for row in node.standbys.kinds[SharedKeyFiles.name].rows()
+        if not has_secrets(row)
+        if (signed := node.agents.newest_record(Inception(row.key)))
+        if not node.records.is_revoked(signed.id)
+    ]
 
 
 async def answer_rows(node: Host, session: Session, request: WantRows) -> Rows:
@@ -64,7 +79,9 @@ class AgentTransfer:
         agents = self._node.agents
         files = await self._fetch(SharedKeyFiles.name)
         rows = await self._fetch(SharedAgents.name)
-        names = await self._new_agents([row.key for row in (*files, *rows)])
+        offered = [row.key for row in (*files, *rows)]
+        self._require_revocations(set(offered))
+        names = await self._new_agents(offered)
         rows = [row for row in rows if row.key in names and self._may_take(row)]
         if rows:
             await self._merge(SharedSeeds.name, await self._fetch(SharedSeeds.name))
@@ -80,9 +97,45 @@ class AgentTransfer:
         for kind in _histories(self._node):
             await self._merge(kind, await self._fetch(kind))
         await self._node.standbys.flush()
+        warnings = []
         if left := [name for agent, name in names.items() if agent not in taken]:
-            return [f"keys in a device or ssh-agent did not move: issue {listed_names(left)} again"]
-        return []
+            warnings.append(
+                f"keys in a device or ssh-agent did not move: issue {listed_names(left)} again"
+            )
+        if known := list(self._lacking_tokens(tokens, set(offered).difference(names))):
+            warnings.append(
+                f"the successor already had {listed_names(known)}, so some of their tokens did not "
+                "move: see `hive token list` there"
+            )
+        return warnings
+
+    def _lacking_tokens(self, tokens: Sequence[Row], agents: set[bytes]) -> Iterator[str]:
+        """The names of the unrevoked agents with a token that is unknown here."""
+        node = self._node
+        kind = node.standbys.kinds[SharedTokens.name]
+        owners = {agent_of(row) for row in tokens if row.value and kind.read(row.key) is None}
+        for agent in sorted(agents & owners):
+            signed = node.agents.newest_record(Inception(agent))
+            if signed and not node.records.is_revoked(signed.id):
+                yield signed.record.name
+
+    def _require_revocations(self, offered: set[bytes]) -> None:
+        """A writer's revocation does not reach the record that an earlier attempt signed here."""
+        node = self._node
+        for revocation in (signed.record for signed in node.trust.records_of(RevocationRecord)):
+            if not isinstance(revocation, RevocationRecord) or revocation.subject not in offered:
+                continue
+            if revocation.org != node.own.org or revocation.reason == ROTATED:
+                continue
+            agent = node.agents.newest_record(Inception(revocation.subject))
+            if agent is None or node.records.is_revoked(agent.id):
+                continue
+            if agent.record.generation <= revocation.generation:
+                raise StateError(
+                    f"{agent.record.name} was revoked after an earlier attempt had moved it, and "
+                    "is still valid on the successor",
+                    hint=f"run `hive revoke {revocation.subject.hex()}` there",
+                )
 
     async def _new_agents(self, offered: Sequence[bytes]) -> dict[Inception, str]:
         """The unrevoked agents that this node lacked before its first attempt, with their names."""

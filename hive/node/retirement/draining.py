@@ -17,6 +17,7 @@ from hive.node import clocks
 from hive.node.concurrency.waiting import until
 from hive.node.coordination.requests import Ordering
 from hive.node.presentation.labels import listed_names
+from hive.node.retirement.agent_transfer import unmovable_agents
 from hive.node.retirement.holdings import REPLY_S, Survey, SurveyingHost, name_for
 from hive.node.retirement.messages import LogLengths
 from hive.node.standbys.channel import Session
@@ -53,6 +54,12 @@ class Drain:
 
     async def obstacles(self) -> list[str]:
         found = list(self._local_obstacles())
+        if agents := await unmovable_agents(self._node):
+            found.append(
+                f"{self._node.own.name} has agents whose keys cannot move from their device or "
+                f"ssh-agent: {listed_names(agents)}. Run `hive revoke AGENT --reason retired` for "
+                "each, and issue new ones on another node"
+            )
         if last := [name for name in await self._logs() if not self._has_other_holder(name)]:
             absent = [one.name for name in last for one in self._survey.possible_holders(name)]
             start = f"start or upgrade {listed_names(absent)}, or " if absent else ""

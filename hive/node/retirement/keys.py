@@ -40,6 +40,12 @@ def role_of(node: Host, name: str, key: PublicKey) -> str:
     return f"next {name}" if record and key.digest in commitment_of(record)[0] else ""
 
 
+def are_foreign(node: Host, files: Sequence[KeySeries]) -> bool:
+    """Whether they are another organisation's, or outdated. A partner's root key is valid too."""
+    org_files = [series for series in files if series.name in (ISSUER, ORG)]
+    return bool(org_files) and not any(_roles_in(node, series) for series in org_files)
+
+
 async def inherit_keys(node: Host, offered: Sequence[KeySeries]) -> None:
     """Stores the key files that add to this node's. Raises if their device does not work here."""
     async with node.identity.devices.changing_keys:

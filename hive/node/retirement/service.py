@@ -88,6 +88,12 @@ class RetirementService:
             progress = Progress.from_body_untrusted(reply)
         return progress
 
+    async def take_over_rotations(self) -> None:
+        """Call it before revoking a node, which may have begun to rotate a shared agent's key."""
+        node = self._node
+        if node.standbys.is_member:
+            await node.renewer.take_over_rotations(node.agent_directory)
+
     # Requests from other nodes.
 
     async def _answer_step(self, session: Session, untrusted: bytes) -> Progress:
@@ -189,8 +195,7 @@ class RetirementService:
         signed = node.trust.recalled(chain.leaf) if chain and chain.org == node.own.org else None
         if signed is None or not isinstance(signed.record, NodeRecord):
             raise StateError("it does not know the retiring node")
-        if node.standbys.is_member:
-            await node.renewer.take_over_rotations(node.agent_directory)
+        await self.take_over_rotations()
         watch = node.identity.clone_watch
         async with watch.lock:
             revocation = await watch.revoke_member(signed.record, RETIRED, step.kept)
