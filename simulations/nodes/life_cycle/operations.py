@@ -19,7 +19,7 @@ TOPICS_WITHOUT_MEMORIES: Final[Mapping[str, str]] = {
     "admin.dashboard_health": "counters and health",
     "admin.orgs": "membership",
     "admin.tokens": "tokens",
-    "admin.trust": "identities; the step `revoke` covers the effect of a revocation on memories",
+    "admin.trust": "identities",
     "credentials.workloads": "sign-in rules",
     "policy.upgrade": "formats; every run starts after the upgrade",
 }
@@ -46,6 +46,8 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "org_forget": "in the scenario, the partners keep what a former member has shared",
     "project_reconnect": "it only contacts a member, and no address changes in the scenario",
     "repair": "the scenario damages no disk; `operations` does",
+    "retire": "the scenario `retirements` runs it under load",
+    "revoke": "the step `revoke` makes this call through the world, which does not record it",
     "subject_decline": "it writes only an answer to a request",
     "policy_withdraw": "it ends a pending action as `policy_reject` does",
     "wait_durable": "it returns receipts, not memories",
