@@ -52,6 +52,13 @@ def load(folder: Path = RESULTS) -> tuple[list[Table], list[str]]:
     return [fill(each, folder) for each in declared["table"]], declared["missed_without_figure"]
 
 
+def other_benchmarks(folder: Path = RESULTS) -> list[tuple[str, ...]]:
+    """A row for each benchmark that has no table."""
+    declared = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))
+    rows = declared["other_benchmarks"]
+    return [(subject, f"`{command}`", remark) for subject, command, remark in rows]
+
+
 def fill(table: Values, folder: Path) -> Table:
     """Fills one declared table. Exits if its origin or one of its values is missing."""
     try:

@@ -228,6 +228,9 @@ def benchmarks_page() -> Iterator[str]:
             yield "From the same run:" if table.origin == previous else table.origin
             previous = table.origin
             yield from (_table(table.columns, table.rows), table.remark)
+    yield "## Other benchmarks"
+    yield "These were last run for an earlier release. Run the command for current figures."
+    yield _table(("Subject", "Command", "What the last run showed"), figures["other_benchmarks"]())
 
 
 def _section_link(title: str) -> str:
