@@ -18,12 +18,6 @@ from hive.errors import ConfigError, HiveError
 
 FILE, PID_FILE = "node.build", "node.pid"
 RESTART_HINT: Final = "the node still runs an earlier release: `hive down`, then `hive up --detach`"
-FINDING: Final = {
-    "severity": "warning",
-    "code": "restart_needed",
-    "cause": "The node runs another release of hive than this command.",
-    "remedy": "Restart it: `hive down`, then `hive up --detach`, or restart its service.",
-}
 
 
 class Build(NamedTuple):

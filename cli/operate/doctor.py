@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import TYPE_CHECKING
 
 import click
 
@@ -10,6 +10,9 @@ from ..common import builds
 from ..common.command import command
 from ..common.output import REFUSED, plain, unbroken
 from ..common.session import Session
+
+if TYPE_CHECKING:
+    from hive.node.reporting.findings import Finding
 
 
 @command("doctor", example="hive doctor || echo 'this node refuses writes'")
@@ -21,7 +24,7 @@ def doctor(session: Session) -> None:
     """
     found = session.call("doctor")
     if session.is_node_running() and builds.outdated(session.home):
-        found["findings"].append(builds.FINDING)
+        found["findings"].append(_restart_finding())
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
     for advice in found.get("advice", ()):
         session.say(f"Advice: {advice}")
@@ -38,7 +41,16 @@ def doctor(session: Session) -> None:
         session.say("No problems found; this node accepts writes.")
 
 
-def _shown(finding: dict[str, Any]) -> str:
+def _restart_finding() -> Finding:
+    from hive.node.reporting.findings import Code
+
+    return Code.RESTART_NEEDED.finding(
+        cause="The node runs another release of hive than this command.",
+        remedy="Restart it: `hive down`, then `hive up --detach`, or restart its service.",
+    )
+
+
+def _shown(finding: Finding) -> str:
     step = finding.get("step")
     place = f", step {step}" if step not in (None, "", -1) else ""
     detail = f" ({unbroken(str(finding['detail']))})" if finding.get("detail") else ""

@@ -24,8 +24,9 @@ groups:
           summary: "The node has a problem with its {{ $labels.dependency }}. See {{ $labels.code }} in `hive doctor`."
 
       # Every other finding. The codes that this rule and the last one leave out have their own alerts.
+      # `python docs/generate.py` writes both patterns from the table of findings.
       - alert: HiveDoctorWarns
-        expr: hive_health_findings{dependency="none", code!~".*_stalled|.*_ending|behind|connections_near_limit|first_catch_up|node_quota_filling|org_held_back|partner_expiring|pool_degraded|store_full"} > 0
+        expr: hive_health_findings{dependency="none", code!~"behind|claims_stalled|connections_near_limit|first_catch_up|issuer_ending|leases_stalled|node_quota_filling|org_ending|org_held_back|partner_expiring|pool_degraded|receipts_stalled|replication_stalled|root_ending|store_full"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -2,6 +2,7 @@
 
 import json
 import re
+import runpy
 import shutil
 import subprocess
 import urllib.parse
@@ -12,6 +13,7 @@ import yaml
 from node_world import address, eventually, living, run
 
 from hive.node.home import Home, initialise
+from hive.node.reporting.findings import Code
 from tests.cli.shell import Laptop
 from tests.deploy.deploy_world import DEPLOY, HIVE, PATIENCE_S, output, service, tool
 
@@ -39,6 +41,24 @@ def test_a_node_exports_every_metric_and_label_that_the_alerts_use(laptop):
                 assert all(f'{label}="{each}"' in samples for each in values.split("|")), selector
 
     run(main)
+
+
+def test_the_alerts_and_the_manual_follow_the_table_of_findings():
+    docs = DEPLOY.parents[1] / "docs"
+    generate = runpy.run_path(str(docs / "generate.py"))
+    rules = (DEPLOY / "alerts.yml").read_text()
+    page = (docs / "reference/deployment.md").read_text()
+    assert generate["with_alert_patterns"](rules) == rules, "run: python docs/generate.py"
+    assert generate["with_findings"](page) == page, "run: python docs/generate.py"
+
+
+def test_each_finding_has_a_shipped_alert_and_no_general_alert_repeats_it():
+    expressions = {rule["alert"]: rule["expr"] for rule in RULES}
+    for code in Code:
+        row = code.value
+        assert (row.alert or row.general_alert) in expressions, code
+        omitted = re.search(r'code!~"(.*?)"', expressions[row.general_alert])[1]
+        assert bool(re.fullmatch(omitted, code.label)) == bool(row.alert), code
 
 
 def test_a_stopped_node_does_not_look_healthy(laptop):

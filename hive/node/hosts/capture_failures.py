@@ -10,7 +10,7 @@ import json
 import os
 from collections.abc import Callable
 from pathlib import Path
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 FOLDER: Final = "mcp/failed-captures"
 LOG_FILE: Final = "mcp/capture.log"
@@ -67,23 +67,6 @@ def erase_matching(home: Path, matches: Callable[[str], bool]) -> None:
     kept = [each for each in lines if not matches(each.decode(errors="replace"))]
     if kept != lines:
         log.write_bytes(b"".join(kept))  # in place, because a running capture has it open
-
-
-def findings(home: Path) -> list[dict[str, Any]]:
-    if not (failed := failures(home)):
-        return []
-    last, reason = next(reversed(failed.items()))
-    return [
-        {
-            "code": "capture_failed",
-            "step": 13,
-            "severity": "warning",
-            "cause": "Conversations of a host were not captured.",
-            "remedy": "Remove the cause, and the next capture repeats them. To give them up, "
-            f"delete {home / FOLDER}.",
-            "detail": f"conversations: {len(failed)}; the last is {last.transcript!r}: {reason}",
-        }
-    ]
 
 
 def _path(home: Path, capture: Capture) -> Path:

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from hive.node import clocks
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.wire.clock import MILLISECOND_US
 
 WAIT_MS_MAX: Final = 5_000
@@ -54,20 +55,17 @@ def status(node: Node) -> View:
     }
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     backlog = measure(node)
     if not backlog.is_behind:
         return []
     return [
-        {
-            "code": "behind",
-            "step": 0,
-            "severity": "warning",
-            "cause": "This node has a backlog of other nodes' writes. Reads here may lack recent "
+        Code.BEHIND.finding(
+            cause="This node has a backlog of other nodes' writes. Reads here may lack recent "
             "memories, and may return recently forgotten ones.",
-            "remedy": "It catches up by itself once the load falls. If this lasts, check its CPU, "
+            remedy="It catches up by itself once the load falls. If this lasts, check its CPU, "
             "disk and network, narrow its `interest`, or have writers use `remember_many`.",
-            "detail": f"{backlog.waiting_count:,} writes or batches wait at peers; the oldest "
+            detail=f"{backlog.waiting_count:,} writes or batches wait at peers; the oldest "
             f"message here has waited {backlog.wait_ms / 1_000:.1f} s",
-        }
+        )
     ]

@@ -15,7 +15,6 @@ from hive.node.monitoring.federation import (
     membership,
     recovery,
 )
-from hive.node.monitoring.findings import from_reason
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import (
     disk,
@@ -26,12 +25,13 @@ from hive.node.monitoring.resources import (
 )
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding, from_reason
 from hive.protocol import refusals
 
 _SEVERITIES: Final = ("error", "warning", "info")
 
 
-async def diagnose(node: Node, surveyed: Sequence[View] = ()) -> View:
+async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
     """Every finding, worst first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)
@@ -40,7 +40,7 @@ async def diagnose(node: Node, surveyed: Sequence[View] = ()) -> View:
     return await trio.to_thread.run_sync(_report, node, [*common, *surveyed])
 
 
-def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
+def doctor(node: Node, on_writes: Sequence[Finding] | None = None) -> View:
     """A blocking `diagnose`, which tries neither the index nor the embedder.
 
     A caller in a worker thread passes the result of `write_findings` as `on_writes`.
@@ -50,7 +50,7 @@ def doctor(node: Node, on_writes: Sequence[View] | None = None) -> View:
     return _report(node, health.common_findings(node, on_writes))
 
 
-def _report(node: Node, common: Sequence[View]) -> View:
+def _report(node: Node, common: Sequence[Finding]) -> View:
     findings = [
         *common,
         *key_backups.backup_findings(node),
@@ -62,13 +62,14 @@ def _report(node: Node, common: Sequence[View]) -> View:
     findings = membership.with_findings(node, findings)
     findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
     refuses = any(
-        finding["severity"] == "error" and finding["code"] != "inconsistent" for finding in findings
+        finding["severity"] == "error" and finding["code"] != Code.INCONSISTENT.label
+        for finding in findings
     )
     report = {"refuses_writes": refuses, "findings": findings}
     return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
 
 
-def _past_refusals(node: Node) -> list[View]:
+def _past_refusals(node: Node) -> list[Finding]:
     routine = [refusals.DUPLICATE, refusals.CHAIN_UNKNOWN]  # every new node meets both
     if not node.facades.statistics.queues().delta_count:
         routine.append(refusals.POLICY_UNKNOWN)  # in a catch-up, deltas overtake their policies

@@ -14,13 +14,12 @@ Postgres follower and the device monitor poll; `retry_disk` and `watch_endpoint`
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import trio
 
 from hive.node import clocks
-from hive.node.hosts import capture_failures
 from hive.node.monitoring import (
     backlog,
     coordination,
@@ -42,7 +41,6 @@ from hive.node.monitoring.federation import (
     seals,
     shared_state,
 )
-from hive.node.monitoring.findings import READS, WRITES, stopping, warning
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import (
     connections,
@@ -58,25 +56,16 @@ from hive.node.monitoring.resources import (
     store,
 )
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 from hive.node.retirement import gate
 from hive.wire.clock import SECOND_US
 
-DEPENDENCIES: Final[Mapping[str, tuple[str, ...]]] = {
-    "disk": ("disk_low", "disk_full", "store_failed"),
-    "embedder": ("embedder_unavailable",),
-    "issuer": ("issuer_unreachable", "not_fresh", "renewal_overdue"),
-    "key_device": ("custody_locked", "custody_token_expiring", "custody_unavailable"),
-    "postgres": ("postgres_cannot_erase", "postgres_failed"),
-    "voters": ("no_lease", "voter_lost"),
-}
-"""What a node depends on, with the codes of the findings about each."""
 CUT_OFF_COUNT_MAX: Final = 256
 DISK_TRIAL_US: Final = SECOND_US
 ENDPOINT_TRIAL_US: Final = 60 * SECOND_US
 
 
-def outages(node: Node, *, for_reads: bool = False) -> list[View]:
+def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
     """The findings that make the node not ready; with `for_reads`, only those that stop reads."""
     found = _read_checks(node)
     if not for_reads:
@@ -94,7 +83,7 @@ def is_ready_for_reads(node: Node) -> bool:
     return not outages(node, for_reads=True)
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """What a scrape reports. Where `hive doctor` scans, this has a bounded check instead."""
     found = [
         *common_findings(node, write_findings(node, all_agents=False)),
@@ -106,14 +95,14 @@ def findings(node: Node) -> list[View]:
     return membership.with_findings(node, found)
 
 
-def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
+def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
     """The checks of both a scrape and `hive doctor`. A new check belongs here."""
     now_ms = clocks.read().wall_us // 1_000
     on_reads = _read_checks(node)
     if not fleet.has_looked(node):  # a first catch-up is expected in a node's first seconds
-        on_reads = [finding for finding in on_reads if finding["code"] != "first_catch_up"]
+        on_reads = [finding for finding in on_reads if finding["code"] != Code.FIRST_CATCH_UP.label]
     if any(READS in finding.get("stops", ()) for finding in on_writes):  # `revoked` says more
-        on_reads = [finding for finding in on_reads if finding["code"] != "node_removed"]
+        on_reads = [finding for finding in on_reads if finding["code"] != Code.NODE_REMOVED.label]
     return [
         *expiry.ending_findings(node, now_ms),
         *expiry.overdue_findings(node, now_ms),
@@ -147,7 +136,7 @@ def common_findings(node: Node, on_writes: Sequence[View]) -> list[View]:
         *outbox.findings(node),
         *progress.findings(node),
         *fleet.findings(node),
-        *capture_failures.findings(node.home.path),
+        *projects.capture_findings(node.home.path),
         *coordination.findings(node),
         *pool.findings(node),
     ]
@@ -177,36 +166,31 @@ def _take_trial(node: Node, dependency: str, interval_us: int) -> bool:
     return True
 
 
-def _read_checks(node: Node) -> list[View]:
+def _read_checks(node: Node) -> list[Finding]:
     """The checks that can stop reads."""
     found = [*fleet.outage_findings(node), *postgres.findings(node), *search.outage_findings(node)]
     found += pool.outage_findings(node)
     if node.retirement.gate.is_closed:
-        found.append(stopping(warning("stopping", gate.CAUSE, gate.REMEDY), READS, WRITES))
+        found.append(stopping(Code.STOPPING.finding(gate.CAUSE, gate.REMEDY), READS, WRITES))
     elif node.stop.is_set():
-        finding = warning("stopping", "This node is stopping.", "Use another node.")
+        finding = Code.STOPPING.finding("This node is stopping.", "Use another node.")
         found.append(stopping(finding, READS, WRITES))
     return found
 
 
-def _storage_checks(node: Node) -> list[View]:
+def _storage_checks(node: Node) -> list[Finding]:
     return store.size_findings(node) + disk.outage_findings(node)
 
 
-def _defect_findings(node: Node) -> list[View]:
+def _defect_findings(node: Node) -> list[Finding]:
     count = node.metrics.counts["events_failed"]
     if not count:
         return []
     return [
-        {
-            "code": "defect",
-            "step": 0,
-            "severity": "warning",
-            "cause": (
-                "An internal error occurred while handling a peer message or a user request; the "
-                "node kept running."
-            ),
-            "remedy": "Report the `event_failed` lines in the node's log, and restart the node.",
-            "detail": f"{count} times since this process started",
-        }
+        Code.DEFECT.finding(
+            cause="An internal error occurred while handling a peer message or a user request; the "
+            "node kept running.",
+            remedy="Report the `event_failed` lines in the node's log, and restart the node.",
+            detail=f"{count} times since this process started",
+        )
     ]

@@ -11,7 +11,7 @@ from hive.node.network.fallback import UDP
 from hive.node.network.reachability import isolation
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding, sentence
 from hive.node.reporting.logs import UPGRADE_HINT, described
 from hive.transport.addresses import is_numeric
 from hive.transport.datagrams.udp import UdpConfig
@@ -20,7 +20,7 @@ from hive.wire.version import OWN
 ADDRESSES_SHOWN_MAX: Final = 4
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """All findings about the network, in no particular order."""
     checks = (
         _alone,
@@ -58,44 +58,35 @@ def _live_paths(node: Node) -> list[tuple[str, str]]:
     return [(each.chain.name, node.networking.listener.path_of(each.peer)) for each in live]
 
 
-def _udp_blocked(node: Node) -> list[View]:
+def _udp_blocked(node: Node) -> list[Finding]:
     tunnelled = [f"{name} by {path}" for name, path in _live_paths(node) if path not in (UDP, "")]
     if not tunnelled:
         return []
     return [
-        {
-            "code": "tcp_fallback",
-            "step": 0,
-            "severity": "info",
-            "cause": "UDP does not reach some peers, so this node uses TCP for all their traffic.",
-            "remedy": (
-                "None is needed. If UDP is allowed on the nodes' ports, they return to it by "
-                "themselves, and each saves one connection per peer."
-            ),
-            "detail": f"{len(tunnelled)} in all: {', '.join(tunnelled[:ADDRESSES_SHOWN_MAX])}",
-        }
+        Code.TCP_FALLBACK.finding(
+            cause="UDP does not reach some peers, so this node uses TCP for all their traffic.",
+            remedy="None is needed. If UDP is allowed on the nodes' ports, they return to it by "
+            "themselves, and each saves one connection per peer.",
+            detail=f"{len(tunnelled)} in all: {', '.join(tunnelled[:ADDRESSES_SHOWN_MAX])}",
+            severity="info",
+        )
     ]
 
 
-def _proxy_failed(node: Node) -> list[View]:
+def _proxy_failed(node: Node) -> list[Finding]:
     if (error := node.networking.listener.streams.proxy_error) is None:
         return []
     return [
-        {
-            "code": "proxy_failed",
-            "step": 0,
-            "severity": "warning",
-            "cause": "The last connection through the proxy failed.",
-            "remedy": (
-                f"{error.hint[0].upper()}{error.hint[1:]}. Restart the node if you change `proxy` "
-                "or `no_proxy` in config.toml."
-            ),
-            "detail": str(error),
-        }
+        Code.PROXY_FAILED.finding(
+            cause="The last connection through the proxy failed.",
+            remedy=f"{sentence(error.hint)} Restart the node if you change `proxy` "
+            "or `no_proxy` in config.toml.",
+            detail=str(error),
+        )
     ]
 
 
-def _alone(node: Node) -> list[View]:
+def _alone(node: Node) -> list[Finding]:
     """Reports a node that reaches none of its peers, unless an invalid own record explains it."""
     counts = node.records.live_chain(node.own.record, clocks.read()) is not None
     is_online = node.driver.datagrams is not None
@@ -120,14 +111,11 @@ def _alone(node: Node) -> list[View]:
             "config.toml, for example to 0.0.0.0 for IPv4 or :: for IPv6, and restart it."
         )
     return [
-        {
-            "code": "alone",
-            "step": 0,
-            "severity": "warning",
-            "cause": "This node cannot reach any peer, so its writes are not being replicated.",
-            "remedy": remedy,
-            "detail": f"tried: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'no addresses'}",
-        }
+        Code.ALONE.finding(
+            cause="This node cannot reach any peer, so its writes are not being replicated.",
+            remedy=remedy,
+            detail=f"tried: {', '.join(greeted[:ADDRESSES_SHOWN_MAX]) or 'no addresses'}",
+        )
     ]
 
 
@@ -144,78 +132,62 @@ def _knows_others(node: Node) -> bool:
     return any(member.node != node.own.inception for member in active)
 
 
-def _unresolved(node: Node) -> list[View]:
+def _unresolved(node: Node) -> list[Finding]:
     if not (reason := node.networking.addresses.lookup_error):
         return []
     return [
-        {
-            "code": "name_unresolved",
-            "step": 0,
-            "severity": "warning",
-            "cause": "The advertised name does not resolve, so peers may be told a wrong address.",
-            "remedy": "Correct the DNS record, or change `advertise` in config.toml and restart.",
-            "detail": f"{node.settings.advertise}: {reason}",
-        }
+        Code.NAME_UNRESOLVED.finding(
+            cause="The advertised name does not resolve, so peers may be told a wrong address.",
+            remedy="Correct the DNS record, or change `advertise` in config.toml and restart.",
+            detail=f"{node.settings.advertise}: {reason}",
+        )
     ]
 
 
-def _apart(node: Node) -> list[View]:
+def _apart(node: Node) -> list[Finding]:
     apart = None if node.driver.datagrams is None else node.driver.datagrams.apart
     if apart is None:
         return []
     return [
-        {
-            "code": "versions_apart",
-            "step": 0,
-            "severity": "info",
-            "cause": (
-                "A peer was refused because it has no protocol version in common with this node."
-            ),
-            "remedy": f"{UPGRADE_HINT[0].upper()}{UPGRADE_HINT[1:]}.",
-            "detail": described(apart),
-        }
+        Code.VERSIONS_APART.finding(
+            cause="A peer was refused because it has no protocol version in common with this node.",
+            remedy=f"{UPGRADE_HINT[0].upper()}{UPGRADE_HINT[1:]}.",
+            detail=described(apart),
+            severity="info",
+        )
     ]
 
 
-def _crowded(node: Node) -> list[View]:
+def _crowded(node: Node) -> list[Finding]:
     cell = node.network.topology.cell
     if not cell.is_full:
         return []
     return [
-        {
-            "code": "cell_full",
-            "step": 0,
-            "severity": "warning",
-            "cause": (
-                "This node's cell is full: failure detection will not cover additional members."
-            ),
-            "remedy": "Put new nodes in another cell: `hive join --cell CLUSTER/CELL`.",
-            "detail": f"{len(cell.view)} members, {cell.view.live_count} of them live",
-        }
+        Code.CELL_FULL.finding(
+            cause="This node's cell is full: failure detection will not cover additional members.",
+            remedy="Put new nodes in another cell: `hive join --cell CLUSTER/CELL`.",
+            detail=f"{len(cell.view)} members, {cell.view.live_count} of them live",
+        )
     ]
 
 
-def _beyond_interest(node: Node) -> list[View]:
+def _beyond_interest(node: Node) -> list[Finding]:
     interest = node.network.interest
     extra = list(filter(node.settings.is_outside_strict_interest, interest))
     if not extra:
         return []
     return [
-        {
-            "code": "interest_exceeded",
-            "step": 0,
-            "severity": "info",
-            "cause": (
-                "This node replicates namespaces outside its strict interest, because it has "
-                "written to them and must deliver those writes."
-            ),
-            "remedy": "Add them to `interest`, or replace this node with a new one.",
-            "detail": f"{len(extra)} in all: {', '.join(extra[:ADDRESSES_SHOWN_MAX])}",
-        }
+        Code.INTEREST_EXCEEDED.finding(
+            cause="This node replicates namespaces outside its strict interest, because it has "
+            "written to them and must deliver those writes.",
+            remedy="Add them to `interest`, or replace this node with a new one.",
+            detail=f"{len(extra)} in all: {', '.join(extra[:ADDRESSES_SHOWN_MAX])}",
+            severity="info",
+        )
     ]
 
 
-def _small_buffer(node: Node) -> list[View]:
+def _small_buffer(node: Node) -> list[Finding]:
     datagrams, wanted = node.driver.datagrams, UdpConfig().buffer_bytes
     granted = datagrams.receive_buffer_bytes if datagrams else None
     if granted is None or granted >= wanted:
@@ -223,21 +195,17 @@ def _small_buffer(node: Node) -> list[View]:
     if all(ip_address(host).is_loopback for host in node.settings.hosts):
         return []  # the default limit of most systems is enough for one machine
     return [
-        {
-            "code": "udp_buffer_small",
-            "step": 0,
-            "severity": "info",
-            "cause": "The kernel limits the UDP receive buffer, so bursts of gossip may be lost.",
-            "remedy": (
-                f"Run `sysctl -w net.core.rmem_max={wanted} net.core.wmem_max={wanted}` on the "
-                "host, and restart the node."
-            ),
-            "detail": f"{granted} of {wanted} bytes",
-        }
+        Code.UDP_BUFFER_SMALL.finding(
+            cause="The kernel limits the UDP receive buffer, so bursts of gossip may be lost.",
+            remedy=f"Run `sysctl -w net.core.rmem_max={wanted} net.core.wmem_max={wanted}` on the "
+            "host, and restart the node.",
+            detail=f"{granted} of {wanted} bytes",
+            severity="info",
+        )
     ]
 
 
-def _exposed(node: Node) -> list[View]:
+def _exposed(node: Node) -> list[Finding]:
     if node.settings.network != "lan":
         return []
     hosts = {each.endpoint.host for each in node.network.contacts() if each.is_reached}
@@ -245,18 +213,11 @@ def _exposed(node: Node) -> list[View]:
     if not public:
         return []
     return [
-        {
-            "code": "lan_in_public",
-            "step": 0,
-            "severity": "warning",
-            "cause": (
-                "This node has peers at public addresses but uses LAN settings: a single subnet "
-                "can fill its tables and streams, and its timeouts assume low latency."
-            ),
-            "remedy": (
-                'Unless all peers are at one site, set `network = "internet"` in config.toml on '
-                "every node in this cell, and restart them."
-            ),
-            "detail": f"{len(public)} public: {', '.join(public[:ADDRESSES_SHOWN_MAX])}",
-        }
+        Code.LAN_IN_PUBLIC.finding(
+            cause="This node has peers at public addresses but uses LAN settings: a single subnet "
+            "can fill its tables and streams, and its timeouts assume low latency.",
+            remedy='Unless all peers are at one site, set `network = "internet"` in config.toml on '
+            "every node in this cell, and restart them.",
+            detail=f"{len(public)} public: {', '.join(public[:ADDRESSES_SHOWN_MAX])}",
+        )
     ]

@@ -3,25 +3,20 @@
 from __future__ import annotations
 
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """A warning for the refused writes, and one for those that wait. Call it on the event loop."""
     writes = node.outbox.entries.values()
     refused_count = sum(bool(each.write.refusal) for each in writes)
-    refused = {
-        "code": "outbox_refused",
-        "cause": "Queued writes were refused. Their text is kept on this node only.",
-        "remedy": "See `hive outbox list`, then `hive outbox retry` or `hive outbox discard`.",
-    }
-    waiting = {
-        "code": "outbox_waiting",
-        "cause": "Queued writes are on this node only.",
-        "remedy": "They are sent while the node runs and reaches its peers: `hive outbox list`.",
-    }
-    return [
-        {**finding, "step": 13, "severity": "warning", "detail": f"writes: {count}"}
-        for finding, count in ((refused, refused_count), (waiting, len(writes) - refused_count))
-        if count
-    ]
+    found = []
+    if refused_count:
+        cause = "Queued writes were refused. Their text is kept on this node only."
+        remedy = "See `hive outbox list`, then `hive outbox retry` or `hive outbox discard`."
+        found.append(Code.OUTBOX_REFUSED.finding(cause, remedy, f"writes: {refused_count}"))
+    if waiting_count := len(writes) - refused_count:
+        cause = "Queued writes are on this node only."
+        remedy = "They are sent while the node runs and reaches its peers: `hive outbox list`."
+        found.append(Code.OUTBOX_WAITING.finding(cause, remedy, f"writes: {waiting_count}"))
+    return found

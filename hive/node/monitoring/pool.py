@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from hive.node.monitoring.findings import READS, WRITES, stopping, warning
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 
 
 def status(node: Node) -> View:
@@ -29,17 +29,18 @@ def status(node: Node) -> View:
     return {"pool": {"name": pool.name, "primary": primary, "is_ready": is_ready, "nodes": nodes}}
 
 
-def outage_findings(node: Node) -> list[View]:
+def outage_findings(node: Node) -> list[Finding]:
     if node.pool is None or node.stop.is_set():
         return []
     from hive.node.pool import readiness
 
     if (obstacle := readiness.obstacle(node.pool)) is None:
         return []
-    return [stopping({**warning(*obstacle), "severity": "error"}, READS, WRITES)]
+    code, cause, remedy, detail = obstacle
+    return [stopping(code.finding(cause, remedy, detail, "error"), READS, WRITES)]
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     if (pool := node.pool) is None:
         return []
     from hive.node.pool import readiness
@@ -53,9 +54,9 @@ def findings(node: Node) -> list[View]:
     ]
     if states:
         cause = "A node of the pool is not ready, so the pool survives fewer failures."
-        found.append(warning("pool_degraded", cause, readiness.LOST_REMEDY, ", ".join(states)))
+        found.append(Code.POOL_DEGRADED.finding(cause, readiness.LOST_REMEDY, ", ".join(states)))
     if len(members) in (1, 2):
         cause = f"A pool of {'two' if members[1:] else 'one'} cannot survive a crash of a node."
         remedy = "Run three nodes: `hive invite NAME --standby`, `hive join`, and set `http_pool`."
-        found.append(warning("pool_too_small", cause, remedy, readiness.names(members)))
+        found.append(Code.POOL_TOO_SMALL.finding(cause, remedy, readiness.names(members)))
     return found

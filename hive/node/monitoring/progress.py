@@ -12,6 +12,7 @@ from hive.node import clocks
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.protocol.state.stalls import Work
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, peer_id
@@ -22,6 +23,12 @@ _ROUTE: Final = (
     "Check that the named nodes run (`hive peers`), and that firewalls and NAT allow UDP and TCP "
     "on their ports"
 )
+_CODES: Final = {
+    Work.REPLICATION: Code.REPLICATION_STALLED,
+    Work.RECEIPTS: Code.RECEIPTS_STALLED,
+    Work.LEASES: Code.LEASES_STALLED,
+    Work.CLAIMS: Code.CLAIMS_STALLED,
+}
 _TEXTS: Final = {
     Work.REPLICATION: (
         "Memories are waiting to be replicated, and none has got through for a minute.",
@@ -80,17 +87,14 @@ def stalled_seconds(node: Node) -> dict[str, int]:
     return {str(work): max(found, default=0) // SECOND_US for work, found in ages.items()}
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     return [
-        {
-            "code": f"{each['work']}_stalled",
-            "step": 0,
-            "severity": "warning",
-            "cause": _TEXTS[each["work"]][0],
-            "remedy": _TEXTS[each["work"]][1],
-            "detail": f"{each['what']}: no progress for {each['seconds']} s, "
+        _CODES[each["work"]].finding(
+            cause=_TEXTS[each["work"]][0],
+            remedy=_TEXTS[each["work"]][1],
+            detail=f"{each['what']}: no progress for {each['seconds']} s, "
             f"waiting for {listed_names(each['peers'])}",
-        }
+        )
         for each in stalled(node)
     ]
 

@@ -23,6 +23,7 @@ from hive.node.monitoring.resources import custody
 from hive.node.monitoring.resources.shares import held_back_flags
 from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics
+from hive.node.reporting.findings import Code
 from hive.protocol import events as ev
 from hive.protocol.membership.place import Level
 from hive.protocol.refusals import REASONS
@@ -117,8 +118,8 @@ def _health(node: Node) -> Iterator[MetricFamily]:
 
 def _findings(node: Node) -> MetricFamily:
     """The codes that alerts select are always exported, the others while they apply."""
-    dependencies = {code: name for name, codes in health.DEPENDENCIES.items() for code in codes}
-    counts = Counter(dict.fromkeys([*dependencies, "defect", "pool_degraded"], 0))
+    dependencies = {code.label: code.value.dependency for code in Code}
+    counts = Counter({code.label: 0 for code in Code if code.value.is_always_exported})
     counts.update(found["code"] for found in health.findings(node) if found["severity"] != "info")
     samples = tuple(
         ((("code", code), ("dependency", dependencies.get(code, "none"))), count)

@@ -10,9 +10,17 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
 from hive.node.monitoring import writes
 from hive.node.monitoring.federation.fleet import is_removed
-from hive.node.monitoring.findings import READS, WRITES, from_reason, sentence, stopping
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import (
+    READS,
+    WRITES,
+    Code,
+    Finding,
+    Severity,
+    from_reason,
+    sentence,
+    stopping,
+)
 from hive.protocol import refusals
 from hive.protocol.authoring import log_ahead
 from hive.protocol.refusals import Fault, Reason, Refusal
@@ -29,7 +37,7 @@ NO_AGENT: Final = "This node has no agent, so it cannot write or recall memories
 
 def write_findings(
     node: Node, *, namespace_count_max: int = writes.NAMESPACE_COUNT_MAX, all_agents: bool = True
-) -> list[View]:
+) -> list[Finding]:
     """The findings about refused writes.
 
     A finding is an error if the default agent cannot write to the default namespace, and a warning
@@ -47,7 +55,7 @@ def write_findings(
         detail = writes.with_nodes(node, stale, node.settings.namespace).detail
         if working := [name for name, refusal in outcomes.items() if refusal is None]:
             detail += f"; writes still work in {', '.join(working)}"
-        severity = "warning" if node.settings.namespace in working else "error"
+        severity: Severity = "warning" if node.settings.namespace in working else "error"
         found.append(from_reason(severity, stale.reason, detail))
     expired_agent = refusals.LEAF_NOT_VALID
     if node.records.live_chain(node.own.record, now) is None:
@@ -73,14 +81,14 @@ def write_findings(
 
 def _unusable_agents(
     node: Node, agents: Mapping[Inception, RecordId], expired_agent: Reason
-) -> list[View]:
+) -> list[Finding]:
     now = clocks.read()
     found = []
     for inception, record in agents.items():
         signed, chain = node.trust.signed(record), node.records.live_chain(record, now)
         name = signed.record.name if signed and isinstance(signed.record, AgentRecord) else ""
         is_default = node.settings.agent in (name, inception.hex())
-        severity = "error" if is_default else "warning"
+        severity: Severity = "error" if is_default else "warning"
         if chain is None:
             reason = _ended_by(node, record, expired_agent)
             if reason is refusals.REVOKED and not is_default:
@@ -92,11 +100,12 @@ def _unusable_agents(
 
 
 def _namespace_findings(
-    node: Node, outcomes: Mapping[str, Refusal | None], reported: Sequence[View]
-) -> list[View]:
+    node: Node, outcomes: Mapping[str, Refusal | None], reported: Sequence[Finding]
+) -> list[Finding]:
     """The refusals that no finding about the whole node explains."""
     codes = [each["code"] for each in reported if each["severity"] == "error"]
     codes += [refusals.NOT_FRESH.code, refusals.STORE_FULL.code]
+    severities: dict[Refusal, Severity]
     severities = dict.fromkeys(map(log_ahead, writes.logs_ahead(node)), "warning")
     for name, refusal in outcomes.items():
         if refusal is None or refusal.reason.code in codes:
@@ -113,30 +122,26 @@ def _namespace_findings(
     return found
 
 
-def _clock_findings(node: Node, now_ms: int) -> list[View]:
+def _clock_findings(node: Node, now_ms: int) -> list[Finding]:
     """Reports a clock that is behind the start of the node's own records."""
     chain = node.trust.chain_of(node.own.record)
     ahead_ms = chain.not_before_ms - now_ms if chain else 0
     if ahead_ms <= HLC_AHEAD_MS_MAX:
         return []
     return [
-        {
-            "code": "clock_behind",
-            "step": 6,
-            "severity": "error",
-            "cause": (
-                "This node's records are not valid yet: this machine's clock is behind, or was "
-                "ahead when they were signed."
-            ),
-            "remedy": "Synchronise this machine's clock (NTP). If it is right, the home was made "
+        Code.CLOCK_BEHIND.finding(
+            cause="This node's records are not valid yet: this machine's clock is behind, or was "
+            "ahead when they were signed.",
+            remedy="Synchronise this machine's clock (NTP). If it is right, the home was made "
             "under a wrong clock: run `hive export -o all.jsonl`, then `hive import all.jsonl` in "
             "a new home.",
-            "detail": f"they become valid at {iso_time(now_ms + ahead_ms)}",
-        }
+            detail=f"they become valid at {iso_time(now_ms + ahead_ms)}",
+            severity="error",
+        )
     ]
 
 
-def _agent_findings(node: Node) -> list[View]:
+def _agent_findings(node: Node) -> list[Finding]:
     """Reports that the node has no agent, or lacks the one that its settings name."""
     wanted = node.settings.agent
     if node.agents.find(wanted) if wanted else node.records.local_agents:
@@ -147,14 +152,11 @@ def _agent_findings(node: Node) -> list[View]:
         cause = f"The configured agent {wanted!r} does not exist on this node."
         remedy = f"set `agent` in config.toml to a name from `hive agent list`, or {remedy}"
     return [
-        {
-            "code": "no_agent",
-            "step": 5,
-            "severity": "error" if wanted else "info",
-            "cause": cause,
-            "remedy": sentence(remedy),
-            "detail": "",
-        }
+        Code.NO_AGENT.finding(
+            cause=cause,
+            remedy=sentence(remedy),
+            severity="error" if wanted else "info",
+        )
     ]
 
 

@@ -8,6 +8,7 @@ from typing import Final, NamedTuple, Protocol
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.traits import differences
 from hive.node.pool.voting import Voting, now_us
+from hive.node.reporting.findings import Code
 from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 from hive.protocol.pool.membership import Membership
@@ -37,7 +38,7 @@ class PoolView(Protocol):
 
 
 class Obstacle(NamedTuple):
-    code: str
+    code: Code
     cause: str
     """Shown without a token, so it names no node and no namespace."""
     remedy: str
@@ -45,7 +46,7 @@ class Obstacle(NamedTuple):
 
 
 NO_PRIMARY: Final = Obstacle(
-    "pool_not_current",
+    Code.POOL_NOT_CURRENT,
     "This node has no contact with a working primary.",
     "If this lasts, check the links between the pool's nodes with `hive peers`.",
 )
@@ -56,12 +57,14 @@ def obstacle(pool: PoolView) -> Obstacle | None:
     if found := misfit(pool):
         return found
     if membership.phase >= Phase.STOPPING:
-        return Obstacle("stopping", "This node is stopping.", "Use another node.")
+        return Obstacle(Code.STOPPING, "This node is stopping.", "Use another node.")
     if membership.election is None:
         return _forming(pool)
     if not (pool.is_current() or pool.hears_majority()):
         cause = "This node reaches no majority of its pool."
-        return Obstacle("pool_no_majority", cause, LOST_REMEDY, f"missing: {names(absent(pool))}")
+        return Obstacle(
+            Code.POOL_NO_MAJORITY, cause, LOST_REMEDY, f"missing: {names(absent(pool))}"
+        )
     since_us = pool.current_at_us
     is_recent = since_us is not None and now_us() - since_us < ELECTION_GRACE_US
     if is_recent and pool.can_search and membership.own in membership.voters:
@@ -69,7 +72,7 @@ def obstacle(pool: PoolView) -> Obstacle | None:
     if membership.own in membership.peers and membership.leader is None:
         return NO_PRIMARY
     return Obstacle(
-        "pool_not_current",
+        Code.POOL_NOT_CURRENT,
         "This node is catching up with its pool.",
         "Wait. If this lasts, look at this node's other findings.",
         "; ".join(fetcher.failure for fetcher in pool.fetchers.values() if fetcher.failure),
@@ -81,7 +84,7 @@ def misfit(pool: PoolView) -> Obstacle | None:
     membership = pool.membership
     if not pool.voting.is_eligible:
         return Obstacle(
-            "pool_misfit",
+            Code.POOL_MISFIT,
             "This node lacks the rights for a pool: it is neither a first node nor a full standby.",
             "Run `hive invite NAME --standby` on a node of the pool and `hive join` with that "
             "invite here, or remove `http_pool`.",
@@ -91,7 +94,7 @@ def misfit(pool: PoolView) -> Obstacle | None:
     leaders = [hello for hello in membership.live(now_us()).values() if hello.is_leader]
     if leaders and (found := differences(membership.traits, leaders[0].traits)):
         return Obstacle(
-            "pool_misfit",
+            Code.POOL_MISFIT,
             f"This node differs from its pool in: {', '.join(found)}.",
             "Give it the pool's settings and release, and restart it. For another region or other "
             "rights, choose another name in `http_pool`.",
@@ -99,7 +102,7 @@ def misfit(pool: PoolView) -> Obstacle | None:
         )
     if membership.own not in membership.peers and len(membership.peers) >= VOTER_COUNT_MAX:
         cause = f"The pool already has {VOTER_COUNT_MAX} nodes."
-        return Obstacle("pool_misfit", cause, "Remove one of them, or remove `http_pool` here.")
+        return Obstacle(Code.POOL_MISFIT, cause, "Remove one of them, or remove `http_pool` here.")
     return None
 
 
@@ -122,7 +125,7 @@ def names(members: Iterable[Voter]) -> str:
 def _forming(pool: PoolView) -> Obstacle:
     silent = pool.membership.silent(now_us())
     return Obstacle(
-        "pool_forming",
+        Code.POOL_FORMING,
         "This node has not joined its pool yet. A new pool needs an answer from every standby of "
         "its region.",
         LOST_REMEDY if silent else "Wait a few seconds.",

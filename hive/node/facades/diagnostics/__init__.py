@@ -5,6 +5,7 @@ from __future__ import annotations
 from hive.node import clocks
 from hive.node.facades.diagnostics import holders, policy
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Finding
 from hive.protocol.peer import Peer
 
 
@@ -12,10 +13,10 @@ class Diagnostics:
     def __init__(self, peer: Peer) -> None:
         self._peer = peer
 
-    def holder_findings(self) -> list[View]:
+    def holder_findings(self) -> list[Finding]:
         return holders.findings(self._peer)
 
-    def fork_findings(self) -> list[View]:
+    def fork_findings(self) -> list[Finding]:
         return holders.fork_findings(self._peer)
 
     def policy_status(self) -> View:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.node.facades.history import foreign_data
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.protocol.erasure.legacy_forgets import LegacyForgets
 from hive.protocol.peer import Peer
 from hive.wire.version import EXTENSIONS, OWN_AUTHORITY
@@ -17,15 +17,14 @@ NAMESPACES_SHOWN: Final = 8
 IDS_SHOWN: Final = 32
 
 
-def findings(peer: Peer) -> list[View]:
+def findings(peer: Peer) -> list[Finding]:
     """The warnings that apply."""
     found = []
     if foreign := foreign_data(peer.core):
         names = ", ".join(list(foreign)[:NAMESPACES_SHOWN])
         more = " and more" if len(foreign) > NAMESPACES_SHOWN else ""
         found.append(
-            _warning(
-                "foreign_data",
+            Code.FOREIGN_DATA.finding(
                 "This node stores namespaces that its organisation may not hold. "
                 "It does not pass them on.",
                 "Tell their owners, then stop the node and run `hive purge`.",
@@ -40,8 +39,7 @@ def findings(peer: Peer) -> list[View]:
     )
     if outdated:
         found.append(
-            _warning(
-                "old_protocol",
+            Code.OLD_PROTOCOL.finding(
                 "Nodes of your organisation run protocol 4. They give your private namespaces to "
                 "any member that asks, and obey other organisations' forgets.",
                 "Upgrade these nodes.",
@@ -50,8 +48,7 @@ def findings(peer: Peer) -> list[View]:
         )
     if withheld := _without_lapsed_writes(peer):
         found.append(
-            _warning(
-                "lapsed_writes_withheld",
+            Code.LAPSED_WRITES_WITHHELD.finding(
                 "Some namespaces were written while their organisation's record had expired. Nodes "
                 f"before protocol {OWN_AUTHORITY} refuse those writes, so they are sent nothing of "
                 "these namespaces, not even forgets.",
@@ -64,8 +61,7 @@ def findings(peer: Peer) -> list[View]:
     if disputed := legacy.disputed():
         more = " and more" if len(disputed) > IDS_SHOWN else ""
         found.append(
-            _warning(
-                "disputed_forget",
+            Code.DISPUTED_FORGET.finding(
                 "Another organisation says that it erased memories of yours under protocol 4. "
                 "This node keeps them, so the replicas differ.",
                 "Remember again those that you want to keep, then run `hive forget` on these ids.",
@@ -75,13 +71,12 @@ def findings(peer: Peer) -> list[View]:
     return found
 
 
-def fork_findings(peer: Peer) -> list[View]:
+def fork_findings(peer: Peer) -> list[Finding]:
     """The part of `findings` that does not read the store."""
     found = []
     if index := peer.governance.log.sync.forked_at:
         found.append(
-            _warning(
-                "governance_forked",
+            Code.GOVERNANCE_FORKED.finding(
                 "The voters certified two different logs, as happens when the only voter is "
                 "reverted to a snapshot. Nodes on the other branch cannot write under a policy.",
                 "Run `hive governance reset` on the voter, then repeat the policy changes that "
@@ -101,14 +96,3 @@ def _without_lapsed_writes(peer: Peer) -> list[str]:
     names = (name for name in peer.core.reader.namespaces() if name in access.lapsed)
     orgs = {org for name in names for org in access.holders.of(name)}
     return sorted(each.name for each in older if each.org in orgs)
-
-
-def _warning(code: str, cause: str, remedy: str, detail: str) -> View:
-    return {
-        "code": code,
-        "step": 5,
-        "severity": "warning",
-        "cause": cause,
-        "remedy": remedy,
-        "detail": detail,
-    }

@@ -6,7 +6,7 @@ from hive.node.monitoring.federation.lost_voters import is_replaced
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import ROTATED
@@ -14,7 +14,7 @@ from hive.wire.clock import iso_time
 from hive.wire.ids import Inception, peer_id
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """One finding for each copied node in this organisation, until it or its original is
     revoked."""
     found = []
@@ -35,15 +35,13 @@ def findings(node: Node) -> list[View]:
             found.append(_incomplete(old, absent))
             continue
         found.append(
-            {
-                "code": "enrolled_from_copy",
-                "step": 9,
-                "severity": "info" if is_own else "warning",
-                "cause": "A copied or restored home was given a node identity of its own.",
-                "remedy": _remedy(old, new, is_original_up=is_original_up),
-                "detail": f"{'this node, ' if is_own else ''}{new} enrolled from a copy of {old} "
+            Code.ENROLLED_FROM_COPY.finding(
+                cause="A copied or restored home was given a node identity of its own.",
+                remedy=_remedy(old, new, is_original_up=is_original_up),
+                detail=f"{'this node, ' if is_own else ''}{new} enrolled from a copy of {old} "
                 f"at {iso_time(since_ms)}",
-            }
+                severity="info" if is_own else "warning",
+            )
         )
     return found
 
@@ -82,18 +80,15 @@ def absent_holders(node: Node) -> list[str]:
     return absent + node.governance.orgs_without(known)
 
 
-def _incomplete(old: str, absent: list[str]) -> View:
-    return {
-        "code": "enrolled_from_copy",
-        "step": 9,
-        "severity": "warning",
-        "cause": "This home was restored or copied, and some holders are out of contact. It may "
+def _incomplete(old: str, absent: list[str]) -> Finding:
+    return Code.ENROLLED_FROM_COPY.finding(
+        cause="This home was restored or copied, and some holders are out of contact. It may "
         "lack later writes, and show text that was forgotten since.",
-        "remedy": "Start those nodes and this one (`hive up`), then run `hive doctor` again. If "
+        remedy="Start those nodes and this one (`hive up`), then run `hive doctor` again. If "
         f"they are gone for good, run `hive retire {old}` on the issuer's node. If you only "
         "tested a backup, stop this node and delete its home instead.",
-        "detail": f"this node enrolled from a copy of {old}; absent: {listed_names(absent)}",
-    }
+        detail=f"this node enrolled from a copy of {old}; absent: {listed_names(absent)}",
+    )
 
 
 def _is_revoked(node: Node, source: Inception) -> bool:

@@ -11,10 +11,9 @@ from hive.errors import HiveError
 from hive.node.home import ISSUER, ORG, ROOT
 from hive.node.monitoring import backlog
 from hive.node.monitoring.federation.lost_voters import is_replaced
-from hive.node.monitoring.findings import warning
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.node.retirement.holdings import Survey
 from hive.protocol.consensus.nodes.members import Member
 
@@ -113,7 +112,7 @@ def _by_place(gaps: Iterable[Gap], default: str) -> dict[str, str]:
     return {place: ", ".join(names) for place, names in grouped.items()}
 
 
-async def single_copy_report(node: Node) -> tuple[list[View], list[str]]:
+async def single_copy_report(node: Node) -> tuple[list[Finding], list[str]]:
     """Findings and advice. An organisation's only node gets advice, since it expects no replica."""
     try:
         survey = await take_survey(node)
@@ -127,7 +126,7 @@ async def single_copy_report(node: Node) -> tuple[list[View], list[str]]:
     if len(survey.answered) + len(survey.silent) == 1:
         return [], [f"Run `hive backup` regularly, because {detail}." for detail in details]
     cause = "Some of this organisation's data has a single copy, which is lost with its disk."
-    return [warning("single_copy", cause, _SECOND_COPY, detail) for detail in details], []
+    return [Code.SINGLE_COPY.finding(cause, _SECOND_COPY, detail) for detail in details], []
 
 
 def _stored_namespaces(node: Node) -> list[str]:

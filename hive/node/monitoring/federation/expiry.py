@@ -10,9 +10,8 @@ from hive.node.monitoring.federation import (
     fleet,
     renewals,
 )
-from hive.node.monitoring.findings import warning
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.trust.records import (
     DAY_MS,
     AgentRecord,
@@ -41,6 +40,11 @@ REMEDIES: Final[Mapping[str, str]] = {
         "this node was offline, run `hive up` to receive the renewal."
     ),
 }
+_CODES: Final = {
+    RootRecord.LABEL: Code.ROOT_ENDING,
+    OrgRecord.LABEL: Code.ORG_ENDING,
+    IssuerRecord.LABEL: Code.ISSUER_ENDING,
+}
 _LAPSE: Final = (
     "Without this record, shared namespaces cannot be written or replicated, and leave recall "
     "results after the offline window. Private namespaces do not need it."
@@ -51,7 +55,7 @@ _LAPSE_REMEDY: Final = (
 )
 
 
-def ending_findings(node: Node, now_ms: int) -> list[View]:
+def ending_findings(node: Node, now_ms: int) -> list[Finding]:
     """Reports the records in this node's trust chain that expire soon."""
     found = []
     chain = node.trust.chain_of(node.own.record)
@@ -66,14 +70,12 @@ def ending_findings(node: Node, now_ms: int) -> list[View]:
         if has_ended and not is_issuer:
             remedy = _LAPSE_REMEDY.format(renewal=remedy)
         found.append(
-            {
-                "code": f"{record.LABEL}_ending",
-                "step": 6,
-                "severity": "error" if is_error else "warning",
-                "cause": cause + renewals.why_not_automatic(node),
-                "remedy": remedy,
-                "detail": "expired" if has_ended else f"{days} days left",
-            }
+            _CODES[record.LABEL].finding(
+                cause=cause + renewals.why_not_automatic(node),
+                remedy=remedy,
+                detail="expired" if has_ended else f"{days} days left",
+                severity="error" if is_error else "warning",
+            )
         )
     return found
 
@@ -96,7 +98,7 @@ def watched_agents(node: Node, now_ms: int) -> list[RecordId]:
     ]
 
 
-def overdue_findings(node: Node, now_ms: int) -> list[View]:
+def overdue_findings(node: Node, now_ms: int) -> list[Finding]:
     """Reports that this node's record, or its default agent's, is not being renewed."""
     if not fleet.has_looked(node) or node.is_copy:
         return []
@@ -109,8 +111,7 @@ def overdue_findings(node: Node, now_ms: int) -> list[View]:
             continue
         if now_ms < record.not_after_ms and _is_overdue(record, now_ms):
             return [
-                warning(
-                    "renewal_overdue",
+                Code.RENEWAL_OVERDUE.finding(
                     "A record has not been renewed in time. Its writes stop when it expires.",
                     "Check your organisation's issuer node and its key device, and look for "
                     "`renewal_unanswered` in this node's log.",

@@ -12,11 +12,11 @@ from typing import Final, NamedTuple
 
 from hive.federation.file import newest, orgs_of
 from hive.node import clocks
-from hive.node.monitoring.findings import READS, WRITES, stopping
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.membership.place import Place
@@ -123,7 +123,7 @@ def quota_use(node: Node) -> QuotaUse:
     return QuotaUse(record.name, used, record.node_quota) if record else QuotaUse("", used, 0)
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     use = quota_use(node)
     members = absent(node) if has_looked(node) else []
     return [
@@ -134,30 +134,20 @@ def findings(node: Node) -> list[View]:
     ]
 
 
-def _finding(code: str, severity: str, cause: str, remedy: str, detail: str) -> View:
-    texts = {"cause": cause, "remedy": remedy, "detail": detail}
-    return {"code": code, "step": 0, "severity": severity, **texts}
-
-
-def outage_findings(node: Node) -> list[View]:
+def outage_findings(node: Node) -> list[Finding]:
     """Reports a replica that is not complete yet, or is no longer kept up to date."""
     if is_removed(node):
-        found = _finding(
-            "node_removed",
-            "warning",
+        found = Code.NODE_REMOVED.finding(
             "This node is retired or revoked, so it receives no more writes or forgets.",
             "Use another node. To return, run `hive join` with a new invite in a new home. Keep "
             "this one until `hive repair --from` has read its `store` folder there.",
-            "",
         )
         return [stopping(found, READS, WRITES)]
     if not node.networking.first_catch_up.is_pending():
         return []
     if node.networking.first_catch_up.is_after_restore:
         return [stopping(_restore_finding(node), READS)]
-    found = _finding(
-        "first_catch_up",
-        "warning",
+    found = Code.FIRST_CATCH_UP.finding(
         "This node has not finished its first catch-up. It is not ready, and reads may be "
         "incomplete.",
         "`hive status` shows the progress. If there is none, start a node that has the data, "
@@ -167,11 +157,9 @@ def outage_findings(node: Node) -> list[View]:
     return [stopping(found, READS)]
 
 
-def _restore_finding(node: Node) -> View:
+def _restore_finding(node: Node) -> Finding:
     awaited = node.networking.first_catch_up.awaited()
-    return _finding(
-        "first_catch_up",
-        "warning",
+    return Code.FIRST_CATCH_UP.finding(
         "This node was restored and has not caught up. It is not ready: reads may lack later "
         "writes, and show text that was forgotten since.",
         "`hive status` shows the progress. If there is none, start a node that it waits for. "
@@ -181,7 +169,7 @@ def _restore_finding(node: Node) -> View:
     )
 
 
-def _voter_findings(node: Node) -> list[View]:
+def _voter_findings(node: Node) -> list[Finding]:
     if not (lost := {each.peer: each.name for each in lost_voters(node)}):
         return []
     configuration = node.governance.status().configuration
@@ -195,9 +183,7 @@ def _voter_findings(node: Node) -> list[View]:
     else:
         effect = "The others still form a quorum."
     return [
-        _finding(
-            "voter_lost",
-            "warning",
+        Code.VOTER_LOST.finding(
             f"A governance voter is down, unreachable or unable to vote. {effect}",
             f"Start it, or restore the route to it. If it is lost for good, {replacement}.",
             f"{listed_names(lost.values())}; {len(left)} of {len(left) + len(lost)} voters left",
@@ -205,25 +191,24 @@ def _voter_findings(node: Node) -> list[View]:
     ]
 
 
-def _absence_findings(members: list[View], org_name: str) -> list[View]:
+def _absence_findings(members: list[View], org_name: str) -> list[Finding]:
     """A warning only if this organisation's operator can act on it."""
     if not members:
         return []
     members.sort(key=lambda each: each["org_name"] != org_name)
     return [
-        _finding(
-            "nodes_absent",
-            "warning" if members[0]["org_name"] == org_name else "info",
+        Code.NODES_ABSENT.finding(
             "This node has no contact with some members. Durable writes, policies and erasure "
             "certificates may wait for them.",
             "Start them, or check the route; `hive peers` lists them all. Retire one that is gone "
             "for good on its organisation's issuer: `hive retire NAME`.",
             listed_names(f"{each['org_name']}/{each['label']}" for each in members),
+            severity="warning" if members[0]["org_name"] == org_name else "info",
         )
     ]
 
 
-def _issuer_findings(node: Node, absent_members: list[View]) -> list[View]:
+def _issuer_findings(node: Node, absent_members: list[View]) -> list[Finding]:
     """Other organisations' issuers may keep this node fresh, so that nothing is refused yet."""
     if not absent_members or node.identity.issuer_service.is_open:
         return []
@@ -236,9 +221,7 @@ def _issuer_findings(node: Node, absent_members: list[View]) -> list[View]:
     if not issuers or not all(issuer in labels for issuer in issuers):
         return []
     return [
-        _finding(
-            "issuer_unreachable",
-            "warning",
+        Code.ISSUER_UNREACHABLE.finding(
             "This node has no contact with an issuer of its organisation. Unless a relay reaches "
             "one, its record expires within a day, and its writes then stop.",
             "Start the issuer's node, or make this node a standby: `hive org standby --dir DIR`. "
@@ -248,14 +231,12 @@ def _issuer_findings(node: Node, absent_members: list[View]) -> list[View]:
     ]
 
 
-def _quota_findings(use: QuotaUse) -> list[View]:
+def _quota_findings(use: QuotaUse) -> list[Finding]:
     if not use.limit or use.used * 100 < use.limit * QUOTA_WARNING_PERCENT:
         return []
     state = "full" if use.used >= use.limit else "nearly full"
     return [
-        _finding(
-            "node_quota_filling",
-            "warning",
+        Code.NODE_QUOTA_FILLING.finding(
             f"This organisation's node quota is {state}. The issuer admits no node beyond it.",
             "Retire the nodes that are gone (`hive retire NAME`), or ask the root "
             f"holders for more: `hive org grant {use.org_name} --nodes {2 * use.limit}`.",

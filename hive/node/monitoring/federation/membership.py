@@ -6,31 +6,27 @@ from typing import Final
 
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.protocol import refusals
 from hive.protocol.state.access_policy import MEMBERSHIP_ENDED
 from hive.trust.identity.departures import Departure
 from hive.wire.clock import iso_time
 
-DEPARTED: Final = "departed"
 _CONSEQUENCES: Final = (
     refusals.NOT_FRESH.code,
     refusals.NO_LEASE.code,
     refusals.SEAL_UNKNOWN.code,
-    "alone",
-    "node_removed",
-    "org_ending",
-    "root_ending",
+    Code.ALONE.label,
+    Code.NODE_REMOVED.label,
+    Code.ORG_ENDING.label,
+    Code.ROOT_ENDING.label,
 )
 """Findings that would blame the network, or suggest a renewal, after a departure."""
-_UNISSUED: Final[View] = {
-    "code": "rights_not_issued",
-    "step": 9,
-    "severity": "warning",
-    "cause": "This organisation was granted rights that its issuer cannot use yet.",
-    "remedy": "Start the node that holds the organisation's key. If that key is offline, run "
+_UNISSUED: Final = Code.RIGHTS_NOT_ISSUED.finding(
+    cause="This organisation was granted rights that its issuer cannot use yet.",
+    remedy="Start the node that holds the organisation's key. If that key is offline, run "
     "`hive org renew --dir DIR`, again with `--unattended` if you use it.",
-    "detail": "",
-}
+)
 
 
 def departure_view(departure: Departure | None) -> View | None:
@@ -56,7 +52,7 @@ def status(node: Node) -> View:
     return {"departure": view}
 
 
-def with_findings(node: Node, others: list[View]) -> list[View]:
+def with_findings(node: Node, others: list[Finding]) -> list[Finding]:
     """Adds the findings about membership, and drops the ones that a departure explains."""
     own = node.identity.departure.own
     if own is None:
@@ -66,19 +62,17 @@ def with_findings(node: Node, others: list[View]) -> list[View]:
     detail = f"{iso_time(own.at_ms)}; {erasure if count else 'it holds nothing for others'}"
     if not node.identity.departure.is_announced:
         detail += "; no member has confirmed the revocation yet, so keep this node running"
-    found = {
-        "code": DEPARTED,
-        "step": 8,
-        "severity": "error",
-        "cause": f"This node's organisation is revoked: {own}. Its own memories are still here, "
+    found = Code.DEPARTED.finding(
+        cause=f"This node's organisation is revoked: {own}. Its own memories are still here, "
         "and its private namespaces still work.",
-        "remedy": "Run `hive init --move` to make this home independent again, with its memories, "
+        remedy="Run `hive init --move` to make this home independent again, with its memories, "
         "agents and projects. Delete earlier backups, which hold other organisations' data. To "
         "return, ask for an invite under another name.",
-        "detail": detail,
-    }
+        detail=detail,
+        severity="error",
+    )
     return [found, *(finding for finding in others if not _is_consequence(finding))]
 
 
-def _is_consequence(finding: View) -> bool:
+def _is_consequence(finding: Finding) -> bool:
     return finding["code"] in _CONSEQUENCES or finding["detail"].startswith(MEMBERSHIP_ENDED)

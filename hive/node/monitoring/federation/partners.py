@@ -9,7 +9,7 @@ from hive.federation.renewal import WARNING_MS
 from hive.node import clocks
 from hive.node.monitoring.federation import renewals
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.trust.records import DAY_MS, IssuerRecord
 from hive.trust.roles import FRESHNESS_SIGNER
 
@@ -36,20 +36,17 @@ def remedy(name: str, has_expired: bool) -> str:
     return text
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """A warning for each expiring partner."""
     now_ms = clocks.read().wall_us // 1_000
     return [
-        {
-            "code": "partner_expiring",
-            "step": 6,
-            "severity": "warning",
-            "cause": "An expired organisation cannot use shared namespaces."
+        Code.PARTNER_EXPIRING.finding(
+            cause="An expired organisation cannot use shared namespaces."
             + renewals.why_not_automatic(node),
-            "remedy": remedy(name, end_ms <= now_ms),
-            "detail": f"{name}: "
+            remedy=remedy(name, end_ms <= now_ms),
+            detail=f"{name}: "
             + ("expired" if end_ms <= now_ms else f"{(end_ms - now_ms) // DAY_MS} days left"),
-        }
+        )
         for name, end_ms in sorted(expiring(node, now_ms).items())
     ]
 

@@ -5,48 +5,38 @@ from __future__ import annotations
 from collections import Counter
 
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.policy import dead_rules
 
 
-def held_findings(node: Node) -> list[View]:
+def held_findings(node: Node) -> list[Finding]:
     """A warning while writes or forgets of this organisation are cut off by a policy."""
     names = Counter(each.delta.header.namespace for each in node.history.held_by_policies())
     if not names:
         return []
     return [
-        {
-            "code": "writes_held",
-            "step": 12,
-            "severity": "warning",
-            "cause": (
-                "Writes or forgets were not known when a policy that refuses them took effect. "
-                "Their node was cut off at the time, or backdated them. Or a governance reset "
-                "dropped their policy or approval. They have no effect."
-            ),
-            "remedy": (
-                "After a reset, first propose the dropped policies again. Read the entries with "
-                "`hive cut-off list`. `hive cut-off restore ID` submits one under "
-                "the current policy, and `hive cut-off drop --local ID` discards it. Both take "
-                "--all."
-            ),
-            "detail": ", ".join(f"{count} in {name}" for name, count in names.most_common(8)),
-        }
+        Code.WRITES_HELD.finding(
+            cause="Writes or forgets were not known when a policy that refuses them took effect. "
+            "Their node was cut off at the time, or backdated them. Or a governance reset "
+            "dropped their policy or approval. They have no effect.",
+            remedy="After a reset, first propose the dropped policies again. Read the entries with "
+            "`hive cut-off list`. `hive cut-off restore ID` submits one under "
+            "the current policy, and `hive cut-off drop --local ID` discards it. Both take "
+            "--all.",
+            detail=", ".join(f"{count} in {name}" for name, count in names.most_common(8)),
+        )
     ]
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """A warning for each faulty rule that an earlier release accepted."""
     newest = {each.policy.namespace: each.policy for each in node.facades.policies.versions}
     return [
-        {
-            "code": "dead_rule",
-            "step": 12,
-            "severity": "warning",
-            "cause": f"A rule of the policy for {name} does not do what it says.",
-            "remedy": f"Its owner should propose a corrected policy: {error.hint}.",
-            "detail": str(error),
-        }
+        Code.DEAD_RULE.finding(
+            cause=f"A rule of the policy for {name} does not do what it says.",
+            remedy=f"Its owner should propose a corrected policy: {error.hint}.",
+            detail=str(error),
+        )
         for name, policy in sorted(newest.items())
         for error in dead_rules.mistakes(policy)
     ]

@@ -10,7 +10,7 @@ from hive.memory.deltas.delta import Kind
 from hive.node import clocks
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.protocol.ports import all_cut_offs
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import NodeRecord
@@ -18,24 +18,21 @@ from hive.wire.clock import iso_time
 from hive.wire.ids import Inception
 
 
-def clock_findings(node: Node) -> list[View]:
+def clock_findings(node: Node) -> list[Finding]:
     """A warning while a jump of the clock postpones erasures."""
     jump_ms, remaining_ms = node.retention.clock_jump()
     if jump_ms <= 0:
         return []
     now_ms = clocks.read().wall_us // 1_000
     return [
-        {
-            "code": "clock_unconfirmed",
-            "step": 6,
-            "severity": "warning",
-            "cause": "The clock has jumped ahead, or the machine was off. What expired in the gap "
+        Code.CLOCK_UNCONFIRMED.finding(
+            cause="The clock has jumped ahead, or the machine was off. What expired in the gap "
             "is hidden, but not erased.",
-            "remedy": "If the clock is wrong, correct it before you write. If it is right, run "
+            remedy="If the clock is wrong, correct it before you write. If it is right, run "
             "`hive confirm-clock`. A peer with the same time also confirms it, as do "
             f"{-(-remaining_ms // 3_600_000)} more hours of running time.",
-            "detail": f"it shows {iso_time(now_ms)}; confirmed up to {iso_time(now_ms - jump_ms)}",
-        }
+            detail=f"it shows {iso_time(now_ms)}; confirmed up to {iso_time(now_ms - jump_ms)}",
+        )
     ]
 
 
@@ -63,7 +60,7 @@ def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
     return sorted(nodes), sorted(others)
 
 
-def revocation_findings(node: Node) -> list[View]:
+def revocation_findings(node: Node) -> list[Finding]:
     """A finding while a restored node renews nobody else, or not everybody."""
     nodes, orgs = unconfirmed_members(node)
     is_in_doubt = node.access.confirmation.is_in_doubt(node.own.org)
@@ -71,42 +68,37 @@ def revocation_findings(node: Node) -> list[View]:
         return []
     is_urgent = nodes or (is_in_doubt and (orgs or node.metrics.counts["renewals_unconfirmed"]))
     return [
-        {
-            "code": "revocations_unconfirmed",
-            "step": 8,
-            "severity": "warning" if is_urgent else "info",
-            "cause": "This home was restored or copied, and may lack later revocations. It renews "
+        Code.REVOCATIONS_UNCONFIRMED.finding(
+            cause="This home was restored or copied, and may lack later revocations. It renews "
             "an earlier node or organisation only after a peer of another organisation than "
             "that one has confirmed them.",
-            "remedy": "Start this node and such a peer. If there is none, repeat each `hive revoke`"
+            remedy="Start this node and such a peer. If there is none, repeat each `hive revoke`"
             ", `hive org expel` and `hive workload remove` since the backup, then run `hive "
             "confirm-revocations`.",
-            "detail": f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else "",
-        }
+            detail=f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else "",
+            severity="warning" if is_urgent else "info",
+        )
     ]
 
 
-def contact_findings(node: Node) -> list[View]:
+def contact_findings(node: Node) -> list[Finding]:
     """A warning once the offline window for other organisations' data has ended."""
     contact = node.identity.last_contact
     now_ms = clocks.read().wall_us // 1_000
     if node.facades.departure.is_out or not contact.has_window_ended(now_ms):
         return []
     return [
-        {
-            "code": "offline_window_ended",
-            "step": 8,
-            "severity": "warning",
-            "cause": "This node has had no contact with the federation for longer than "
+        Code.OFFLINE_WINDOW_ENDED.finding(
+            cause="This node has had no contact with the federation for longer than "
             "`offline_recall_days`. Its agents cannot read what other organisations wrote.",
-            "remedy": "Check the clock, and run `hive up` while another organisation's node is "
+            remedy="Check the clock, and run `hive up` while another organisation's node is "
             "reachable. If they are gone for good, run `hive init --move`.",
-            "detail": f"last contact: {iso_time(contact.at_ms)}",
-        }
+            detail=f"last contact: {iso_time(contact.at_ms)}",
+        )
     ]
 
 
-def void_record_findings(node: Node) -> list[View]:
+def void_record_findings(node: Node) -> list[Finding]:
     """A warning while a void record of this organisation has rights that its valid ones lack."""
     now_ms = clocks.read().wall_us // 1_000
     void = [x for x in node.trust.uncovered_records(node.own.org) if x.not_after_ms > now_ms]
@@ -121,20 +113,17 @@ def void_record_findings(node: Node) -> list[View]:
     if (quota := max(each.node_quota for each in void)) > valid.node_quota:
         command += "--nodes", str(quota)
     return [
-        {
-            "code": "void_record",
-            "step": 8,
-            "severity": "warning",
-            "cause": "A root that had been replaced gave this organisation rights. Other nodes "
+        Code.VOID_RECORD.finding(
+            cause="A root that had been replaced gave this organisation rights. Other nodes "
             "accept nothing that was written under that record, nor later entries of those logs.",
-            "remedy": f"Ask the root holders to give the same rights again: `{shlex.join(command)}`"
+            remedy=f"Ask the root holders to give the same rights again: `{shlex.join(command)}`"
             ". The writes then replicate by themselves.",
-            "detail": f"signed at {iso_time(min(each.not_before_ms for each in void))}",
-        }
+            detail=f"signed at {iso_time(min(each.not_before_ms for each in void))}",
+        )
     ]
 
 
-def cut_off_findings(node: Node, count_max: int | None = None) -> list[View]:
+def cut_off_findings(node: Node, count_max: int | None = None) -> list[Finding]:
     """A warning while acknowledged writes or forgets are beyond a seal.
 
     It reads at most `count_max` cut-off entries.
@@ -147,14 +136,11 @@ def cut_off_findings(node: Node, count_max: int | None = None) -> list[View]:
         return []
     until = iso_time(min(map(history.kept_until_ms, writes + forgets)))
     return [
-        {
-            "code": "writes_cut_off",
-            "step": 8,
-            "severity": "warning",
-            "cause": "A revocation cut off entries of this organisation. Such writes are hidden, "
+        Code.WRITES_CUT_OFF.finding(
+            cause="A revocation cut off entries of this organisation. Such writes are hidden, "
             "and such forgets hold only on some nodes.",
-            "remedy": "Read them with `hive cut-off list`. If no thief wrote them, run `hive "
+            remedy="Read them with `hive cut-off list`. If no thief wrote them, run `hive "
             "cut-off restore --all`; otherwise `hive cut-off drop ID`.",
-            "detail": f"writes: {len(writes)}, forgets: {len(forgets)}; kept until {until}",
-        }
+            detail=f"writes: {len(writes)}, forgets: {len(forgets)}; kept until {until}",
+        )
     ]

@@ -9,7 +9,7 @@ from hive.federation.unattended import holders_of
 from hive.node.home import ISSUER, ORG
 from hive.node.issuer.schedule import scheduled_until_ms
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.trust.records import DAY_MS, IssuerRecord, OrgRecord, RootRecord
 from hive.wire.clock import iso_time
 
@@ -46,18 +46,15 @@ def schedule_end_ms(node: Node, now_ms: int) -> int:
     return end_ms if end_ms and 0 < _manual_issuer_end_ms(node, now_ms) <= end_ms else 0
 
 
-def findings(node: Node, now_ms: int) -> list[View]:
+def findings(node: Node, now_ms: int) -> list[Finding]:
     if not 0 < (left_ms := schedule_end_ms(node, now_ms) - now_ms) < WARNING_MS:
         return []
     return [
-        {
-            "code": "issuer_schedule_expiring",
-            "step": 6,
-            "severity": "warning",
-            "cause": "The issuer records that were signed in advance run out.",
-            "remedy": SCHEDULE_REMEDY,
-            "detail": f"{left_ms // DAY_MS} days left",
-        }
+        Code.ISSUER_SCHEDULE_EXPIRING.finding(
+            cause="The issuer records that were signed in advance run out.",
+            remedy=SCHEDULE_REMEDY,
+            detail=f"{left_ms // DAY_MS} days left",
+        )
     ]
 
 

@@ -3,24 +3,20 @@
 from __future__ import annotations
 
 from hive.node.node import Node
-from hive.node.presentation.views import View
-from hive.protocol import refusals
+from hive.node.reporting.findings import Code, Finding
 
 SHOWN_COUNT_MAX = 8
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """One finding for each of the first few seals of which pages are missing."""
-    reason, roots = refusals.SEAL_UNKNOWN, node.trust.seal_pages.roots
+    roots = node.trust.seal_pages.roots
     return [
-        {
-            "code": reason.code,
-            "step": reason.step,
-            "severity": "warning",
-            "cause": "This node lacks pages of a seal. It neither accepts nor cuts their logs.",
-            "remedy": "Start the node that made the revocation, or any node that has its pages, "
+        Code.SEAL_UNKNOWN.finding(
+            cause="This node lacks pages of a seal. It neither accepts nor cuts their logs.",
+            remedy="Start the node that made the revocation, or any node that has its pages, "
             "or load the revocation's file here with `hive org admit`.",
-            "detail": f"revocation {id.hex()[:12]}: {count} of {roots[id].page_count} are missing",
-        }
+            detail=f"revocation {id.hex()[:12]}: {count} of {roots[id].page_count} are missing",
+        )
         for id, count in list(node.facades.seals.missing_counts().items())[:SHOWN_COUNT_MAX]
     ]

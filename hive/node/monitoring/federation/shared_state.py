@@ -4,27 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from hive.node.monitoring.findings import warning
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.wire.ids import peer_id
 
 
-def findings(node: Node) -> Iterator[View]:
+def findings(node: Node) -> Iterator[Finding]:
     for kind, error in list(node.standbys.errors.items()):
-        yield warning(
-            "standby_state_failed",
+        yield Code.STANDBY_STATE_FAILED.finding(
             "This node cannot read or store some of the state that it shares with its standbys.",
             "Remove the cause. The node tries again within a minute.",
             f"{kind}: {error}",
         )
     for standby, reason in node.standbys.failures():
-        finding = warning(
-            "standby_unreached",
+        is_running = node.network.is_connected(peer_id(standby.identity, standby.org))
+        yield Code.STANDBY_UNREACHED.finding(
             f"Tokens, agents and other shared state do not reach the standby {standby.name}.",
             "It catches up when both nodes run. If it is running, see `hive doctor` there; it and "
             "any relay between them need hive 0.9 or later. If it is gone for good, retire it.",
             reason,
+            severity="warning" if is_running else "info",
         )
-        is_running = node.network.is_connected(peer_id(standby.identity, standby.org))
-        yield finding if is_running else {**finding, "severity": "info"}

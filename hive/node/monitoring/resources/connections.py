@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 
 
 def status(node: Node) -> View:
@@ -17,7 +18,7 @@ def status(node: Node) -> View:
     }
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """A warning while most slots are taken."""
     slots = node.connections
     if not slots.is_scarce:
@@ -25,12 +26,9 @@ def findings(node: Node) -> list[View]:
     limit = "the hard limit of open files (`ulimit -Hn`, or LimitNOFILE in a systemd unit)"
     if slots.limit == node.settings.connections_max:
         limit = "`connections_max`"
-    finding = {
-        "code": "connections_near_limit",
-        "step": 0,
-        "severity": "warning",
-        "cause": "Clients hold most of the connections that this node allows.",
-        "remedy": f"Raise {limit} and restart the node, or move agents to another node.",
-        "detail": f"connections: {slots.count} of {slots.limit}",
-    }
+    finding = Code.CONNECTIONS_NEAR_LIMIT.finding(
+        cause="Clients hold most of the connections that this node allows.",
+        remedy=f"Raise {limit} and restart the node, or move agents to another node.",
+        detail=f"connections: {slots.count} of {slots.limit}",
+    )
     return [finding]

@@ -15,9 +15,9 @@ from hive.federation.file import current_issuers
 from hive.node.home import DATAGRAM, ISSUER, NODE, ORG, ROOT
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.monitoring.federation.standby_roles import promotion_step
-from hive.node.monitoring.findings import sentence
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding, sentence
 
 TOKEN_NOTICE_S: Final = 7 * 86_400
 _STANDBY_REMEDY: Final = (
@@ -57,18 +57,9 @@ def _device(location: Location) -> View:
     }
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """A warning for each failing device, expiring token, unusable key file or rotated issuer."""
-    found = [
-        _warning(
-            f"custody_{each['state']}",
-            f"These keys cannot sign: {', '.join(each['keys'])}.",
-            f"{each['hint'][:1].upper()}{each['hint'][1:]}.",
-            each["error"],
-        )
-        for each in status(node)
-        if each["error"]
-    ]
+    found = [_device_finding(device) for device in status(node) if device["error"]]
     found += _expiring_tokens(node)
     found += _unusable_key_files(node)
     held = node.identity.issuer_service.issuer()
@@ -76,14 +67,22 @@ def findings(node: Node) -> list[View]:
         record = each.record
         if held and record.inception == held[0].record.inception and record.key != held[1].public:
             cause = "The issuer key was rotated, but this node still signs with an older one."
-            found.append(_warning("issuer_rotated", cause, _key_remedy(node), ""))
-    is_damaged = any(finding["code"] == "key_file_unusable" for finding in found)
+            found.append(Code.ISSUER_ROTATED.finding(cause, _key_remedy(node)))
+    is_damaged = any(finding["code"] == Code.KEY_FILE_UNUSABLE.label for finding in found)
     outdated = [] if is_damaged else node.identity.standby_keys.outdated()
     is_reported = any(finding["remedy"] == _key_remedy(node) for finding in found)
     if outdated and not is_reported:
         cause = "Another of your machines has rotated a key, and this one lacks its successor."
-        found.append(_warning("standby_key_missing", cause, _key_remedy(node), ", ".join(outdated)))
+        found.append(
+            Code.STANDBY_KEY_MISSING.finding(cause, _key_remedy(node), ", ".join(outdated))
+        )
     return found
+
+
+def _device_finding(device: View) -> Finding:
+    code = Code.CUSTODY_LOCKED if device["state"] == "locked" else Code.CUSTODY_UNAVAILABLE
+    cause = f"These keys cannot sign: {', '.join(device['keys'])}."
+    return code.finding(cause, sentence(device["hint"]), device["error"])
 
 
 def _key_remedy(node: Node) -> str:
@@ -111,7 +110,7 @@ def advice(node: Node) -> list[str]:
     ]
 
 
-def _unusable_key_files(node: Node) -> Iterator[View]:
+def _unusable_key_files(node: Node) -> Iterator[Finding]:
     """A running node has its keys in memory, so a bad file would only show at the next start.
 
     Agents' key files are left out, because there can be too many to read for each scrape.
@@ -122,26 +121,20 @@ def _unusable_key_files(node: Node) -> Iterator[View]:
             node.keyring.material(name)
         except HiveError as error:
             cause = "A key file is damaged or missing, so this node cannot start again."
-            yield _warning("key_file_unusable", cause, sentence(error.hint), str(error))
+            yield Code.KEY_FILE_UNUSABLE.finding(cause, sentence(error.hint), str(error))
     if ISSUER not in names and node.store.meta(STANDBY_META):
         cause = "This node was made a standby, but no longer has the issuer key."
-        yield _warning("standby_key_missing", cause, _key_remedy(node), "")
+        yield Code.STANDBY_KEY_MISSING.finding(cause, _key_remedy(node))
 
 
-def _expiring_tokens(node: Node) -> Iterator[View]:
+def _expiring_tokens(node: Node) -> Iterator[Finding]:
     locations = {each.location.uri: each.location for each in node.signers.in_devices.values()}
     for _, location in sorted(locations.items()):
         lifetime = device_at(location).lifetime_at(location)
         if lifetime and not lifetime.is_renewed and lifetime.left_s < TOKEN_NOTICE_S:
-            yield _warning(
-                "custody_token_expiring",
+            yield Code.CUSTODY_TOKEN_EXPIRING.finding(
                 f"The token for {location.name} cannot be renewed any further.",
                 "Replace it with a periodic token (`vault token create -period=24h`), or let "
                 "Vault Agent keep its file current.",
                 f"it expires in {timedelta(seconds=int(lifetime.left_s))}",
             )
-
-
-def _warning(code: str, cause: str, remedy: str, detail: str) -> View:
-    shown = {"cause": cause, "remedy": remedy, "detail": detail}
-    return {"code": code, "step": 9, "severity": "warning", **shown}

@@ -7,9 +7,8 @@ from typing import Final
 from hive.errors import StoreError
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node.config import MIB
-from hive.node.monitoring.findings import WRITES, from_reason, sentence, stopping, warning
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import WRITES, Code, Finding, from_reason, sentence, stopping
 from hive.protocol import refusals
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb import read_only
@@ -35,7 +34,7 @@ def try_write(node: Node) -> None:
         node.store.write_failure = None
 
 
-def outage_findings(node: Node) -> list[View]:
+def outage_findings(node: Node) -> list[Finding]:
     """A full volume counts even while some commits still fit into the store's free pages."""
     if error := node.store.write_failure:
         found = from_reason("error", refusals.STORE_FAILED, str(error))
@@ -44,11 +43,11 @@ def outage_findings(node: Node) -> list[View]:
     if free_bytes >= DELTA_BYTES_MAX:
         return []
     cause = "The disk is full, so writes fail as soon as the store has to grow."
-    found = warning("disk_full", cause, _REMEDY, f"{free_bytes} bytes free")
-    return [stopping({**found, "severity": "error"}, WRITES)]
+    found = Code.DISK_FULL.finding(cause, _REMEDY, f"{free_bytes} bytes free", "error")
+    return [stopping(found, WRITES)]
 
 
-def space_findings(node: Node) -> list[View]:
+def space_findings(node: Node) -> list[Finding]:
     """Warns before an erasure pass fails. A pass copies the store and the indexes."""
     size_bytes, free_bytes = node.store.volume_space()
     store_bytes = node.store.usage().bytes_used
@@ -59,4 +58,4 @@ def space_findings(node: Node) -> list[View]:
         return []
     cause = "The disk is nearly full. Erasure passes fail first, and then writes."
     detail = f"{free_bytes / MIB:,.1f} MiB free; keep at least {wanted_bytes / MIB:,.1f} MiB free"
-    return [warning("disk_low", cause, _REMEDY, detail)]
+    return [Code.DISK_LOW.finding(cause, _REMEDY, detail)]

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Final
 import trio
 
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.protocol.ports import Row
 from hive.search.embedders.errors import ModelUnavailable
 from hive.search.entries import entry_of
@@ -43,19 +44,16 @@ async def try_model(node: Node) -> None:
             await node.storage.vectoriser.check()
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     failure = node.storage.vectoriser.failure
     if failure is None:
         return []
     return [
-        {
-            "code": "embedder_unavailable",
-            "step": -1,
-            "severity": "warning",
-            "cause": "The embedding model is not working, so recall ranks by words only.",
-            "remedy": failure.hint,
-            "detail": str(failure),
-        }
+        Code.EMBEDDER_UNAVAILABLE.finding(
+            cause="The embedding model is not working, so recall ranks by words only.",
+            remedy=failure.hint,
+            detail=str(failure),
+        )
     ]
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 
 
 def status(node: Node) -> View:
@@ -16,17 +17,14 @@ def status(node: Node) -> View:
     }
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """A warning while automatic erasure passes fail."""
     if (failure := node.storage.eraser.failure) is None:
         return []
     return [
-        {
-            "code": "erasure_failed",
-            "step": 13,
-            "severity": "warning",
-            "cause": "Forgotten text is still on disk, because the last erasure pass failed.",
-            "remedy": "Remove the cause, then run `hive compact`.",
-            "detail": str(failure),
-        }
+        Code.ERASURE_FAILED.finding(
+            cause="Forgotten text is still on disk, because the last erasure pass failed.",
+            remedy="Remove the cause, then run `hive compact`.",
+            detail=str(failure),
+        )
     ]

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.node.monitoring.findings import warning
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.wire.clock import iso_time
 
 NOTICE_MS_MIN: Final = 86_400_000
@@ -15,16 +14,16 @@ LIFETIME_DIVISOR: Final = 4
 """ACME clients renew when a third of the lifetime is left, so a quarter means that one is late."""
 
 
-def findings(node: Node, now_ms: int) -> list[View]:
+def findings(node: Node, now_ms: int) -> list[Finding]:
     if node.metrics.http_certificate_ms is None:
         return []
     start_ms, end_ms = node.metrics.http_certificate_ms
     notice_ms = min(max((end_ms - start_ms) // LIFETIME_DIVISOR, NOTICE_MS_MIN), NOTICE_MS_MAX)
     if not start_ms <= now_ms <= end_ms:
-        code = "http_certificate_invalid"
+        code = Code.HTTP_CERTIFICATE_INVALID
         cause = "The HTTPS certificate has expired or is not valid yet, so clients refuse it."
     elif end_ms - now_ms <= notice_ms:
-        code = "http_certificate_expiring"
+        code = Code.HTTP_CERTIFICATE_EXPIRING
         cause = "The HTTPS certificate expires soon. Clients will then refuse it."
     else:
         return []
@@ -32,4 +31,4 @@ def findings(node: Node, now_ms: int) -> list[View]:
         f"Put a current certificate in {node.settings.http_cert_file}, then send the node SIGHUP "
         "or restart it."
     )
-    return [warning(code, cause, remedy, f"valid from {iso_time(start_ms)} to {iso_time(end_ms)}")]
+    return [code.finding(cause, remedy, f"valid from {iso_time(start_ms)} to {iso_time(end_ms)}")]

@@ -7,10 +7,9 @@ from typing import Final
 from hive.custody.backup_record import BackupRecord, load_record
 from hive.errors import HiveError
 from hive.node.home import AGENT_PREFIX, DATAGRAM, ORG, ROOT, SESSION_PREFIX
-from hive.node.monitoring.findings import warning
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.node.retirement.keys import held_keys
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import NodeRecord
@@ -44,15 +43,15 @@ def _is_outdated(node: Node, record: BackupRecord, name: str) -> bool:
         return False
 
 
-def backup_findings(node: Node, *, all_agents: bool = True) -> list[View]:
+def backup_findings(node: Node, *, all_agents: bool = True) -> list[Finding]:
     if not (names := outdated_keys(node, all_agents=all_agents)):
         return []
     cause = "Keys were added or changed since the last key backup, so a restore would lack them."
     remedy = "Run `hive keys backup FILE` and `hive backup DIRECTORY`."
-    return [warning("key_backup_outdated", cause, remedy, listed_names(names))]
+    return [Code.KEY_BACKUP_OUTDATED.finding(cause, remedy, listed_names(names))]
 
 
-def signing_findings(node: Node) -> list[View]:
+def signing_findings(node: Node) -> list[Finding]:
     """Reports a root or organisation key file that predates the key's last change."""
     own = node.trust.chain_of(node.own.record)
     root = node.trust.root
@@ -71,7 +70,7 @@ def signing_findings(node: Node) -> list[View]:
     if ORG in names and f"next {ORG}" not in held:
         effect = "rotate that key" if ORG in held else "sign for the organisation"
         cause = f"The restored organisation key is outdated, so this node cannot {effect}."
-        found.append(warning("org_key_outdated", cause, _RECOVER.format(ORG)))
+        found.append(Code.ORG_KEY_OUTDATED.finding(cause, _RECOVER.format(ORG)))
     return found
 
 
@@ -79,7 +78,7 @@ def signing_warnings(node: Node) -> list[str]:
     return [f"{finding['cause']} {finding['remedy']}" for finding in signing_findings(node)]
 
 
-def _root_finding(can_others_sign: bool, has_current: bool) -> View:
+def _root_finding(can_others_sign: bool, has_current: bool) -> Finding:
     effect = "sign a renewal or a change of the root" if has_current else "sign for the root"
     if can_others_sign:
         fallback = (
@@ -88,7 +87,7 @@ def _root_finding(can_others_sign: bool, has_current: bool) -> View:
     else:
         fallback = "move to a new federation before the root expires: `hive init --move`"
     cause = f"The restored root key is outdated, so this node cannot {effect}."
-    return warning("root_key_outdated", cause, f"{_RECOVER.format(ROOT)} Otherwise {fallback}.")
+    return Code.ROOT_KEY_OUTDATED.finding(cause, f"{_RECOVER.format(ROOT)} Otherwise {fallback}.")
 
 
 def _is_restored(node: Node) -> bool:

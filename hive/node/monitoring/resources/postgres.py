@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from hive.errors import ConfigError
-from hive.node.monitoring.findings import READS, sentence, stopping
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import READS, Code, Finding, sentence, stopping
 from hive.store.postgres.progress import CopyPaused, is_attached
 
 
@@ -30,7 +30,7 @@ def stops_reads(node: Node) -> bool:
     return follower.failure is not None and not isinstance(follower.failure, CopyPaused)
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     """Warnings while the database cannot be used or erased."""
     failure = node.storage.postgres.failure if node.storage.postgres else None
     if node.storage.postgres is None and is_attached(node.store):
@@ -42,7 +42,7 @@ def findings(node: Node) -> list[View]:
     found = []
     if failure is not None:
         cause = "Postgres is not receiving this node's writes and erasures."
-        finding = _finding("postgres_failed", "warning", cause, failure.hint, str(failure))
+        finding = Code.POSTGRES_FAILED.finding(cause, sentence(failure.hint), str(failure))
         if stops_reads(node):
             finding = stopping({**finding, "cause": f"{cause} Searches and listings fail."}, READS)
         found.append(finding)
@@ -53,16 +53,5 @@ def findings(node: Node) -> list[View]:
     if not node.storage.postgres.may_rewrite:
         cause = "Forgotten text stays in Postgres's files, so this node signs no erasure receipts."
         detail = "hive's role may not vacuum its tables"
-        found.append(_finding("postgres_cannot_erase", "warning", cause, OWNER_HINT, detail))
+        found.append(Code.POSTGRES_CANNOT_ERASE.finding(cause, sentence(OWNER_HINT), detail))
     return found
-
-
-def _finding(code: str, severity: str, cause: str, hint: str, detail: str) -> View:
-    return {
-        "code": code,
-        "step": 13,
-        "severity": severity,
-        "cause": cause,
-        "remedy": sentence(hint),
-        "detail": detail,
-    }

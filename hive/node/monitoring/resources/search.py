@@ -9,10 +9,9 @@ import trio
 
 from hive.errors import HiveError
 from hive.node.config import MIB
-from hive.node.monitoring.findings import READS, sentence, stopping, warning
 from hive.node.monitoring.resources import postgres
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import READS, Code, Finding, sentence, stopping
 from hive.wire.clock import iso_time
 
 FILLING_PERCENT: Final = 80
@@ -36,48 +35,46 @@ async def try_search(node: Node) -> None:
         node.indexer.note_failure(error)
 
 
-def outage_findings(node: Node) -> list[View]:
+def outage_findings(node: Node) -> list[Finding]:
     """Reads go on if an open, embedded index only lacks a partner's rows or cannot be saved."""
     indexer = node.indexer
     if indexer.pass_failure is None or postgres.stops_reads(node):
         return []
     cause = "Searches fail or are incomplete in some or all namespaces."
-    found = _failure_finding("search_failing", cause, indexer.pass_failure, node.home.recall)
+    found = _failure_finding(Code.SEARCH_FAILING, cause, indexer.pass_failure, node.home.recall)
     is_full = node.own.org in node.storage.index_shares.refused
     is_usable = indexer.is_local and indexer.is_open and not is_full
     return [found if is_usable else stopping(found, READS)]
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     found = [] if node.indexer.pass_failure else _size_findings(node) + _past_findings(node)
     if failure := node.graph.pass_failure:
         cause = "The graph index cannot be updated, so reads of links, keys and versions may fail."
-        found.append(_failure_finding("graph_index_failing", cause, failure, node.home.graph))
+        found.append(_failure_finding(Code.GRAPH_INDEX_FAILING, cause, failure, node.home.graph))
     return found
 
 
-def _past_findings(node: Node) -> list[View]:
+def _past_findings(node: Node) -> list[Finding]:
     """Reports a failure that the trial does not repeat, such as that of one particular query."""
     if (failed := node.metrics.failed_read) is None:
         return []
     return [
-        {
-            "code": "read_failed",
-            "step": -1,
-            "severity": "info",
-            "cause": "A search or another read has failed since this process started.",
-            "remedy": f"If it fails again, {failed.hint or 'look for errors in the log'}.",
-            "detail": f"{failed.operation}: {failed.error_name} at {iso_time(failed.at_ms)}",
-        }
+        Code.READ_FAILED.finding(
+            cause="A search or another read has failed since this process started.",
+            remedy=f"If it fails again, {failed.hint or 'look for errors in the log'}.",
+            detail=f"{failed.operation}: {failed.error_name} at {iso_time(failed.at_ms)}",
+            severity="info",
+        )
     ]
 
 
-def _failure_finding(code: str, cause: str, error: HiveError, folder: Path) -> View:
+def _failure_finding(code: Code, cause: str, error: HiveError, folder: Path) -> Finding:
     hint = error.hint or f"stop the node and delete {folder} to have the index rebuilt"
-    return warning(code, cause, sentence(hint), str(error))
+    return code.finding(cause, sentence(hint), str(error))
 
 
-def _size_findings(node: Node) -> list[View]:
+def _size_findings(node: Node) -> list[Finding]:
     size_mib = node.indexer.size_bytes / MIB
     limit_mib = node.settings.search_limit_mib
     remedy = "Raise `search_memory_mib_max` in config.toml and restart the node."
@@ -88,15 +85,12 @@ def _size_findings(node: Node) -> list[View]:
         if 100 * own_mib < FILLING_PERCENT * limit_mib:
             return []
         cause = f"This organisation's memories nearly fill the search index. {consequence}"
-        return [warning("search_index_filling", cause, remedy, detail)]
+        return [Code.SEARCH_INDEX_FILLING.finding(cause, remedy, detail)]
     return [
-        {
-            "code": "search_index_over_limit",
-            "step": -1,
-            "severity": "warning",
-            "cause": "The search index uses more memory than its limit. This organisation's "
+        Code.SEARCH_INDEX_OVER_LIMIT.finding(
+            cause="The search index uses more memory than its limit. This organisation's "
             f"memories are still added. {consequence}",
-            "remedy": remedy,
-            "detail": detail,
-        }
+            remedy=remedy,
+            detail=detail,
+        )
     ]

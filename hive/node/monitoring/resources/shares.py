@@ -7,6 +7,7 @@ from typing import Final
 
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import Code, Finding
 from hive.protocol.limits.space import Resource
 from hive.trust.records import OrgRecord
 
@@ -60,18 +61,15 @@ def held_back_flags(node: Node) -> dict[tuple[str, Resource], bool]:
     return dict.fromkeys(pairs, False) | dict.fromkeys(held_back(node), True)
 
 
-def findings(node: Node) -> list[View]:
+def findings(node: Node) -> list[Finding]:
     return [
-        {
-            "code": "org_held_back",
-            "step": 13,
-            "severity": "warning",
-            "cause": f"{_NAMES[resource]} is filling up, and {name} uses more than its "
+        Code.ORG_HELD_BACK.finding(
+            cause=f"{_NAMES[resource]} is filling up, and {name} uses more than its "
             "share. Its newer memories are missing on this node; its forgets still apply.",
-            "remedy": f"{_REMEDIES[resource]}, or ask {name} to forget some of its older "
+            remedy=f"{_REMEDIES[resource]}, or ask {name} to forget some of its older "
             "memories. The missing ones arrive as soon as there is room.",
-            "detail": f"{name} is held back ({resource})",
-        }
+            detail=f"{name} is held back ({resource})",
+        )
         for name, resource in held_back(node)
     ]
 

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-from hive.node.monitoring.findings import WRITES, from_reason, stopping
 from hive.node.node import Node
-from hive.node.presentation.views import View
+from hive.node.reporting.findings import WRITES, Code, Finding, from_reason, stopping
 from hive.protocol import refusals
 from hive.protocol.persistence.damage import damaged_records
-from hive.store.lmdb.consistency import Finding, check
+from hive.store.lmdb import consistency
 from hive.store.lmdb.reindex import UNREADABLE
 
 
-def size_findings(node: Node) -> list[View]:
+def size_findings(node: Node) -> list[Finding]:
     usage = node.store.usage()
     if usage.is_full:
         found = from_reason("error", refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
@@ -22,20 +21,21 @@ def size_findings(node: Node) -> list[View]:
     return []
 
 
-def known_damage_findings(node: Node) -> list[View]:
+def known_damage_findings(node: Node) -> list[Finding]:
     """Reports the corrupt entries that reads and background scrubbing have met."""
     count = node.store.damaged_count
     return [_damage_finding(f"{count} found")] if count else []
 
 
-def scan_findings(node: Node) -> list[View]:
+def scan_findings(node: Node) -> list[Finding]:
     """Reads the whole store. Call it in a worker thread."""
     found = _residency_findings(node) + _replaced_store_findings(node)
     try:
-        disagreeing = check(node.store)
+        disagreeing = consistency.check(node.store)
         records = damaged_records(node.store, node.federation)
     except UNREADABLE as error:
-        disagreeing, records = (Finding("index", f"it does not decode: {error}"),), {}
+        disagreeing = (consistency.Finding("index", f"it does not decode: {error}"),)
+        records = {}
     if disagreeing or records:
         node.storage.scrubber.request()
     faults = [each.text for each in disagreeing if each.table == "log"]
@@ -43,69 +43,54 @@ def scan_findings(node: Node) -> list[View]:
     if faults:
         found.append(_damage_finding(f"{len(faults)} found, the first: {faults[0]}"))
     found += [
-        {
-            "code": "inconsistent",
-            "step": 13,
-            "severity": "error",
-            "cause": f"The table {each.table} is inconsistent with the log.",
-            "remedy": "Run `hive repair`.",
-            "detail": each.text,
-        }
+        Code.INCONSISTENT.finding(
+            cause=f"The table {each.table} is inconsistent with the log.",
+            remedy="Run `hive repair`.",
+            detail=each.text,
+            severity="error",
+        )
         for each in disagreeing[:10]
         if each.table != "log"
     ]
     return found
 
 
-def _damage_finding(detail: str) -> View:
+def _damage_finding(detail: str) -> Finding:
     """Corrupt entries are skipped, while the rest of the store stays usable."""
-    return {
-        "code": "damaged_entries",
-        "step": 13,
-        "severity": "warning",
-        "cause": "Some log entries are corrupted on disk and are being skipped.",
-        "remedy": "Run `hive repair`, and check the disk.",
-        "detail": detail,
-    }
+    return Code.DAMAGED_ENTRIES.finding(
+        cause="Some log entries are corrupted on disk and are being skipped.",
+        remedy="Run `hive repair`, and check the disk.",
+        detail=detail,
+    )
 
 
-def _residency_findings(node: Node) -> list[View]:
+def _residency_findings(node: Node) -> list[Finding]:
     """Reports stored namespaces that a later residency rule forbids on this node."""
     outside = [n for n in node.store.namespaces() if not node.access.may_reside(node.own.peer, n)]
     if not outside:
         return []
     return [
-        {
-            "code": "held_outside_residency",
-            "step": 5,
-            "severity": "warning",
-            "cause": (
-                "This store holds data that is restricted to other regions; recall excludes it."
-            ),
-            "remedy": "Under a policy it is handed over and erased: see `hive status`. Otherwise "
+        Code.HELD_OUTSIDE_RESIDENCY.finding(
+            cause="This store holds data that is restricted to other regions; recall excludes it.",
+            remedy="Under a policy it is handed over and erased: see `hive status`. Otherwise "
             "run `hive policy propose --from-settings`, or replace this node.",
-            "detail": ", ".join(outside[:8]),
-        }
+            detail=", ".join(outside[:8]),
+        )
     ]
 
 
-def _replaced_store_findings(node: Node) -> list[View]:
+def _replaced_store_findings(node: Node) -> list[Finding]:
     """Reports stores that a restore set aside, since they may still hold forgotten text."""
     replaced = node.home.replaced_stores
     if not replaced:
         return []
     return [
-        {
-            "code": "replaced_stores",
-            "step": 13,
-            "severity": "warning",
-            "cause": (
-                "A restore, a move or an interrupted backup left data in this home that forgets "
-                "do not reach."
-            ),
-            "remedy": "A previous store may have the last copy of a write: run `hive repair "
+        Code.REPLACED_STORES.finding(
+            cause="A restore, a move or an interrupted backup left data in this home that forgets "
+            "do not reach.",
+            remedy="A previous store may have the last copy of a write: run `hive repair "
             "--from` with it. If it is too damaged to open, wait until every peer has connected "
             "and nothing is missing. Then remove these paths.",
-            "detail": ", ".join(map(str, replaced)),
-        }
+            detail=", ".join(map(str, replaced)),
+        )
     ]
