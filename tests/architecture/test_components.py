@@ -158,11 +158,11 @@ def test_only_the_access_policy_combines_settings_and_policies():
 
 @pytest.fixture
 def documented():
-    """The frame and the component that the architecture page shows."""
-    page = (ROOT / "docs/internals/architecture.md").read_text("utf-8")
+    """The frame and the component that the page for contributors shows."""
+    page = (ROOT / "docs/internals/contributing.md").read_text("utf-8")
     code = re.search(r"## Add a peer message.*?```py\n(.*?)```", page, re.S)[1]
     names = {"__name__": __name__}
-    exec(compile(code, "architecture.md", "exec", dont_inherit=True), names)
+    exec(compile(code, "contributing.md", "exec", dont_inherit=True), names)
     return names["Echo"], names["Echoer"]
 
 

@@ -138,7 +138,7 @@ def test_a_scrub_reaches_every_local_follower_and_finds_unreported_erasures(stor
 
 
 def test_the_example_follower_in_the_docs_handles_erased_and_truncated_rows(store):
-    page = blocks(ROOT / "docs/internals/architecture.md", "py")
+    page = blocks(ROOT / "docs/internals/contributing.md", "py")
     (code,) = (code for _, code in page if "StoreFollower" in code)
     exec(code, names := {})
     store.apply([Truncate(store.rows_after(0, 1)[0].delta.header.chain, 3)])
