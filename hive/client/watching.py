@@ -23,6 +23,7 @@ WAIT_S: Final = 10
 """A long poll is short, because the calls of threads that share its connection wait for it."""
 FIRST_PAUSE_S_MAX: Final = 2
 PAUSE_S_MAX: Final = 30
+"""Pauses are random and their bound doubles, so a restarted node's watches return spread out."""
 OUTAGE_S_MAX: Final = 600
 STREAM_SILENCE_S: Final = 45
 """Three missed heartbeats end a stream."""

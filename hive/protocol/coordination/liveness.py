@@ -13,6 +13,7 @@ from hive.wire.randomness import Stream
 ROUND_TRIP_US_MAX: Final = 2 * SECOND_US
 SLOW_US_FIRST: Final = 10 * SECOND_US
 SLOW_US_MAX: Final = 160 * SECOND_US
+"""A slow backup stays out for longer each time, because each return delays calls again."""
 PEER_COUNT_MAX: Final = 1_024
 
 

@@ -51,6 +51,7 @@ MISSING_WORD_PENALTY: Final = 0.05
 MINILM_HIT_COUNT: Final = 3
 """Each costs a run of the model, and the recall has already ranked them with it."""
 MINILM_COSINE_MIN: Final = 0.5
+"""A leading hit that is this close needs no common word. The value is not tuned."""
 
 _SENTENCE_END: Final = re.compile(r"\n|(?<=[.?!:])\s")
 _BULLET: Final = r"(?:[-*+•]|\d{1,3}[.)])[ \t]"
