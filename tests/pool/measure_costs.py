@@ -36,6 +36,7 @@ class Nodes:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         self.homes = [folder / f"n{number}" for number in range(count)]
         self.clients = []
+        self.addresses = []
         for home in self.homes:
             listen, http = free_addresses(2)
             if self.clients:
@@ -46,6 +47,7 @@ class Nodes:
                 self.hive(home, "init", "--upgraded", "--org", "acme", "--listen", listen)
             self.hive(home, "up", "--detach", "--http", http)
             stack.callback(self.hive, home, "down")
+            self.addresses.append(http)
             token = self.hive(home, "token", "create")
             self.clients.append(stack.enter_context(connect(f"http://{http}", token=token)))
 
