@@ -13,8 +13,6 @@ import os
 import sys
 
 FORWARDED = (_signal.SIGINT, _signal.SIGTERM, _signal.SIGHUP)
-DESCRIPTORS = range(250)
-"""As in `fork_server.py`."""
 
 
 def is_open(descriptor):
@@ -26,7 +24,7 @@ def is_open(descriptor):
 
 
 def call(path, *arguments):
-    descriptors = list(filter(is_open, DESCRIPTORS))
+    descriptors = list(filter(is_open, map(int, os.listdir("/proc/self/fd"))))
     request = arguments, dict(os.environ), os.getcwd(), os.umask(0o077), descriptors
     packed = b"".join(descriptor.to_bytes(4, sys.byteorder) for descriptor in descriptors)
     server = _socket.socket(_socket.AF_UNIX, _socket.SOCK_SEQPACKET)

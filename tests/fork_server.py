@@ -7,6 +7,7 @@ Usage: fork_server.py FD PYTHON LEDGER
 """
 
 import atexit
+import fcntl
 import gc
 import marshal
 import os
@@ -19,8 +20,8 @@ import threading
 from pathlib import Path
 
 MESSAGE_BYTES_MAX = 1 << 20
-DESCRIPTORS = range(250)
-"""Those that a command can inherit. Late in a long test run, a new pipe has a high number."""
+DESCRIPTOR_COUNT_MAX = 253
+"""How many Linux passes in one message."""
 
 
 def serve(descriptor, python, ledger):
@@ -44,14 +45,15 @@ def serve(descriptor, python, ledger):
 
 def run(caller, ledger):
     """Runs one command in a child, reports its exit code, and kills it if the caller dies."""
-    message, received, _, _ = socket.recv_fds(caller, MESSAGE_BYTES_MAX, len(DESCRIPTORS))
+    message, received, _, _ = socket.recv_fds(caller, MESSAGE_BYTES_MAX, DESCRIPTOR_COUNT_MAX)
     alive, held_by_child = os.pipe()
     if (pid := os.fork()) == 0:
         caller.close()
         os.close(alive)
-        os.dup2(held_by_child, 2 * len(DESCRIPTORS), inheritable=False)
-        os.close(held_by_child)
-        become_command(received, *marshal.loads(message))
+        *request, numbers = marshal.loads(message)
+        move_above(held_by_child, numbers)
+        renumber(received, numbers)
+        become_command(*request)
     for each in (*received, held_by_child):
         os.close(each)
     caller.send(b"%d" % pid)
@@ -65,13 +67,21 @@ def run(caller, ledger):
     os._exit(0)
 
 
-def become_command(received, arguments, environment, folder, umask, descriptors):
-    for number, each in zip(descriptors, received, strict=True):
-        os.dup2(each, len(DESCRIPTORS) + number)
-        os.close(each)
-    for number in descriptors:
-        os.dup2(len(DESCRIPTORS) + number, number)
-        os.close(len(DESCRIPTORS) + number)
+def move_above(descriptor, numbers):
+    moved = fcntl.fcntl(descriptor, fcntl.F_DUPFD_CLOEXEC, max(numbers) + 1)
+    os.close(descriptor)
+    return moved
+
+
+def renumber(received, numbers):
+    """Gives the received descriptors the numbers that they have in the caller."""
+    moved = [move_above(descriptor, numbers) for descriptor in received]
+    for descriptor, number in zip(moved, numbers, strict=True):
+        os.dup2(descriptor, number)
+        os.close(descriptor)
+
+
+def become_command(arguments, environment, folder, umask):
     os.environ.clear()
     os.environ.update(environment)
     os.chdir(folder)
