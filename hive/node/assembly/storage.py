@@ -144,12 +144,16 @@ def _open_index(node: NodeParts) -> SearchBackend:
     if node.storage.postgres and node.storage.postgres.searches:
         return node.storage.postgres.open_index(*node.storage.embedding.for_index())
     made = node.storage.embedding.for_index()
-    opened = SearchIndex(node.home.recall, *made, node.storage.index_shares, is_lazy=True)
+    shares = node.storage.index_shares
+    open_index = partial(
+        SearchIndex, node.home.recall, *made, shares, is_lazy=True, syncs_forgets=False
+    )
+    opened = open_index()
     if not is_made_from(opened, node.store):
         _index_rebuilt(node, "it belongs to another store")
         opened.close()
         remove_index(node.home.recall)
-        opened = SearchIndex(node.home.recall, *made, node.storage.index_shares)
+        opened = open_index()
     for notice in opened.notices:
         _index_rebuilt(node, notice)
     return opened

@@ -1,4 +1,4 @@
-"""A synced log of the rows forgotten since the last snapshot.
+"""A log of the rows forgotten since the last snapshot.
 
 A record is 12 bytes: the row and its CRC-32. A torn last record was never acknowledged and is
 dropped on open.
@@ -21,8 +21,10 @@ RECORD_BYTES = 12
 class TombstoneLog:
     """The log of one projection; without a path it lives in memory."""
 
-    def __init__(self, path: Path | None) -> None:
+    def __init__(self, path: Path | None, *, is_synced: bool = True) -> None:
+        """Unless it `is_synced`, no method waits for the disk, and a crash may lose rows."""
         self._path = path
+        self._is_synced = is_synced
         self._rows = dict.fromkeys(_read(path) if path is not None else ())
 
     def __contains__(self, row_id: int) -> bool:
@@ -33,13 +35,15 @@ class TombstoneLog:
         return list(self._rows)
 
     def append(self, row_ids: Sequence[int]) -> None:
-        """Durable on return."""
+        """A synced log is durable on return."""
         self._rows.update(dict.fromkeys(row_ids))
         if self._path is not None:
-            with self._path.open("ab") as file:
+            with open(self._path, "ab", opener=_open_private) as file:
                 file.truncate(file.tell() // RECORD_BYTES * RECORD_BYTES)  # a full disk tore one
                 _write(file, row_ids)
-            sync_directory(self._path.parent)
+                if self._is_synced:
+                    system.fsync(file.fileno())
+                    sync_directory(self._path.parent)
 
     def keep_above(self, row_id: int, saved_count: int | None = None) -> None:
         """Drops what a snapshot up to `row_id` holds; a later row may still be on its way.
@@ -49,15 +53,23 @@ class TombstoneLog:
         for row in self.rows()[:saved_count]:
             if row <= row_id:
                 del self._rows[row]
-        if self._path is not None:
+        if self._path is None:
+            return
+        if self._is_synced:
             replace_file(self._path, map(_record, self._rows))
+        else:
+            with open(self._path, "wb", opener=_open_private) as file:
+                _write(file, self._rows)
+
+
+def _open_private(path: str, flags: int) -> int:
+    return os.open(path, flags, 0o600)
 
 
 def _write(file: BinaryIO, row_ids: Iterable[int]) -> None:
     """All of them or an error: a full disk takes a part of what `os.write` is given."""
     file.write(b"".join(_record(row_id) for row_id in row_ids))
     file.flush()
-    system.fsync(file.fileno())
 
 
 def _record(row_id: int) -> bytes:

@@ -81,6 +81,7 @@ class _Copy:
             self._bytes += sum([len(key) + len(value) for key, value in some])
             if self._bytes > COMMIT_BYTES:
                 self.commit()
+                self._env.sync(True)  # one sync of the whole copy would delay all other syncs
 
     def commit(self) -> None:
         if self._txn is not None:

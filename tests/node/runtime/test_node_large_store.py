@@ -10,6 +10,7 @@ import trio
 from node_world import bytes_under, found, living, run, until
 from row_counts import counting_rows
 
+from hive import system
 from hive.api.calls.idempotency import LOOK_BACK_COUNT
 from hive.errors import StoreError
 from hive.graph.index import GraphIndex
@@ -90,4 +91,27 @@ def test_the_graph_is_read_written_and_erased_while_a_scrub_copies_it(tmp_path, 
             assert b"diabetes" not in bytes_under(acme.node.home.graph)
 
     monkeypatch.setattr(graph_indexer, "LOCKED_SCRUB_BYTES_MAX", 0)
+    run(main)
+
+
+def test_the_search_index_takes_a_forget_without_waiting_for_the_disk(tmp_path, monkeypatch):
+    home = found(tmp_path, ("acme",)).member("acme")
+    fsync = system.fsync
+
+    async def main():
+        async with living(home, is_online=False) as acme:
+            index = acme.node.indexer.projection
+            were_locked = []
+
+            def noting_locks(descriptor):
+                were_locked.append(index._logging.locked())
+                fsync(descriptor)
+
+            secret = await acme.call("remember", text="Ilse has asthma")
+            assert (await acme.call("search", text="asthma"))["hits"]
+            monkeypatch.setattr(system, "fsync", noting_locks)
+            await acme.call("forget", ids=[secret["id"]])
+            await acme.call("compact")
+            assert set(were_locked) == {False}
+
     run(main)
