@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from hive.search.answers import alignment, classifier, layers, lexicon, topics
 from hive.search.answers.asking import only_asks, question_in
-from hive.search.answers.features import LEXICON_PART, ONE, read_word, split
+from hive.search.answers.features import LEXICON_PART, ONE, read_words, split
 from hive.search.answers.subjects import Subject
 from hive.search.ranking.ordering import UPDATE_ODDS
 from hive.search.text.languages import detect
@@ -158,10 +158,15 @@ def test_another_name_or_number_in_the_same_place_is_another_subject(question, t
     ],
 )
 def test_the_lexicon_relates_words_across_languages_and_inside_compounds(word, related, unrelated):
-    own, near, far = (
-        read_word(x, "en").vector[LEXICON_PART].astype(int) for x in (word, related, unrelated)
-    )
+    vectors = read_words([word, related, unrelated], "en").vectors
+    own, near, far = vectors[:, LEXICON_PART].astype(int)
     assert own.dot(near) > 0.3 * ONE**2 > own.dot(far)
+
+
+def test_a_word_is_encoded_alike_alone_and_with_others():
+    words = split("Is Zoë's Serverraumschlüssel 4,711 at a@b.org? 护士 переехал")
+    alone = [next(classifier._encode([word], "en")) for word in words]
+    assert list(classifier._encode(words, "en")) == alone
 
 
 def test_text_without_spaces_is_split_into_known_words_and_loses_nothing():

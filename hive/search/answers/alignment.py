@@ -23,7 +23,7 @@ from hive.search.answers.features import (
     ONE,
     TEXT_COUNT,
     Floats,
-    Word,
+    Words,
     best_matches,
     padded,
     similarities,
@@ -58,10 +58,13 @@ class Alignment(Layers):
         super().__init__(weights)
         self._affinity = (weights["affinity"] / WEIGHT_SCALE).astype(np.float32)
 
-    def encode(self, word: Word) -> Encoded:
+    def encode(self, words: Words) -> list[Encoded]:
         """Applies the first layer."""
-        state = self._linear("word", self._inputs(word))
-        return Encoded(word.term, word.vector.tobytes(), state.tobytes())
+        states = self._linear("word", self._inputs(words))
+        return [
+            Encoded(term, vector.tobytes(), state.tobytes())
+            for term, vector, state in zip(words.terms, words.vectors, states, strict=True)
+        ]
 
     def scores(self, words: list[Encoded], examples: Sequence[Sequence[list[int]]]) -> list[float]:
         """The log odds of each example, whose three texts are positions in `words`, from 1."""

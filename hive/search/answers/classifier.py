@@ -8,7 +8,7 @@ uses a node's configured embedder.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from functools import cache, lru_cache
 from itertools import chain
 from typing import Final, NamedTuple
@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 import numpy as np
 
 from hive.search.answers import alignment, topics
-from hive.search.answers.features import read_word
+from hive.search.answers.features import read_words
 
 WORDS_CACHED_MAX: Final = 4_096
 BATCH_SIZE: Final = 16
@@ -44,6 +44,12 @@ class _Encoded(NamedTuple):
     """A number counts too."""
 
 
+class _CacheEntry:
+    """Starts empty, so that all missing words can be encoded together."""
+
+    encoded: _Encoded | None = None
+
+
 def answer_scores(question: Text, pairs: Sequence[tuple[Text, Text]], language: str) -> list[float]:
     """For each earlier answer (or none) and text: the log odds that the text is the answer now."""
     scores: list[float] = []
@@ -52,7 +58,7 @@ def answer_scores(question: Text, pairs: Sequence[tuple[Text, Text]], language: 
         words = dict.fromkeys(chain(question, *chain(*batch)))
         number = dict(zip(words, range(1, len(words) + 1), strict=True)).__getitem__
         examples = [[list(map(number, text)) for text in (question, *pair)] for pair in batch]
-        scores += _scores([_encoded(word, language) for word in words], examples)
+        scores += _scores(_encoded(list(words), language), examples)
     return scores
 
 
@@ -89,15 +95,28 @@ def _without_shared(
 
 
 @lru_cache(maxsize=WORDS_CACHED_MAX)
-def _encoded(written: str, language: str) -> _Encoded:
-    """A word after the layers that do not depend on its sentence."""
-    word, (aligner, topic_network) = read_word(written, language), _networks()
-    return _Encoded(
-        aligner.encode(word),
-        topic_network.encode(word),
-        word.term if word.is_content else None,
-        written[0].isdigit() or (written[0].isupper() and language != "de"),
-    )
+def _cache_entry(written: str, language: str) -> _CacheEntry:
+    return _CacheEntry()
+
+
+def _encoded(written: list[str], language: str) -> list[_Encoded]:
+    """Distinct words after the layers that do not depend on their sentences."""
+    entries = {word: _cache_entry(word, language) for word in written}
+    if missing := [word for word, entry in entries.items() if entry.encoded is None]:
+        for word, encoded in zip(missing, _encode(missing, language), strict=True):
+            entries[word].encoded = encoded
+    return [entry.encoded for entry in entries.values() if entry.encoded]
+
+
+def _encode(written: list[str], language: str) -> Iterator[_Encoded]:
+    aligner, topic_network = _networks()
+    words = read_words(written, language)
+    aligned = aligner.encode(words)
+    topic_states = topic_network.encode(words)
+    for at, word in enumerate(written):
+        term = words.terms[at] if words.is_content[at] else None
+        is_name = word[0].isdigit() or (word[0].isupper() and language != "de")
+        yield _Encoded(aligned[at], topic_states[at], term, is_name)
 
 
 @cache

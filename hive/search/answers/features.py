@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 import re
 import unicodedata
+from array import array
 from collections.abc import Sequence
 from functools import cache
 from itertools import accumulate, chain, pairwise
@@ -55,18 +56,31 @@ _MODEL: Final = static.StaticEmbedder()
 Floats = NDArray[np.float32]
 
 
-class Word(NamedTuple):
-    """What is known of a word without its sentence."""
+class Words(NamedTuple):
+    """What is known of some words without their sentences. Each field has a row for each word."""
+
+    terms: Sequence[int]
+    """Equal for words with the same stem."""
+    buckets: NDArray[np.int64]
+    """Rows of a learned table, for the word, its start, its ending and its stem."""
+    flags: NDArray[np.bool_]
+    vectors: NDArray[np.int8]
+    """The meaning in the default model, the meaning in the lexicon, and the spelling."""
+    is_content: Sequence[bool]
+    """Neither a function word nor punctuation."""
+
+
+class _Word(NamedTuple):
+    """A row of `Words`, with the inputs for its vector."""
 
     term: int
-    """Equal for words with the same stem."""
     buckets: list[int]
-    """Rows of a learned table, for the word, its start, its ending and its stem."""
     flags: list[bool]
-    vector: NDArray[np.int8]
-    """Its meaning in the default model, its meaning in the lexicon, and its spelling."""
     is_content: bool
-    """Neither a function word nor punctuation."""
+    latin: str
+    """Empty if the default model cannot read the word's script."""
+    multilingual: NDArray[np.int64]
+    grams: list[str]
 
 
 def split(text: str) -> list[str]:
@@ -100,12 +114,20 @@ def is_function(word: str, language: str) -> bool:
     return is_function_word(word, language) or "\u3041" <= word < "\u30a0"
 
 
-def read_word(written: str, language: str) -> Word:
-    """The features of one item of `split`."""
+def read_words(written: Sequence[str], language: str) -> Words:
+    """The features of one or more items of `split`."""
+    rows = [_read_word(word, language) for word in written]
+    terms, buckets, flags, is_content, latin, multilingual, grams = zip(*rows, strict=True)
+    parts = _MODEL.embed(latin).astype(np.int64), np.array(multilingual), _spellings(grams)
+    vectors = np.concatenate(list(map(_scaled, parts)), axis=1)
+    return Words(terms, np.array(buckets), np.array(flags), vectors, is_content)
+
+
+def _read_word(written: str, language: str) -> _Word:
     word = written.lower()
     stems, number, script = stem_terms(word), _DIGITS.search(word), script_of(word[0])
     term = stems[0] if len(stems) == 1 and language != VIETNAMESE else word_hash(word)
-    form = re.sub(r"\d", "0", word)
+    form = re.sub(r"\d", "0", word) if number else word
     ending = 1 if script in ("ja", "ko", "zh") else 2  # a letter is a syllable
     stem = re.sub("0+", "0", form) if number else str(term)
     if number:  # numbers of similar size count as similarly spelled
@@ -138,11 +160,9 @@ def read_word(written: str, language: str) -> Word:
         language in ("hi", "ja", "ko", "tr"),  # the verb comes last
     ]
     keys = f"<{form}>", f"<{form[: 2 * ending]}", f"{form[-ending:]}>", stem
-    english = _MODEL.embed([word if word.isascii() or script == "latin" else ""])[0]
-    parts = english.astype(np.int64), multilingual, _spelling(grams)
     buckets = [word_hash(key) % BUCKET_COUNT for key in keys]
-    vector = np.concatenate(list(map(_scaled, parts)))
-    return Word(term, buckets, flags, vector, not (is_grammar or is_mark))
+    latin = word if word.isascii() or script == "latin" else ""
+    return _Word(term, buckets, flags, not (is_grammar or is_mark), latin, multilingual, grams)
 
 
 def padded(examples: Sequence[Sequence[list[int]]]) -> tuple[NDArray[np.int64], list[int]]:
@@ -190,20 +210,23 @@ def _unspaced_words(run: str) -> list[str]:
     return units
 
 
-def _spelling(grams: list[str]) -> NDArray[np.int64]:
-    """A random projection of the letter groups."""
-    counts = np.zeros(SPELLING_DIMENSIONS, dtype=np.int64)
-    for gram in grams:
-        code = word_hash(gram)
-        for half in (code, code >> 16):
-            counts[half % SPELLING_DIMENSIONS] += 1 if half & SPELLING_DIMENSIONS else -1
-    return counts
+def _spellings(words: Sequence[list[str]]) -> NDArray[np.int64]:
+    """A random projection of each word's letter groups."""
+    rows = []
+    for grams in words:
+        counts = array("q", bytes(8 * SPELLING_DIMENSIONS))
+        for code in map(word_hash, grams):
+            for half in (code, code >> 16):
+                counts[half % SPELLING_DIMENSIONS] += 1 if half & SPELLING_DIMENSIONS else -1
+        rows.append(counts)
+    return np.frombuffer(b"".join(rows), np.int64).reshape(len(words), -1)
 
 
-def _scaled(vector: NDArray[np.int64]) -> NDArray[np.int8]:
-    """The vector at length `ONE`, rounded."""
-    length = max(1, math.isqrt(32**2 * int(vector.dot(vector))))
-    scaled: NDArray[np.int64] = (vector * (64 * ONE) + length) // (2 * length)
+def _scaled(vectors: NDArray[np.int64]) -> NDArray[np.int8]:
+    """Each row at length `ONE`, rounded."""
+    squares = np.vecdot(vectors, vectors).tolist()
+    lengths = np.array([max(1, math.isqrt(32**2 * square)) for square in squares])[:, None]
+    scaled: NDArray[np.int64] = (vectors * (64 * ONE) + lengths) // (2 * lengths)
     return scaled.astype(np.int8)
 
 

@@ -14,7 +14,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.answers.features import LEXICON_PART, ONE, Floats, Word
+from hive.search.answers.features import LEXICON_PART, ONE, Floats, Words
 
 WEIGHT_SCALE: Final = 256
 MEANING_SCALE: Final = 8
@@ -31,10 +31,10 @@ class Layers:
         names = [each.removesuffix(".bias") for each in weights if each.endswith(".bias")]
         self._layers = {x: (scaled(f"{x}.weight"), ONE * scaled(f"{x}.bias")) for x in names}
 
-    def _inputs(self, word: Word) -> Floats:
-        meanings = word.vector[: LEXICON_PART.stop] * float(ONE // MEANING_SCALE)
-        learned = self._buckets[word.buckets].sum(axis=0) * 2 * ONE // WEIGHT_SCALE
-        return np.concatenate([meanings, learned, ONE * np.array(word.flags)], dtype=np.float32)
+    def _inputs(self, words: Words) -> Floats:
+        meanings = words.vectors[:, : LEXICON_PART.stop] * np.float32(ONE // MEANING_SCALE)
+        learned = self._buckets.take(words.buckets, axis=0).sum(axis=1) * 2 * ONE // WEIGHT_SCALE
+        return np.concatenate([meanings, learned, ONE * words.flags], axis=1, dtype=np.float32)
 
     def _linear(self, name: str, x: Floats) -> Floats:
         weight, bias = self._layers[name]

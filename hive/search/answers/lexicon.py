@@ -8,6 +8,7 @@ gets the vectors of its longest known parts.
 from __future__ import annotations
 
 import zlib
+from bisect import bisect_left
 from collections.abc import Sequence
 from functools import cache
 from itertools import accumulate
@@ -22,7 +23,7 @@ DIMENSIONS: Final = 64
 LEVELS: Final = 16
 PART_LENGTH_MAX: Final = 16
 
-_VALUES: Final = 2 * np.array(np.divmod(np.arange(256), LEVELS)).T - (LEVELS - 1)
+_VALUES: Final = 2 * np.column_stack(np.divmod(np.arange(256), LEVELS)) - (LEVELS - 1)
 """The two components in each byte, as odd numbers from -15 to 15."""
 
 
@@ -61,11 +62,15 @@ def known_parts(units: Sequence[str], shortest: int, longest: int = PART_LENGTH_
 
 def meaning(word: str, shortest: int) -> tuple[NDArray[np.int64], int]:
     """The vector of a word in lower case, at any length, and the size of its longest known part."""
-    total, longest = np.zeros(DIMENSIONS, dtype=np.int64), 0
-    whole = known_parts([word], 1)
-    parts = [Part(0, len(word), whole[0].row)] if whole else known_parts(word, shortest)
-    for start, end, row in parts:
-        total += _VALUES[table()[1][row]].ravel() * (end - start) ** 2
+    keys, vectors = table()
+    key = word_hash(word)
+    row = bisect_left(keys.data, key)
+    if row < len(keys) and keys.item(row) == key:
+        return _VALUES.take(vectors[row], axis=0).ravel() * len(word) ** 2, len(word)
+    total = np.zeros(DIMENSIONS, dtype=np.int64)
+    longest = 0
+    for start, end, row in known_parts(word, shortest):
+        total += _VALUES.take(vectors[row], axis=0).ravel() * (end - start) ** 2
         longest = max(longest, end - start)
     return total, longest
 

@@ -20,7 +20,7 @@ from typing import Final
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.search.answers.features import ONE, TEXT_COUNT, Floats, Word
+from hive.search.answers.features import ONE, TEXT_COUNT, Floats, Words
 from hive.search.answers.layers import WEIGHT_SCALE, Layers, clipped
 
 WEIGHTS: Final = Path(__file__).with_name("topics.npz")
@@ -42,9 +42,10 @@ class Topics(Layers):
         super().__init__(weights)
         self._hidden = (weights["hidden"] // (WEIGHT_SCALE // ONE)).astype(np.int16).tobytes()
 
-    def encode(self, word: Word) -> bytes:
-        """The word's own state, then its part as the first, middle and last word of a phrase."""
-        return self._block("word", self._inputs(word)).astype(np.int16).tobytes()
+    def encode(self, words: Words) -> list[bytes]:
+        """Each word's own state, then its part as the first, middle and last word of a phrase."""
+        states = self._block("word", self._inputs(words)).astype(np.int16)
+        return [state.tobytes() for state in states]
 
     def scores(self, words: Sequence[bytes], examples: Sequence[Texts]) -> list[float | None]:
         """The cosine of each example, or None for an open question.
