@@ -37,8 +37,8 @@ def newest_ids(
     oldest, newest = np.partition(every, ranks)[ranks]
     offset -= int(np.count_nonzero(every > newest))
     found: list[tuple[int, bytes]] = []
-    for _, _, contents, stamps, visible in blocks:
-        slots = np.flatnonzero(visible & (oldest <= stamps) & (stamps <= newest))
+    for (_, _, contents, stamps, visible), own in zip(blocks, matches, strict=True):
+        slots = np.flatnonzero(visible)[(oldest <= own) & (own <= newest)]
         found += [(stamps.item(at), contents.delta_id(at)) for at in slots.tolist()]
     return [id for _, id in sorted(found, reverse=True)[offset : offset + count]]
 

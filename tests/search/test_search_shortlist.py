@@ -2,6 +2,7 @@
 
 import hashlib
 from dataclasses import replace
+from statistics import median
 from unittest.mock import patch
 
 import pytest
@@ -143,13 +144,60 @@ def test_filtered_and_keyword_searches_stay_exact(large, options):
 
 def test_scoring_only_the_matches_of_a_search_by_words_changes_no_score(large):
     queries = [
-        Query("file name", ("n", "m"), 10, is_keyword=True),
-        Query("Wie ist das mit der file und die nicht", ("n", "m"), 10),
+        Query("file name", ("n", "m"), 10, is_exact=True, is_keyword=True),
+        Query("Wie ist das mit der file und die nicht", ("n", "m"), 10, is_exact=True),
     ]
     expected = list(map(large.query, queries))
     assert all(found and is_exact for found, is_exact in expected)
     with patch("hive.search.ranking.scoring.SPARSE_ROWS_MIN", 0):
         assert list(map(large.query, queries)) == expected
+
+
+@pytest.fixture(scope="module")
+def varied(texts):
+    """Three organisations, duplicates, ended and forgotten rows, and shared names."""
+    stream = Stream(b"1", "varied")
+    index = index_of(
+        entry(
+            row,
+            f"Pump{stream.below(40)} has Valve{stream.below(60)}"
+            if row % 9 == 0
+            else texts[stream.below(900)],
+            "small" if row % 50 == 0 else "n",
+            org=(b"acme", b"acme", b"acme", b"bell", b"cora")[stream.below(5)],
+            valid_until_ms=int(row % 7 == 0),
+        )
+        for row in range(1, 1_500)
+    )
+    index.forget(range(1, 1_500, 13))
+    return index
+
+
+@pytest.mark.parametrize("store", ["large", "varied"])
+def test_a_search_by_words_scores_few_rows_and_is_exact(request, store, texts, scored):
+    index = request.getfixturevalue(store)
+    asked = [" ".join(text.split()[1 : 2 + len(text) % 5]) for text in texts[:900:30]]
+    queries = [
+        Query(
+            words if is_keyword else f"Wie ist das mit der {words} und die nicht",
+            ("small", "m", "n"),
+            (1, 3, 15)[number % 3],
+            filter=RecallFilter(orgs=() if number % 5 else (b"bell", b"cora")),
+            is_narrowed=number % 5 == 0,
+            is_keyword=is_keyword,
+            is_pooled=number % 2 == 0,
+            folds=number % 4 > 0,
+            now_ms=9_999,
+        )
+        for number, words in enumerate([*asked, "Pump7", "Pump8 value", "Valve9 file", "qqqq"])
+        for is_keyword in (False, True)
+    ]
+    queries = [query for query in queries if not read_question(query, EMBEDDER, 64).has_vector]
+    found = list(map(index.query, queries))
+    assert median(scored) < index.last_row / 10
+    assert sum(bool(hits) for hits, _ in found) > 35
+    for query, answer in zip(queries, found, strict=True):
+        assert answer == index.query(replace(query, is_exact=True)), query
 
 
 def test_a_first_page_reads_only_the_newest_segments(large):

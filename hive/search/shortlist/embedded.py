@@ -20,20 +20,23 @@ from hive.search.backend import Query
 from hive.search.ranking.question import Question
 from hive.search.ranking.retrieval import SEED_COUNT
 from hive.search.ranking.scoring import Part, inverted_indexes, names_in
+from hive.search.shortlist.by_words import deciding_slots
 from hive.search.shortlist.estimate import Allowed, Estimate, of_orgs
-from hive.search.shortlist.ranking import rank_shortlist
+from hive.search.shortlist.ranking import rank_shortlist, score_chosen
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import inner_products
 from hive.search.storage.layout import Layout, layout_key
 from hive.search.storage.postings import NO_POSTING, Posting, joined_postings
 from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns, split
-from hive.search.storage.segments.excerpts import excerpt
+from hive.search.storage.segments.excerpts import COPIED_ROWS_MAX, excerpt
 from hive.search.storage.segments.segment import Segment, renumbered
 from hive.search.storage.signs import Probe, Signs, signs_of
 from hive.search.text.dates import Period
 
 SCAN_SEGMENTS: Final = 6
 """Segments whose planes are added at a time, so that the sums stay in the CPU's cache."""
+CHOSEN_DIVISOR: Final = 32
+"""If more than one row in so many needs a score, scoring all is as fast."""
 GRAPH_COUNT: Final = 512
 """The nearest rows that an HNSW graph proposes."""
 
@@ -94,17 +97,44 @@ class ScopeSketch:
 
     def candidates(self, query: Query, question: Question, similarity_min: int) -> list[Candidate]:
         """The query's filter is that of the sketch, perhaps with `orgs` added."""
-        if not query.is_narrowed:
-            self._postings = {}
-        estimate = Estimate(self, self._allowed(query.filter.orgs), query, question, self._config)
+        estimate = self._estimate(query, question)
         estimate.compare()
         rows, groups = estimate.best(estimate.depth)
         # Ended memories are ranked apart, so they must not take the places of current ones.
-        if self._has_ended(np.array(rows, dtype=np.int64), question.at_ms):
-            estimate.pass_over(self._validity[1] <= question.at_ms)
+        if self._ended(np.array(rows, dtype=np.int64), question.at_ms).any():
+            estimate.pass_over(self._ends <= question.at_ms)
             rows += estimate.best(estimate.depth).rows
         rows += self._likely_links(estimate, groups)
         return rank_shortlist(estimate, rows, _Excerpts(self), similarity_min)
+
+    def candidates_by_words(
+        self, query: Query, question: Question, similarity_min: int
+    ) -> list[Candidate] | None:
+        """The exact candidates for a question without a vector. None if all rows need a score."""
+        if (question.periods and not query.is_keyword) or not self._config.words_weight:
+            return None
+        estimate = self._estimate(query, question)
+        if query.is_keyword and not len(estimate.rewarded):
+            return []
+        slots = deciding_slots(self, estimate, self._ended)
+        allowed = self._allowed(query.filter.orgs).mask
+        chosen = _Excerpts(self)
+        found: list[Candidate] = []
+        while len(slots) <= max(COPIED_ROWS_MAX, len(allowed) // CHOSEN_DIVISOR):
+            count = chosen.count
+            chosen.include(slots.tolist())
+            if chosen.count == count:
+                return found
+            retrieval = score_chosen(estimate, chosen, similarity_min)
+            found = retrieval.candidates()
+            linked = self.postings(retrieval.followed, len(allowed), rows_min=2)
+            slots = np.concatenate([slots[:0], *(own[allowed.take(own)] for own, _ in linked)])
+        return None
+
+    def _estimate(self, query: Query, question: Question) -> Estimate:
+        if not query.is_narrowed:
+            self._postings = {}
+        return Estimate(self, self._allowed(query.filter.orgs), query, question, self._config)
 
     def _allowed(self, orgs: tuple[bytes, ...]) -> Allowed:
         if not orgs:
@@ -133,13 +163,15 @@ class ScopeSketch:
         prints = self.fingerprints.take(np.array(leading, dtype=np.int64)).tolist()
         return estimate.likely_links(names, orgs, prints)
 
-    def _has_ended(self, slots: Integers, at_ms: int) -> bool:
+    def _ended(self, slots: Integers, at_ms: int) -> Mask:
+        """Which of these ascending slots are no longer valid."""
         placed = ((self.parts[number], own) for number, own in split(slots, self.offsets))
-        return any(part.columns.times(part.filter, own)[2].min() <= at_ms for part, own in placed)
+        ends = [part.columns.times(part.filter, own)[2] for part, own in placed]
+        return np.concatenate([slots[:0], *ends]) <= at_ms
 
     @cached_property
-    def _validity(self) -> Integers:
-        return np.concatenate([x.columns.times(x.filter)[1:] for x in self.parts], axis=1)
+    def _ends(self) -> Integers:
+        return np.concatenate([part.columns.times(part.filter)[2] for part in self.parts])
 
     def rows_at(self, slots: Integers) -> Integers:
         return slots
@@ -165,7 +197,7 @@ class ScopeSketch:
 
     @cached_property
     def _length_of_all(self) -> int:
-        return int(self.lengths.first.sum() + self.lengths.rest.sum())
+        return sum(part.columns.total_word_count() for part in self.parts)
 
     def has_neighbours(self, allowed: Mask) -> bool:
         return any(

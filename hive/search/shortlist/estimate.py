@@ -107,8 +107,8 @@ class Estimate:
         self._slots_by_term: dict[int, Integers] = {}
         self._few = allowed.few
         has_context = config.context_percent > 0 and allowed.has_neighbours
-        self._spreads = has_context and not query.is_keyword
-        context_percent = config.context_percent * self._spreads
+        self.spreads = has_context and not query.is_keyword
+        context_percent = config.context_percent * self.spreads
         matches = WordMatches(
             sketch, allowed.mask, allowed.row_count, allowed.total_length, question, context_percent
         )
@@ -279,11 +279,11 @@ class Estimate:
         """The best rows by vector alone, because one in another language shares no words."""
         similarities = self._scores.astype(np.float32)
         similarities[self._matched] -= self._base * self._steps
-        pool = _top(similarities, count * POOL_RATIO)
+        pool = top_indexes(similarities, count * POOL_RATIO)
         pool = pool[self._allowed[pool]]
         if self._vector is None or not len(pool):
-            return pool[_top(similarities[pool], count)]
-        return pool[_top(self._sketch.products(pool, self._vector), count)]
+            return pool[top_indexes(similarities[pool], count)]
+        return pool[top_indexes(self._sketch.products(pool, self._vector), count)]
 
     def _score_words(self, matches: WordMatches) -> None:
         """Sets `_base`: BM25 and the bonuses for words, of the ascending slots in `_matched`."""
@@ -291,21 +291,26 @@ class Estimate:
         has_all = matches.with_terms(range(len(words.terms)))
         subjects = has_all[:0] if self.query.is_keyword else self._with_subject_bonus(matches)
         slots, base = summed([*matches.scored, (subjects, np.zeros(len(subjects), np.float32))])
+        self.bm25 = slots, base
+        """The ascending slots that a term reaches, and their BM25."""
         if self.query.is_keyword:
             self._allowed = np.zeros(self._size, dtype=np.bool_)
             self._allowed[has_all] = True
             self._few = has_all
-            base *= self._allowed.take(slots)
+            base = base * self._allowed.take(slots)
         best = float(base.max(initial=0)) or 1
         close = np.flatnonzero(base >= CLOSE_SHARE * best)
         self._close = slots[close], base[close]
-        base *= bool(self.config.words_weight) / best
+        base = base * np.float32(bool(self.config.words_weight) / best)
         if self.question.has_vector:
             base[self._sketch.lacks_vector(slots)] *= 1 + self._gain * SIMILARITY_PERCENT / 100
+        identified = matches.with_terms(range(words.identifier_count))
+        self.rewarded = np.concatenate((has_all, identified, subjects))
+        """The slots with a bonus for their words. Some are repeated."""
         tier = 1 + self._gain
         for rewarded, bonus in (
             (has_all, self.config.all_terms_percent / 100 + tier * words.is_literal),
-            (matches.with_terms(range(words.identifier_count)), tier * 3 / 4),
+            (identified, tier * 3 / 4),
             (subjects, SUBJECT_PERCENT / 100),
         ):
             base[slots.searchsorted(rewarded)] += bonus
@@ -342,8 +347,8 @@ class Estimate:
         slots, scores = self._close
         is_allowed = self._allowed[slots]
         slots, scores = slots[is_allowed], scores[is_allowed]
-        newest = _top(self._sketch.created.take(slots), NEWEST_COUNT)
-        return np.concatenate((slots[_top(scores, BY_WORDS_COUNT)], slots[newest]))
+        newest = top_indexes(self._sketch.created.take(slots), NEWEST_COUNT)
+        return np.concatenate((slots[top_indexes(scores, BY_WORDS_COUNT)], slots[newest]))
 
     def _finish(self, scores: NDArray[np.uint16]) -> None:
         """Adds words and dates to the positive similarities of the `_few`, or else of all slots."""
@@ -370,7 +375,7 @@ class Estimate:
         sketch, pool_count = self._sketch, depth * (1 if with_duplicates else POOL_RATIO)
         scores = self._scores if among is None else self._scores.take(among)
         while True:
-            pool = _top(scores, pool_count)
+            pool = top_indexes(scores, pool_count)
             pool = pool[scores[pool] > 0]
             pool = self._sorted(pool if among is None else among[pool])
             keys = sketch.orgs[pool].astype(np.int64) << 32 | sketch.fingerprints.take(pool)
@@ -390,7 +395,7 @@ class Estimate:
             scores += self._sketch.products(slots, self._vector) * (self._gain / UNIT)
         else:
             scores = (self._scores[slots] / self._steps).astype(np.float32)
-        if self._spreads:  # short turns of a conversation lose a little
+        if self.spreads:  # short turns of a conversation lose a little
             missing = np.maximum(FULL_LENGTH - self._sketch.lengths.take(slots), 0)
             missing *= self._sketch.previous(slots) != self._sketch.next(slots, self._size)
             scores -= missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
@@ -412,7 +417,7 @@ def of_orgs(orgs: NDArray[np.integer], is_wanted: Mask) -> Mask:
     return np.isin(orgs, numbers.astype(orgs.dtype), kind="sort")
 
 
-def _top(values: NDArray[Any], count: int) -> Integers:
+def top_indexes(values: NDArray[Any], count: int) -> Integers:
     """The ascending indexes of the `count` highest values, with arbitrary ties."""
     if len(values) <= count:
         return np.arange(len(values))

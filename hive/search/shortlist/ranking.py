@@ -32,17 +32,17 @@ def rank_shortlist(
     chosen.include_with_context(rows)
     if not chosen.count or estimate.query.count < 1:
         return []
-    retrieval = _retrieval(estimate, chosen, similarity_min)
+    retrieval = score_chosen(estimate, chosen, similarity_min)
     found = retrieval.candidates()
     # The second hop and the list of duplicates need rows that the question does not match.
     count = chosen.count
     chosen.include(estimate.linked(retrieval.followed))
     if chosen.count == count:
         return found
-    return _retrieval(estimate, chosen, similarity_min).candidates()
+    return score_chosen(estimate, chosen, similarity_min).candidates()
 
 
-def _retrieval(estimate: Estimate, chosen: ChosenRows, similarity_min: int) -> Retrieval:
+def score_chosen(estimate: Estimate, chosen: ChosenRows, similarity_min: int) -> Retrieval:
     query = estimate.query
     corpus = _Shortlisted(chosen.parts(), estimate)
     words = corpus.score_words(

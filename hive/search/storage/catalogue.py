@@ -200,7 +200,8 @@ class Catalogue:
 
         Invalidations among `known` shorten the validity.
         """
-        times = self._table[CREATED : UNTIL + 1, slice(self._count) if slots is None else slots]
+        times = self._table[CREATED : UNTIL + 1]
+        times = times[:, : self._count] if slots is None else times.take(slots, axis=1)
         if self._revisions and len(endings := self._revising(known, Role.INVALIDATE)):
             places = self._column(TARGET)[endings]
             if slots is not None:
@@ -227,10 +228,12 @@ class Catalogue:
         """What `of` gives for some of these rows."""
         made = Catalogue()
         made._count = len(slots)
-        made._table = self._table.take(slots, axis=1)
+        made._table = np.full((FIELD_COUNT, len(slots)), NONE)
+        made._table[:ROLE] = self._table[:ROLE].take(slots, axis=1)
         made._table[ROLE] = Role.MEMORY
         made._table[CREATED : UNTIL + 1] = times
-        made._table[TARGET if with_sources else THREAD :] = NONE
+        if with_sources:
+            made._table[THREAD:TARGET] = self._table[THREAD:TARGET].take(slots, axis=1)
         made._authors = self._authors
         return made
 
@@ -238,9 +241,9 @@ class Catalogue:
         """See `SearchBackend.key_prefixes`."""
         return self._keys.prefixes(visible, delimiter, after)
 
-    def unindexed(self) -> Mask:
+    def unindexed(self) -> Integers:
         """The slots that recall and search must not see."""
-        return self._labelled(UNINDEXED, [""])
+        return self._labelled(UNINDEXED, [""]).nonzero()[0]
 
     @property
     def fields_bytes(self) -> int:

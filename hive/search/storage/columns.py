@@ -78,7 +78,12 @@ class BaseColumns(ABC):
 
     def searchable(self, filter: RecallFilter) -> Mask:
         """The rows that a search with this filter sees now."""
-        return self.matching(filter) & ~self.catalogue.unindexed()
+        found = self.matching(filter)
+        found[self.catalogue.unindexed()] = False
+        return found
+
+    def total_word_count(self) -> int:
+        return int(self.word_counts().sum())
 
     def has_layout(self, key: bytes) -> bool:
         """Whether the layout for this `layout_key` is up to date."""
@@ -106,7 +111,7 @@ class BaseColumns(ABC):
             versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
             found |= versions & self._among(fixes.current)
         if (left_out := fixes.left_out(filter)) and found.any():
-            found &= ~self._among(left_out)
+            found[self._slots_of(left_out)] = False
         return found
 
     def times(self, filter: RecallFilter, slots: Integers | None = None) -> Integers:

@@ -76,9 +76,23 @@ class SegmentedCatalogue(Catalogue):
         self._versions: dict[tuple[int, int], list[int]] = {}
         """By organisation and key hash: all live versions of the keys that were used since."""
 
-    def unindexed(self) -> Mask:
-        found = np.zeros(self._count, dtype=np.bool_)
-        found[np.array(self._unindexed)] = True
+    def unindexed(self) -> Integers:
+        return np.array(self._unindexed)
+
+    def written_by(self, as_of_ms: int | None, among: Mask) -> Mask:
+        """Reads only the timestamps of the tail, and of segments that span this time."""
+        if as_of_ms is None:
+            return among
+        limit = (as_of_ms + 1) << 16
+        found = among.copy()
+        for offset, segment in self._placed:
+            span = slice(offset, offset + segment.count)
+            oldest, newest = segment.stamp_range
+            if oldest >= limit:
+                found[span] = False
+            elif newest >= limit:
+                found[span] &= self.stamps[span] < limit
+        found[self._offsets[-1] :] &= self.stamps[self._offsets[-1] :] < limit
         return found
 
     def with_id_prefixes(self, ids: Collection[bytes]) -> Integers:

@@ -104,6 +104,7 @@ class SegmentedColumns(BaseColumns):
             return
         self.catalogue = prepared.catalogue
         self._word_counts = prepared.word_counts
+        self._total_word_count = int(prepared.word_counts.sum())
         self._fingerprints = prepared.fingerprints
         for slot in np.flatnonzero(prepared.live > self.live).tolist():
             self.catalogue.forget(slot)
@@ -153,6 +154,7 @@ class SegmentedColumns(BaseColumns):
         if len(terms) >= 3:
             self._fingerprints[slot] = terms[-3]
             self._word_counts[slot] = terms.view(np.int32)[-1]
+            self._total_word_count += self._word_counts.item(slot)
         self.count += 1
         self._tail_fields_bytes.append(fields_bytes_of(attributes))
         self._tail_fields_total += self._tail_fields_bytes[-1]
@@ -192,6 +194,7 @@ class SegmentedColumns(BaseColumns):
             if len(layout.forgotten) > INSERT_COUNT_MAX:
                 del self._layouts[key]
         self.catalogue.forget(slot)
+        self._total_word_count -= self._word_counts.item(slot)
         self._word_counts[slot] = 0
         self._fingerprints[slot] = 0
         if slot >= self.offsets[-1]:
@@ -253,6 +256,9 @@ class SegmentedColumns(BaseColumns):
 
     def word_counts(self, first: int = 0) -> NDArray[np.int32]:
         return self._word_counts[first : self.count]
+
+    def total_word_count(self) -> int:
+        return self._total_word_count
 
     def short_fingerprints(self) -> NDArray[np.uint32]:
         return self._fingerprints[: self.count]
