@@ -6,11 +6,12 @@ import json
 import tempfile
 import time
 from collections.abc import Callable, Mapping, Sequence
-from contextlib import ExitStack, closing
+from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import asdict, dataclass
+from functools import partial
 from pathlib import Path
 from statistics import fmean, median
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hive.client.client import Client
 from hive.errors import ConfigError
@@ -18,12 +19,14 @@ from hive.testbed.federation import COMMONS
 from hive.wire.randomness import Stream
 
 from ..fixtures.program import cpu_s, heap_bytes, programs
-from ..fixtures.search_peers import CUSTOMER_COUNT, LANCEDB_CUSTOMERS, search_peer
+from ..fixtures.search_peers import CUSTOMER_COUNT, LANCEDB_CUSTOMERS, SearchPeer, search_peer
 from ..fixtures.shared_store import BATCH_COUNT, SharedStore, repeating
 
-OTHER_CALL_COUNT: Final = 20
+TURN_COUNT: Final = 20
+"""Calls that one system answers before the next has its turn."""
+RESTART_COUNT: Final = 3
 EXACT_COUNT: Final = 50
-BULK_DIVISOR: Final = 10
+BULK_DIVISOR: Final = 50
 """The bulk write adds this fraction of the memories."""
 OVERLAP_GOAL: Final = 0.97
 READ_GOAL_S: Final = 1.0
@@ -40,6 +43,16 @@ RATIO_GOALS: Final = {
 Figures = dict[str, float]
 Question = tuple[str, int]
 """A text and a customer."""
+
+
+class Cost(NamedTuple):
+    """The elapsed time of each call, and the CPU time of all."""
+
+    times_ms: list[float]
+    cpu_ms: float
+
+
+Turn = Callable[[Sequence[Question]], Cost]
 
 
 @dataclass(frozen=True, slots=True)
@@ -82,22 +95,38 @@ class LargeStoreReport:
 def measure_large(
     file: Path | None, count: int, query_count: int, keep: Path | None, baseline: Path | None = None
 ) -> LargeStoreReport:
-    """Measures one system after the other."""
+    """The systems take turns, so that all see the same machine load."""
     if file is None:
         raise ConfigError("--keep needs --texts", hint="name a file with one text on each line")
     texts = read_texts(file, count)
-    questions = draw_questions(texts[:count], query_count)
-    systems = {}
+    questions = draw_questions(texts[:count], TURN_COUNT + query_count)
     with ExitStack() as stack:
         folder = keep or Path(
             stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-"))
         )
+        stores = {}
         for name, program in programs(baseline).items():
-            with closing(SharedStore(folder / name, program, texts)) as store:
-                store.fill(count)
-                systems[name] = _measure_node(store, questions)
-        if figures := measure_lancedb(folder / "lancedb", texts[:count], questions):
-            systems["lancedb"] = figures
+            stores[name] = stack.enter_context(closing(SharedStore(folder / name, program, texts)))
+            stores[name].fill(count)
+        systems = _restarts(stores, questions[0][0])
+        callers = {name: _node_calls(store) for name, store in stores.items()}
+        if peer := stack.enter_context(search_peer(LANCEDB_CUSTOMERS, str(folder / "lancedb"))):
+            callers["lancedb"] = _lancedb_calls(peer, texts[:count], questions)
+            systems["lancedb"] = {"memories_count": peer.count()}
+        with ExitStack() as writing:
+            for store in stores.values():
+                writing.enter_context(_writing_partner(store))
+            for call in callers["hive"]:
+                for name, figures in _in_turns(callers, call, questions).items():
+                    systems[name] |= figures
+            for name, store in stores.items():
+                systems[name]["private_mb"] = heap_bytes(store.node.pid) / 1e6
+            overlaps = [_overlap(stores["hive"], text) for text, _ in questions[:EXACT_COUNT]]
+            systems["hive"]["exact_overlap"] = fmean(overlaps)
+        for name, store in stores.items():
+            with _writing_partner(store):
+                systems[name] |= _routine_jobs(store)
+            systems[name] |= _bulk(store)
     return LargeStoreReport(systems)
 
 
@@ -125,7 +154,7 @@ def draw_questions(texts: Sequence[str], count: int) -> list[Question]:
     return [(" ".join(text.split()[1:7]) or text, stream.below(customer_count)) for text in drawn]
 
 
-def _measure_node(store: SharedStore, questions: Sequence[Question]) -> Figures:
+def _writing_partner(store: SharedStore) -> AbstractContextManager[object]:
     stream = Stream(b"bench", "partner")
     written: list[str] = []
 
@@ -135,16 +164,21 @@ def _measure_node(store: SharedStore, questions: Sequence[Question]) -> Figures:
         if len(written) > 2:
             partner.forget([written.pop(0)])
 
-    figures: Figures = {"memories_count": store.count}
-    figures |= _restart(store, questions[0][0])
-    store.await_indexes()
-    with repeating(store.partner, write_and_forget, 1):
-        figures |= _calls(store, questions)
-        figures["private_mb"] = heap_bytes(store.node.pid) / 1e6
-        overlaps = [_overlap(store, text) for text, _ in questions[:EXACT_COUNT]]
-        figures["exact_overlap"] = fmean(overlaps)
-        figures |= _routine_jobs(store)
-    return figures | _bulk(store)
+    return repeating(store.partner, write_and_forget, 1)
+
+
+def _restarts(stores: Mapping[str, SharedStore], question: str) -> dict[str, Figures]:
+    rounds = [
+        {name: _restart(store, question) for name, store in stores.items()}
+        for _ in range(RESTART_COUNT)
+    ]
+    systems: dict[str, Figures] = {}
+    for name, store in stores.items():
+        store.await_indexes(store.node)
+        systems[name] = {"memories_count": store.count}
+        for figure in rounds[0][name]:
+            systems[name][figure] = median(found[name][figure] for found in rounds)
+    return systems
 
 
 def _restart(store: SharedStore, question: str) -> Figures:
@@ -161,28 +195,64 @@ def _restart(store: SharedStore, question: str) -> Figures:
     }
 
 
-def _calls(store: SharedStore, questions: Sequence[Question]) -> Figures:
+def _node_calls(store: SharedStore) -> dict[str, Turn]:
+    def turn(ask: Callable[[str, dict[str, Any]], object], questions: Sequence[Question]) -> Cost:
+        before_s = cpu_s(store.node.pid)
+        times_ms = []
+        for text, customer in questions:
+            started = time.perf_counter()
+            ask(text, {"customer": customer})
+            times_ms.append(1_000 * (time.perf_counter() - started))
+        return Cost(times_ms, 1_000 * (cpu_s(store.node.pid) - before_s))
+
     call = store.node.call
     calls: dict[str, Callable[[str, dict[str, Any]], object]] = {
         "recall": lambda text, where: call("recall", text=text),
         "customer_recall": lambda text, where: call("recall", text=text, where=where),
+        "search": lambda text, where: call("search", text=text),
+        "valid_now": lambda text, where: call("recall", text=text, valid_at="now"),
         "page": lambda text, where: call("list"),
         "customer_page": lambda text, where: call("list", where=where),
         "once": lambda text, where: call("remember", text=text, namespace=COMMONS, once=True),
         "status": lambda text, where: call("status"),
     }
-    figures = {}
-    for name, ask in calls.items():
-        ask("a first call", {"customer": 0})
-        before_s = cpu_s(store.node.pid)
-        times_s = []
-        for text, customer in questions if "recall" in name else questions[-OTHER_CALL_COUNT:]:
-            started = time.perf_counter()
-            ask(text, {"customer": customer})
-            times_s.append(time.perf_counter() - started)
-        figures[f"{name}_p50_ms"] = 1_000 * median(times_s)
-        figures[f"{name}_cpu_ms"] = 1_000 * (cpu_s(store.node.pid) - before_s) / len(times_s)
-    return figures
+    return {name: partial(turn, ask) for name, ask in calls.items()}
+
+
+def _lancedb_calls(
+    peer: SearchPeer, texts: Sequence[str], questions: Sequence[Question]
+) -> dict[str, Turn]:
+    """Completes the table, and asks every question once, so that its indexes are loaded."""
+
+    def turn(is_filtered: bool, asked: Sequence[Question]) -> Cost:
+        answers = [peer.query(text, customer if is_filtered else None) for text, customer in asked]
+        times_ms = [answer.wall_ms for answer in answers]
+        return Cost(times_ms, sum(answer.cpu_ms for answer in answers))
+
+    for first in range(peer.count(), len(texts), BATCH_COUNT):
+        peer.add(texts[first : first + BATCH_COUNT])
+    peer.update_indexes()
+    turn(False, questions)
+    return {"recall": partial(turn, False), "customer_recall": partial(turn, True)}
+
+
+def _in_turns(
+    callers: Mapping[str, Mapping[str, Turn]], call: str, questions: Sequence[Question]
+) -> dict[str, Figures]:
+    """The first turn is a warm-up. Only the two main recalls get all the questions."""
+    turns = [questions[at : at + TURN_COUNT] for at in range(0, len(questions), TURN_COUNT)]
+    if not call.endswith("recall"):
+        turns = [turns[0][:1], turns[1]]
+    costs: dict[str, list[Cost]] = {name: [] for name, calls in callers.items() if call in calls}
+    for asked in turns:
+        for name, own in costs.items():
+            own.append(callers[name][call](asked))
+    systems = {}
+    for name, (_, *timed) in costs.items():
+        times_ms = [time_ms for cost in timed for time_ms in cost.times_ms]
+        cpu_ms = sum(cost.cpu_ms for cost in timed) / len(times_ms)
+        systems[name] = {f"{call}_p50_ms": median(times_ms), f"{call}_cpu_ms": cpu_ms}
+    return systems
 
 
 def _overlap(store: SharedStore, text: str) -> float:
@@ -221,12 +291,12 @@ def _bulk(store: SharedStore) -> Figures:
         store.stop(member)
     count = max(1, store.count // BULK_DIVISOR)
     store.start(node)
-    store.await_indexes()
+    store.await_indexes(node)
     before_s = cpu_s(node.pid)
     with repeating(node, _private_recall, 1) as times_s:
         store.write(node, store.count + count)
         node.call("search", text="pump")
-    store.await_indexes()
+    store.await_indexes(node)
     figures = {
         "bulk_count": count,
         "bulk_per_cpu_s": count / (cpu_s(node.pid) - before_s),
@@ -236,24 +306,5 @@ def _bulk(store: SharedStore) -> Figures:
     store.start(node)
     store.start(partner)
     store.await_replicas()
-    partner.call("kg_links")
+    store.await_indexes(partner)
     return figures | {"catch_up_written_mb": store.stop(partner) / 1e6}
-
-
-def measure_lancedb(folder: Path, texts: Sequence[str], questions: Sequence[Question]) -> Figures:
-    """Continues the table in `folder`. Returns nothing unless LanceDB is installed."""
-    with search_peer(LANCEDB_CUSTOMERS, str(folder)) as peer:
-        if peer is None:
-            return {}
-        for first in range(peer.count(), len(texts), BATCH_COUNT):
-            peer.add(texts[first : first + BATCH_COUNT])
-        peer.update_indexes()
-        figures: Figures = {"memories_count": peer.count()}
-        for name, is_filtered in (("recall", False), ("customer_recall", True)):
-            answers = [
-                peer.query(text, customer if is_filtered else None)
-                for text, customer in (*questions, *questions)
-            ][len(questions) :]  # the first round loads its indexes
-            figures[f"{name}_p50_ms"] = median(answer.wall_ms for answer in answers)
-            figures[f"{name}_cpu_ms"] = fmean(answer.cpu_ms for answer in answers)
-        return figures

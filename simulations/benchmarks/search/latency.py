@@ -9,18 +9,19 @@ with one subject search that has 100 matches, while another client keeps calling
 
 With `--texts`, it measures a large shared namespace instead. Two organisations write the file's
 lines to `commons`, the partner a twentieth of them. Each memory has one of 5,000 customers in its
-metadata, and every tenth has a key. A question is up to six words of a random text. After a
-restart of the node, the partner writes and forgets one memory a second. Calls are timed meanwhile,
-so their CPU time includes that work. Fifty answers are compared with exact recalls. Another client
-recalls in a small private namespace during an erasure pass and a backup.
+metadata, and every tenth has a key. A question is up to six words of a random text. The node is
+restarted three times, and the median counts. Then the partner writes and forgets one memory a
+second. Calls are timed meanwhile, after a warm-up with other questions, so their CPU time includes
+that work. Private memory is read after them. Fifty answers are compared with exact recalls. Another
+client recalls in a small private namespace during an erasure pass and a backup.
 
-Last, the node writes and indexes a tenth more, and the partner, which has no search index, catches
-up. The bytes are those that Linux charges to each process from its start to its exit, so use a disk
-and not tmpfs. `--keep` reuses the homes, including that tenth.
+Last, the node writes and indexes a fiftieth more, and the partner catches up. The bytes are those
+that Linux charges to each process from its start to its exit, so use a disk and not tmpfs. `--keep`
+reuses the homes, including that fiftieth.
 
-If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search then gets the same texts and
-questions. It has a full-text index, IVF_HNSW_SQ and a B-tree on the customer, and no writer. Its
-second round of the questions is timed.
+If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search gets the same texts and questions, in
+turns with the node. It has a full-text index, IVF_HNSW_SQ and a B-tree on the customer, and no
+writer. It answers every question once before it is timed.
 """
 
 from __future__ import annotations
