@@ -1,4 +1,4 @@
-"""Divides the process's open files among clients, peers and the node's own files.
+"""Admits clients: counts what each agent holds, so that open files and memory stay bounded.
 
 A client's connection, over HTTP or the control socket, takes one of `limit` *slots* once a request
 has named its agent. Until then it is *pending*. Each listener has its own `pending_limit`, so a
@@ -8,13 +8,17 @@ operator, and tells the others why it refuses them.
 An agent gets another slot only while it has fewer than are free. So one agent takes at most half,
 and an agent without a connection may take the last one. With few open files, half is too little for
 one ordinary program, so the rule spares an agent's first connections until few slots are left.
+
+HTTP calls in progress each hold a body, so they share `CALL_COUNT_MAX` places by the same rule.
+Their order, and overload, are left to `hive.node.concurrency.turns`. A task token counts for its
+agent.
 """
 
 from __future__ import annotations
 
 import resource
 import sys
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Hashable
 from contextlib import suppress
 from enum import Enum
@@ -35,6 +39,10 @@ ALLOWANCE_COUNT: Final = 256
 SPARE_SHARE: Final = 1 / 8
 """Unless `connections_max` sets the limit, an agent may have `ALLOWANCE_COUNT` slots while more
 than `SPARE_SHARE` of them are free."""
+CALL_COUNT_MAX: Final = 1_024
+AGENT_CALL_COUNT_MAX: Final = 64
+AGENT_WATCH_COUNT_MAX: Final = 1_024
+"""Streams and long polls count apart, so that they cannot block their agent's calls."""
 
 
 class Use(Enum):
@@ -63,6 +71,18 @@ def file_limit() -> int:
     return FILE_COUNT_MAX if soft == resource.RLIM_INFINITY else min(soft, FILE_COUNT_MAX)
 
 
+class _Usage:
+    """What one agent holds. Calls and watches are those over HTTP."""
+
+    def __init__(self) -> None:
+        self.slot_count = 0
+        self.call_count = 0
+        self.watch_count = 0
+
+
+_UNUSED: Final = _Usage()
+
+
 class ConnectionSlots:
     """The slots of one node, and the agents that hold them."""
 
@@ -85,7 +105,9 @@ class ConnectionSlots:
         self.refused_count = 0
         self._agents: dict[Hashable, Hashable] = {}
         """The agent of each connection's latest request. A proxy's connection serves many."""
-        self._counts = Counter[Hashable]()
+        self._usage = defaultdict[Hashable, _Usage](_Usage)
+        """Has only the agents that hold something."""
+        self.call_count = 0
 
     @property
     def count(self) -> int:
@@ -100,7 +122,8 @@ class ConnectionSlots:
     def has_room(self, connection: Hashable, agent: Hashable, use: Use) -> bool:
         """Whether the agent may use a slot in this way. The connection's own counts as free."""
         has_slot = connection in self._agents
-        own_count = self._counts[agent] - (has_slot and self._agents[connection] == agent)
+        is_own = has_slot and self._agents[connection] == agent
+        own_count = self._usage.get(agent, _UNUSED).slot_count - is_own
         usable = use.value * self.limit
         free = usable - (self.count - has_slot)
         return own_count < free or (own_count < self._allowance and free > SPARE_SHARE * usable)
@@ -109,15 +132,46 @@ class ConnectionSlots:
         """Counts the connection for this agent until `release`. Check `has_room` first."""
         self.release(connection)
         self._agents[connection] = agent
-        self._counts[agent] += 1
+        self._usage[agent].slot_count += 1
 
     def release(self, connection: Hashable) -> None:
         """Frees the connection's slot, if it has one."""
         if connection in self._agents:
             agent = self._agents.pop(connection)
-            self._counts[agent] -= 1
-            if not self._counts[agent]:
-                del self._counts[agent]
+            self._usage[agent].slot_count -= 1
+            self._drop_if_unused(agent)
+
+    def begin_request(self, agent: Hashable, *, is_watch: bool) -> None:
+        """Counts an HTTP request until `end_request`. Raises `Overloaded`."""
+        usage = self._usage.get(agent, _UNUSED)
+        if is_watch:
+            if usage.watch_count >= AGENT_WATCH_COUNT_MAX:
+                message = f"more than {AGENT_WATCH_COUNT_MAX} watches at once"
+                raise Overloaded(message, is_over_share=True)
+            self._usage[agent].watch_count += 1
+            return
+        if usage.call_count >= AGENT_CALL_COUNT_MAX:
+            raise Overloaded(
+                f"more than {AGENT_CALL_COUNT_MAX} requests at once", is_over_share=True
+            )
+        if usage.call_count >= CALL_COUNT_MAX - self.call_count:
+            message = f"the node is overloaded: it has {self.call_count} calls in progress"
+            raise Overloaded(message, is_over_share=usage.call_count > 0)
+        self._usage[agent].call_count += 1
+        self.call_count += 1
+
+    def end_request(self, agent: Hashable, *, is_watch: bool) -> None:
+        if is_watch:
+            self._usage[agent].watch_count -= 1
+        else:
+            self._usage[agent].call_count -= 1
+            self.call_count -= 1
+        self._drop_if_unused(agent)
+
+    def _drop_if_unused(self, agent: Hashable) -> None:
+        usage = self._usage[agent]
+        if not (usage.slot_count or usage.call_count or usage.watch_count):
+            del self._usage[agent]
 
     def refuse(self) -> Overloaded:
         """Counts a refusal, and returns its error."""

@@ -6,8 +6,8 @@ earlier ones were answered, so the *unmet demand* keeps rising: the calls in the
 that were lost because their callers gave up or had too many in progress.
 
 A pool or a burst raises that demand once or twice. Overload is `RISE_COUNT` rises in a row, during
-which the queue is never empty. If callers also give up, the third rise decides at once.
-Until then, overload is *suspected* for as long as the demand keeps reaching new peaks.
+which the queue is never empty. Until then, the load is `RISING` for as long as the demand keeps
+reaching new peaks.
 
 Shedding then hides the evidence, because it keeps the queue short.
 So it continues while calls are being shed, but for at most `EVIDENCE_S` after the last rise.
@@ -16,6 +16,7 @@ So it continues while calls are being shed, but for at most `EVIDENCE_S` after t
 from __future__ import annotations
 
 import math
+from enum import Enum, auto
 from typing import Final
 
 FEW_COUNT: Final = 8
@@ -30,6 +31,17 @@ OVERLOADED_S: Final = 5.0
 EVIDENCE_S: Final = 30.0
 
 
+class Load(Enum):
+    """The state of the call queue. It decides what happens to a call that would wait too long."""
+
+    STEADY = auto()
+    """The call waits."""
+    RISING = auto()
+    """The call lets newer ones go first."""
+    OVERLOADED = auto()
+    """The call is refused."""
+
+
 class OverloadDetector:
     """Watches one queue. Times are in seconds, on any monotonic clock."""
 
@@ -41,21 +53,17 @@ class OverloadDetector:
     def restart(self, now: float, queued_count: int) -> None:
         """Forgets the rises so far. Call it when the queue was empty."""
         self._lost_count = 0
-        self._has_abandoned = False
         self._rise_count = 0
         self._level = queued_count
         self._rose_at = now - BURST_S
         self._peak = queued_count
         self._peaked_at = -math.inf
 
-    def is_overloaded(self, now: float) -> bool:
-        """Whether calls that would wait too long are to be shed."""
-        return now < self._overloaded_until
-
-    def is_suspected(self, now: float) -> bool:
-        """Whether the demand is growing, but has not yet proved to be overload."""
-        is_growing = self._rise_count > 0 and now < self._peaked_at + BURST_S
-        return is_growing and not self.is_overloaded(now)
+    def state(self, now: float) -> Load:
+        if now < self._overloaded_until:
+            return Load.OVERLOADED
+        is_rising = self._rise_count > 0 and now < self._peaked_at + BURST_S
+        return Load.RISING if is_rising else Load.STEADY
 
     def note_arrival(self, now: float, queued_count: int) -> None:
         """A call is about to queue behind `queued_count` others."""
@@ -65,10 +73,9 @@ class OverloadDetector:
         if demand > self._peak:
             self._peak = demand
             self._peaked_at = now
-        is_certain = self._has_abandoned and self._rise_count >= 2
-        if demand < self._level + FEW_COUNT or (now < self._rose_at + BURST_S and not is_certain):
+        if demand < self._level + FEW_COUNT or now < self._rose_at + BURST_S:
             return
-        is_last_rise = is_certain or self._rise_count >= RISE_COUNT - 1
+        is_last_rise = self._rise_count >= RISE_COUNT - 1
         if is_last_rise and demand <= POOL_COUNT:
             return
         self._rise_count += 1
@@ -78,13 +85,8 @@ class OverloadDetector:
             self._detected_at = now
             self._overloaded_until = now + OVERLOADED_S
 
-    def note_abandoned(self) -> None:
-        """A caller gave up while its call was queued."""
-        self._lost_count += 1
-        self._has_abandoned = True
-
     def note_lost(self) -> None:
-        """A call was refused for the number of calls in progress."""
+        """A caller gave up while its call was queued, or had too many calls in progress."""
         self._lost_count += 1
 
     def note_shed(self, now: float) -> None:

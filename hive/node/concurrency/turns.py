@@ -42,7 +42,13 @@ from typing import Final, Literal, NamedTuple
 import trio
 
 from hive.errors import ResourceError
-from hive.node.concurrency.overload import DETECTION_S, FEW_COUNT, POOL_COUNT, OverloadDetector
+from hive.node.concurrency.overload import (
+    DETECTION_S,
+    FEW_COUNT,
+    POOL_COUNT,
+    Load,
+    OverloadDetector,
+)
 from hive.protocol.limits.bounded import BoundedMap
 
 BLOCK_S_MAX: Final = 1.0
@@ -413,7 +419,7 @@ class CallQueue:
         self.queued_count += 1
 
     def _require_short_wait(self, turn: Turn) -> None:
-        is_overloaded = self.overload.is_overloaded(turn.arrived_at)
+        is_overloaded = self.overload.state(turn.arrived_at) is Load.OVERLOADED
         wait_s_max = turn.patience.wait_s_max
         ahead_count, wait_s = self._ahead_of(turn, wait_s_max if is_overloaded else 0.0)
         turn.is_refusable = ahead_count >= FEW_COUNT or bool(turn.lane.queued)
@@ -445,6 +451,7 @@ class CallQueue:
         return count, max(work_s / self._width, waited_s)
 
     def _sweep(self, now: float) -> None:
+        load = self.overload.state(now)
         queued = [turn for lane in self._backlogged for turn in lane.queued]
         for turn in (*queued, *reversed(self._deferred)):
             wait_s_max, is_gone = turn.patience
@@ -452,23 +459,23 @@ class CallQueue:
             is_late = turn.is_refusable and waited_s > LATE_MULTIPLE * wait_s_max
             if is_gone and waited_s >= SWEEP_S and is_gone():
                 self._dequeue(turn)
-                self.overload.note_abandoned()
+                self.overload.note_lost()
                 turn.lane.newest_first_until = now + NEWEST_FIRST_S
                 turn.refusal = Overloaded("the client closed its connection while the call waited")
                 turn.decided.set()
-            elif is_late and self.overload.is_overloaded(now):
+            elif is_late and load is Load.OVERLOADED:
                 self._dequeue(turn)
                 turn.refusal = _too_late(turn)
                 turn.decided.set()
-            elif not self._should_defer(turn, now):
+            elif not (load is Load.RISING and self._may_defer(turn, now)):
                 self._restore(turn)
             elif turn not in self._deferred:
                 self._leave_lane(turn)
                 self._deferred[turn] = None
 
-    def _should_defer(self, turn: Turn, now: float) -> bool:
+    def _may_defer(self, turn: Turn, now: float) -> bool:
         """A call is deferred for at most as long as overload can go undetected."""
-        if not (turn.is_refusable and self.overload.is_suspected(now)):
+        if not turn.is_refusable:
             return False
         deferred_s_max = max(DETECTION_S, POOL_COUNT * self._cost_s(turn))
         return turn.patience.wait_s_max < now - turn.arrived_at < deferred_s_max

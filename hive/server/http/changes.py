@@ -20,8 +20,8 @@ from hive.api.service import Api
 from hive.errors import ConfigError, HiveError
 from hive.node.concurrency.turns import Patience
 from hive.server.hangup import while_connected
+from hive.server.http.admission import mark_idle
 from hive.server.http.events import format_event, retry_field
-from hive.server.http.shedding import mark_idle
 
 _HEADERS: Final = (
     (b"content-type", b"text/event-stream; charset=utf-8"),

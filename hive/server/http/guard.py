@@ -1,4 +1,4 @@
-"""The checks before every route, in order: Host, Origin, token, rate, load, body size and time.
+"""The checks before every route, in order: Host, Origin, token, room, rate, body size and time.
 
 A route runs only once its whole body has arrived, so a broken upload writes nothing.
 """
@@ -6,9 +6,8 @@ A route runs only once its whole body has arrived, so a broken upload writes not
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager, nullcontext
+from collections.abc import Collection, Mapping
+from contextlib import nullcontext
 from functools import partial
 from typing import Final
 
@@ -30,21 +29,16 @@ from hive.errors import (
 from hive.node.concurrency.turns import Overloaded
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.server.errors import REQUEST_BYTES_MAX, internal_error
+from hive.server.http.admission import Admission
 from hive.server.http.direct import BODY_BUFFERED, STREAM_PATH
 from hive.server.http.events import EVENT_STREAM, as_event_stream
 from hive.server.http.oauth import challenge
 from hive.server.http.problems import Rejected, problem
-from hive.server.http.shedding import LoadShedder
 
 BODY_S: Final = 10
 LINGER_S: Final = 2
 PUBLIC_BODY_BYTES_MAX: Final = 64 * 1_024
 BUCKET_COUNT_MAX: Final = 4_096
-CONCURRENT_COUNT_MAX: Final = 64
-"""Requests of one agent, or of one address on routes without a token."""
-WATCH_COUNT_MAX: Final = 1_024
-"""Streams and long polls of one agent. They count apart, so that they cannot block its calls."""
-WATCH_PATHS: Final = (STREAM_PATH, "/v1/changes")
 FAILURE_BURST_COUNT: Final = 100
 FAILURE_REFILL_US: Final = 100_000
 FAILURE_DELAY_S: Final = 1
@@ -72,8 +66,6 @@ class Guard:
         self._rate = api.node.settings.http_requests_per_s
         self._buckets = TokenBuckets[str](self._rate, 10**6 // self._rate, BUCKET_COUNT_MAX)
         self._failures = TokenBuckets[str](FAILURE_BURST_COUNT, FAILURE_REFILL_US, BUCKET_COUNT_MAX)
-        self._running = Counter[tuple[str, str]]()
-        self._shedder = LoadShedder(api.node.connections, api.node.calls.overload)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await self._serve(self._app, scope, receive, send)
@@ -95,9 +87,8 @@ class Guard:
                 scope["auth"] = await self._authenticate(scope, headers)
                 account, limit = scope["auth"].agent.hex(), REQUEST_BYTES_MAX
             is_exempt = "auth" not in scope or scope["path"] == "/metrics"
-            load = nullcontext() if is_exempt else self._shedder.admitted(account, scope)
-            is_watch = scope["path"] in WATCH_PATHS
-            with self._admitted(account, is_call=not is_exempt, is_watch=is_watch), load:
+            with nullcontext() if is_exempt else Admission(self._api.node, account, scope):
+                self._check_rate(account)
                 await exchange.read_body(int(headers.get("content-length", 0)), limit)
                 await app(scope, exchange.receive, exchange.send)
         except (HiveError, Rejected) as error:
@@ -137,25 +128,10 @@ class Guard:
             message = f"{error}; too many such requests from this address"
             raise Rejected(429, Unauthenticated(message, hint=error.hint)) from None
 
-    @contextmanager
-    def _admitted(self, account: str, *, is_call: bool, is_watch: bool) -> Iterator[None]:
-        kind = "watches" if is_watch else "requests"
-        count_max = WATCH_COUNT_MAX if is_watch else CONCURRENT_COUNT_MAX
-        if self._running[account, kind] >= count_max:
-            if is_call and not is_watch:
-                self._api.node.calls.overload.note_lost()
-            message = f"more than {count_max} {kind} at once"
-            raise Overloaded(message, is_over_share=True)
+    def _check_rate(self, account: str) -> None:
         if not self._buckets.take(account, int(trio.current_time() * 10**6)):
             hint = "retry in a second; the operator can raise http_requests_per_s"
             raise Rejected(429, ResourceError(f"more than {self._rate} requests/s", hint=hint))
-        self._running[account, kind] += 1
-        try:
-            yield
-        finally:
-            self._running[account, kind] -= 1
-            if not self._running[account, kind]:
-                del self._running[account, kind]
 
 
 def _checked_headers(scope: Scope) -> dict[str, str]:

@@ -10,7 +10,7 @@ import trio
 from starlette.types import ASGIApp, Receive, Scope, Send
 
 from hive.api.service import Api
-from hive.server.http.shedding import mark_idle
+from hive.server.http.admission import mark_idle
 
 
 class _LazyEndpoint:

@@ -21,9 +21,9 @@ from hive.api.service import Api
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.node.concurrency.turns import Patience
 from hive.server.hangup import while_connected
+from hive.server.http.admission import mark_idle
 from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys, to_response
 from hive.server.http.problems import JSON, Rejected
-from hive.server.http.shedding import mark_idle
 
 WAIT_S_MAX: Final = 0.5
 """The longest wait for a turn under overload, without `Prefer: wait=SECONDS` (RFC 7240)."""

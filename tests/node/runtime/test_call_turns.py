@@ -173,15 +173,21 @@ async def test_callers_that_keep_giving_up_are_overload_although_the_queue_does_
     assert service.outcomes["in time"] >= 200
 
 
-@pytest.mark.parametrize(("queued_count", "is_overloaded"), [(150, True), (99, False)])
-def test_a_caller_that_gives_up_confirms_overload_only_if_demand_rises(queued_count, is_overloaded):
+@pytest.mark.parametrize(
+    ("queued_counts", "state"),
+    [
+        ([100, 100, 100, 100], overload.Load.STEADY),
+        ([10, 20, 30, 40], overload.Load.RISING),
+        ([25, 50, 75, 100], overload.Load.OVERLOADED),
+    ],
+)
+def test_only_a_large_demand_that_keeps_rising_is_overload(queued_counts, state):
     detector = overload.OverloadDetector()
     detector.restart(0, 0)
-    detector.note_arrival(0, 10)
-    detector.note_arrival(1, 100)
-    detector.note_abandoned()
-    detector.note_arrival(1.1, queued_count)
-    assert detector.is_overloaded(1.1) == is_overloaded
+    for second, queued_count in enumerate(queued_counts):
+        detector.note_arrival(second, queued_count)
+    assert detector.state(3) is state
+    assert detector.state(3 + overload.OVERLOADED_S) is overload.Load.STEADY
 
 
 @virtual

@@ -3,7 +3,7 @@
 import json
 import socket
 from collections import Counter
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
 from http.client import HTTPResponse
 from unittest.mock import Mock
 
@@ -15,11 +15,11 @@ from cli.operate.status import status_text
 from hive import StateError, connect
 from hive.node.concurrency import connections
 from hive.node.concurrency.connections import ConnectionSlots, Use
-from hive.node.concurrency.overload import OverloadDetector
+from hive.node.concurrency.turns import Overloaded
 from hive.server import control
 from hive.server.http import connection as http_connection
 from hive.server.http import guard
-from hive.server.http.shedding import LoadShedder
+from hive.server.http.admission import Admission, mark_idle
 from hive.server.pending import PendingClients
 from hive.transport.stream_config import StreamConfig
 
@@ -148,11 +148,41 @@ def test_one_agent_gets_over_half_of_few_slots_but_never_all(file_count, expecte
     assert slots.has_room("new", "other", Use.WAIT)
 
 
+def new_scope():
+    return {"path": "/mcp", "state": {"connection": Mock(is_authenticated=False)}}
+
+
+def test_busy_agents_leave_room_for_the_call_of_another():
+    slots = ConnectionSlots(65_536)
+    for agent in list(range(40)) * connections.AGENT_CALL_COUNT_MAX:
+        with suppress(Overloaded):
+            slots.begin_request(agent, is_watch=False)
+    slots.begin_request("other", is_watch=False)
+    assert 0.9 * connections.CALL_COUNT_MAX < slots.call_count < connections.CALL_COUNT_MAX
+
+
+def test_a_call_that_starts_to_wait_counts_as_a_watch_until_it_ends(monkeypatch):
+    monkeypatch.setattr(connections, "AGENT_CALL_COUNT_MAX", 1)
+    monkeypatch.setattr(connections, "AGENT_WATCH_COUNT_MAX", 1)
+    node = Mock(connections=ConnectionSlots(1_024))
+    first = new_scope()
+    second = new_scope()
+    with Admission(node, "agent", first):
+        with pytest.raises(Overloaded, match="requests"), Admission(node, "agent", second):
+            pass
+        mark_idle(first)
+        with Admission(node, "agent", second), pytest.raises(Overloaded, match="watches"):
+            mark_idle(second)
+    for scope in (first, second):
+        mark_idle(scope)
+        node.connections.release(scope["state"]["connection"])
+    assert (node.connections.call_count, node.connections._usage) == (0, {})
+
+
 def test_a_pool_of_32_callers_is_admitted_with_256_open_files(held):
     slots = ConnectionSlots(256)
-    shedder = LoadShedder(slots, OverloadDetector())
     for _ in range(32):
-        held(shedder.admitted("pool", {"state": {"connection": Mock(is_authenticated=False)}}))
+        held(Admission(Mock(connections=slots), "pool", new_scope()))
     assert slots.count == 32
 
 

@@ -118,8 +118,8 @@ def test_other_protocols_leave_the_server_running(served, data):
 
 
 def test_abandoned_and_unread_requests_free_their_slot(tmp_path, monkeypatch):
-    monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
-    monkeypatch.setattr(guard, "WATCH_COUNT_MAX", 1)
+    monkeypatch.setattr(connections, "AGENT_CALL_COUNT_MAX", 1)
+    monkeypatch.setattr(connections, "AGENT_WATCH_COUNT_MAX", 1)
     monkeypatch.setattr(connection, "SEND_S", 1)
     with serving(tmp_path) as served:
 

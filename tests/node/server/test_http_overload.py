@@ -13,24 +13,22 @@ from node_world import eventually, found
 from server_world import HIVE, bearer, serving, status_on
 
 from hive import ResourceError, connect
-from hive.node import config
-from hive.server.http import guard, shedding
+from hive.node.concurrency import connections
+from hive.server.http import guard
 from simulations.benchmarks.fixtures.program import run
 
-GREEDY_COUNT, CALLS_EACH = 3, 56
+GREEDY_COUNT = 2
+CALLS_EACH = 2 * connections.AGENT_CALL_COUNT_MAX
 
 
 def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, monkeypatch):
-    monkeypatch.setattr(shedding, "CALL_COUNT_MAX", 3)
+    monkeypatch.setattr(connections, "CALL_COUNT_MAX", 3)
     monkeypatch.setattr(guard, "BODY_S", 600)
     monkeypatch.setattr("hive.client.http.RETRY_S_MAX", 0)
-    admitted, admit = [], shedding.LoadShedder._add
-    monkeypatch.setattr(
-        shedding.LoadShedder, "_add", lambda *given: admit(*given) or admitted.append(given[2])
-    )
     with serving(tmp_path) as served, ExitStack() as stack:
         second, third = served.token_of("second"), served.token_of("third")
 
+        slots = served.living.node.connections
         lost = []
         monkeypatch.setattr(served.living.node.calls.overload, "note_lost", lambda: lost.append(1))
 
@@ -38,7 +36,7 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
             """A call whose body has not arrived stays in progress."""
             head = served.head("destination", 2).replace(served.token.encode(), token.encode())
             connection = stack.enter_context(served.raw(head))
-            eventually(lambda: sum(admitted) == total, "the call is in progress")
+            eventually(lambda: slots.call_count == total, "the call is in progress")
             return connection
 
         def write(token):
@@ -46,15 +44,16 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
 
         poll = served.head("changes", 15) + b'{"wait_s": 60} '
         stack.enter_context(served.raw(poll))
-        eventually(lambda: admitted == [1, -1], "a long poll stops counting")
-        held = [hold(served.token, 1)]
+        eventually(lambda: served.living.node.agents.waiting_count, "the long poll waits")
+        assert slots.call_count == 0
+        held = [hold(served.token, 1), hold(served.token, 2)]
         before, shed = served.rows, write(served.token)
         assert (shed.status_code, shed.headers["retry-after"]) == (429, "1")
         assert (shed.headers["connection"], served.rows) == ("close", before)
         assert write(second).is_success
-        eventually(lambda: sum(admitted) == 1, "the write has ended")
+        eventually(lambda: slots.call_count == 2, "the write has ended")
 
-        held += [hold(second, 2), hold(served.token_of("fourth"), 3)]
+        held.append(hold(second, 3))
         full = write(third)
         assert (full.status_code, full.headers["retry-after"]) == (503, "1")
         with connect(served.url, token=third) as client, pytest.raises(ResourceError, match="load"):
@@ -65,7 +64,7 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
         for connection in held:
             connection.sendall(b"{}")
             assert status_on(connection) == 200
-        eventually(lambda: sum(admitted) == 0, "all calls have ended")
+        eventually(lambda: slots.call_count == 0, "all calls have ended")
         assert write(served.token).is_success
 
 
@@ -93,7 +92,6 @@ def test_an_overloaded_node_serves_a_modest_agent_and_stays_in_the_federation(tm
     with ExitStack() as stack:
         urls = []
         for home in homes:
-            config.amend(home / "config.toml", connections_max=256)  # each wave exceeds half of it
             started = run(HIVE, home, "up", "--detach", "--http", "127.0.0.1:0", "--json")
             stack.callback(run, HIVE, home, "down")
             urls.append(json.loads(started)["http"])

@@ -17,7 +17,7 @@ from hive.api.errors import from_plain
 from hive.client import watching
 from hive.client.event_stream import PageParser, stream_path
 from hive.errors import ResourceError, StoreError
-from hive.server.http import guard
+from hive.node.concurrency import connections
 
 
 def await_waiters(served, count):
@@ -124,8 +124,8 @@ def test_closing_the_async_client_ends_a_waiting_watch(served, way, backend, mon
 
 
 def test_an_agent_with_the_most_streams_can_still_make_calls(served, monkeypatch):
-    monkeypatch.setattr(guard, "CONCURRENT_COUNT_MAX", 1)
-    monkeypatch.setattr(guard, "WATCH_COUNT_MAX", 1)
+    monkeypatch.setattr(connections, "AGENT_CALL_COUNT_MAX", 1)
+    monkeypatch.setattr(connections, "AGENT_WATCH_COUNT_MAX", 1)
     with served.http.stream("GET", "/v1/changes/stream") as first:
         with served.http.stream("GET", "/v1/changes/stream") as second:
             assert (first.status_code, second.status_code) == (200, 429)
