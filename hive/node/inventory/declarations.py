@@ -232,6 +232,7 @@ INVENTORY: Final = (
         meta=(
             "\0schema",
             "\0counters",
+            "\0digests",
             "\0id-buffers*",
             "boot",
             "confirmed-time",

@@ -253,6 +253,20 @@ class TimeTree:
             leaf = leaf_of(stamp)
             self._dirty[leaf] = min(stamp, self._dirty.get(leaf, stamp))
 
+    def export_leaves(self) -> Buckets:
+        """All leaves, with `NOTHING` for each changed one; none if the tree needs a full scan."""
+        return self._levels[LEAF] | dict.fromkeys(self._dirty, NOTHING) if self._is_scanned else {}
+
+    def import_leaves(self, leaves: Buckets) -> None:
+        """Fills a new tree from `export_leaves`, instead of a scan."""
+        self._is_scanned = True
+        for leaf, bucket in leaves.items():
+            self._put(LEAF, leaf, bucket)
+            if not bucket.count:
+                self.touch(span_of(leaf, LEAF)[0])
+        self._update_parents(leaves)
+        self.root = self._compute_root()
+
     def level(self, level: int) -> Buckets:
         """All non-empty buckets of a cached level."""
         return self._levels[level]
@@ -374,6 +388,15 @@ class Digests:
         self._roots.pop(namespace, None)
         if (tree := self._trees.get(namespace)) is not None:
             tree.touch(stamp)
+
+    def export_leaves(self) -> list[tuple[str, Buckets]]:
+        """See `TimeTree.export_leaves`."""
+        return [(namespace, tree.export_leaves()) for namespace, tree in self._trees.items()]
+
+    def import_leaves(self, namespace: str, leaves: Buckets) -> None:
+        """Must come before any use of the namespace."""
+        self._trees[namespace] = TimeTree(namespace)
+        self._trees[namespace].import_leaves(leaves)
 
     def heads(self, namespace: str) -> Digest:
         """The digest of a namespace's heads, or `MANY_HEADS` if there are too many to compare."""

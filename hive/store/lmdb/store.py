@@ -28,8 +28,9 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.protocol.ports import Write, delta_count
 from hive.store.errors import fault_of, full
-from hive.store.lmdb import id_index
+from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.compaction import copy_entries
+from hive.store.lmdb.digest_cache import DigestCache
 from hive.store.lmdb.integrity import mark_directory, require_sound_file
 from hive.store.lmdb.journal import Journal
 from hive.store.lmdb.reader import LmdbReader, OpenFile
@@ -141,6 +142,8 @@ class LmdbStore(LmdbReader):
             self._lock.release(is_in_order=not self._lock.was_killed)
             raise
         super().__init__(env, tables, self.config.map_bytes_max)
+        with suppress(lmdb.Error), env.begin() as txn:  # a damaged store must open for its repair
+            self._digests = DigestCache(saved_digests.load(txn, tables))
         self._has_disk_failed = False
         self.commit_lock = threading.Lock()
         self.journal: Journal | None = None
@@ -254,6 +257,7 @@ class LmdbStore(LmdbReader):
         try:
             self._writer.close()
             self._merge_id_buffers()
+            self._save_digests()
         finally:
             for env in (*self._replaced, self._file.env):
                 env.close()
@@ -271,6 +275,22 @@ class LmdbStore(LmdbReader):
             except lmdb.Error as error:
                 self._has_disk_failed |= isinstance(error, lmdb.PanicError)
                 self.write_failure = fault_of(error)
+
+    def _save_digests(self) -> None:
+        """If this fails, the next process hashes the whole time index."""
+        try:
+            with self._file.env.begin() as txn:
+                row_count = txn.stat(self.tables.times)["entries"]
+                if self._has_disk_failed or row_count < saved_digests.ROW_COUNT_MIN:
+                    return
+                records = self._digests.records(txn, self.tables)
+                is_due = records and records != saved_digests.load(txn, self.tables)
+            if is_due:
+                with self._file.env.begin(write=True) as txn:
+                    saved_digests.save(txn, self.tables, records)
+        except lmdb.Error as error:
+            self._has_disk_failed |= isinstance(error, lmdb.PanicError)
+            self.write_failure = fault_of(error)
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
         if (journal := self.journal) is not None:

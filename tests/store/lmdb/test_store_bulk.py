@@ -3,6 +3,7 @@
 import shutil
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from store_deltas import chain_of, pen, put
@@ -14,7 +15,7 @@ from hive.memory.deltas.run import joined
 from hive.protocol.ports import LINE_BYTES, Forget, PutForget, PutRun, Truncate
 from hive.protocol.reconciliation import digests
 from hive.store.backups.backup import back_up, opened_backup
-from hive.store.lmdb import id_index
+from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.rewrite import rewrite
 from hive.store.lmdb.schema import number_key, under
@@ -182,3 +183,25 @@ def test_a_digest_reads_only_the_lines_from_the_earliest_change(store, deltas, m
     ]
     store.apply(list(map(PutForget, forgets)))
     assert 300 < lines_read() < 400
+
+
+def test_a_reopened_store_hashes_only_what_changed(tmp_path, deltas, monkeypatch):
+    monkeypatch.setattr(saved_digests, "ROW_COUNT_MIN", 0)
+    other = chain_of(64, pen(namespace="commons"), together=64)
+    names = [*NAMES, "commons"]
+
+    def hashed_after(writes):
+        with LmdbStore(tmp_path, CONFIG) as store:
+            store.apply(writes)
+        with LmdbStore(tmp_path, CONFIG) as store:
+            expected = digests.replica_digest(store, names)
+            store.lines = Mock(wraps=store.lines)
+            assert store.replica_digest(names) == expected
+            return {call.args[0] for call in store.lines.call_args_list}
+
+    assert hashed_after(put([*deltas[:64], *other[:32]])) == set(names)
+    assert hashed_after([]) == set()
+    assert hashed_after(put(other[32:])) == {"commons"}
+    monkeypatch.setattr(LmdbStore, "_save_digests", Mock())  # as after a kill or a rollback
+    forget = Forget(deltas[0].id, bytes(32), deltas[0].header.author, False, NAMES[0])
+    assert hashed_after([PutForget(forget)]) == set(names)

@@ -34,7 +34,7 @@ from hive.protocol.ports import (
 )
 from hive.protocol.reconciliation import digests
 from hive.protocol.reconciliation.digests import replica_digest
-from hive.store.lmdb import id_index
+from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import MemoryStore
@@ -233,4 +233,6 @@ def test_buffered_ids_and_resumed_digests_give_the_same_answers(monkeypatch):
     monkeypatch.setattr(id_index, "BUFFER_COUNT_MIN", 3)
     monkeypatch.setattr(id_index, "MERGED_PER_NEW_ID", 1)
     monkeypatch.setattr(digests, "PAGE", 2)
+    monkeypatch.setattr(digests, "SMALL_COUNT", 2)
+    monkeypatch.setattr(saved_digests, "ROW_COUNT_MIN", 0)
     StoreAgainstModel.TestCase().runTest()
