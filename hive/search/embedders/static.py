@@ -42,7 +42,7 @@ TABLE_SCALE = 16
 VECTOR_LENGTH = 512
 COMPONENT_MAX = 127
 WORD_CHARACTERS_MAX = 40
-WORDS_CACHED_MAX = 16_384
+WORDS_CACHED_MAX = 65_536
 LOAD_ROWS = 100
 SUM_BITS_MAX = 24
 SHORT_PIECES_MAX = 512
@@ -138,7 +138,7 @@ class StaticEmbedder:
 
 
 class Vocabulary:
-    """Cuts words into pieces by byte-pair merging and remembers the words of late."""
+    """Cuts words into pieces by byte-pair merging and caches recent words."""
 
     def __init__(self, ids: dict[str, int]) -> None:
         self._ids = ids

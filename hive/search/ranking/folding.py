@@ -13,13 +13,12 @@ from __future__ import annotations
 import hashlib
 import re
 import unicodedata
-from functools import partial
 from typing import Final
 
 from hive.search.backend import PRIORITY_PATH, Entry, split_source
 from hive.search.storage.catalogue import GENERIC_SOURCES
 from hive.search.text.analysis import STOP_WORDS
-from hive.search.text.languages import SAMPLE_CHARACTERS, detect, is_function_word
+from hive.search.text.languages import SAMPLE_CHARACTERS, Language, detect, is_function_word
 
 _OWNER: Final = re.compile("^[^/]*")
 """The start of a namespace, which says who shares it. The rest may name a user or a topic."""
@@ -55,13 +54,21 @@ def _normalised(text: str) -> str:
     text = _EXTRA_SPACES.sub(" ", text.strip().replace("\r\n", "\n"))
     if _FULL_STOP.search(text[-2:]):
         text = text[:-1]
-    codes = detect(text[:SAMPLE_CHARACTERS].lower()).candidates
-    return _SENTENCE_START.sub(partial(_without_sentence_case, codes), f"\n{text}")
+    return _without_sentence_case(text)
 
 
-def _without_sentence_case(codes: tuple[str, ...], start: re.Match[str]) -> str:
+def _without_sentence_case(text: str) -> str:
     """Any other capital may have a meaning: `Polish`, `IT`, the variable `N`."""
-    word = start[1].lower()
-    is_plain = word in STOP_WORDS or any(is_function_word(word, code) for code in codes)
-    is_capitalised = start[1][1:].islower() or start[1] in ("A", "I")
-    return start[0].lower() if is_plain and is_capitalised else start[0]
+    language: Language | None = None  # detected only if needed, because that is slow
+
+    def lowered(start: re.Match[str]) -> str:
+        nonlocal language
+        if start[0] == start[0].lower() or not (start[1][1:].islower() or start[1] in ("A", "I")):
+            return start[0]
+        if (word := start[1].lower()) in STOP_WORDS:
+            return start[0].lower()
+        language = language or detect(text[:SAMPLE_CHARACTERS].lower())
+        is_plain = any(is_function_word(word, code) for code in language.candidates)
+        return start[0].lower() if is_plain else start[0]
+
+    return _SENTENCE_START.sub(lowered, f"\n{text}")

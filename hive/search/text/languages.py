@@ -150,11 +150,27 @@ def _votes(word: str) -> tuple[str, ...]:
     found = [ENGLISH] if word in _ENGLISH_WORDS or not _stop_filter(ENGLISH).analyze(word) else []
     if word.isascii() and len(word) > FUNCTION_WORD_LETTERS_MAX:
         return ()
-    found += [code for code in LETTERS if is_function_word(word, code)]
+    if _is_any_function_word(word):
+        found += [code for code in LETTERS if is_function_word(word, code)]
     if accented := {each for each in word if not each.isascii() and script_of(each) == _LATIN}:
         found += [code for code, own in LETTERS.items() if accented.issubset(own)]
         found.append(OTHER)
     return tuple(found)
+
+
+def _is_any_function_word(word: str) -> bool:
+    """One test for all languages in `LETTERS`, which most words fail."""
+    return not _any_stop_filter().analyze(word)
+
+
+@cache
+def _any_stop_filter() -> tantivy.TextAnalyzer:
+    builder = tantivy.TextAnalyzerBuilder(tantivy.Tokenizer.raw())
+    for code in LETTERS:
+        if code in LISTED:
+            builder = builder.filter(tantivy.Filter.stopword(STEMMERS[code]))
+    own = sorted(word for code in LETTERS for word in _own_words(code))
+    return builder.filter(tantivy.Filter.custom_stopword(own)).build()
 
 
 @cache
