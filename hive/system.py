@@ -63,6 +63,28 @@ def release_free_heap() -> None:
         trim(ctypes.c_size_t(0))
 
 
+def map_privately(descriptor: int, size_bytes: int) -> memoryview:
+    """Maps the start of a file, copy-on-write, until its last view is freed. Raises `OSError`.
+
+    Before Python 3.13, `mmap.mmap` would keep a descriptor open for each mapping.
+    """
+    import ctypes
+    import mmap
+    import weakref
+
+    libc = ctypes.CDLL(None, use_errno=True)
+    libc.mmap.restype = ctypes.c_void_p
+    size = ctypes.c_size_t(size_bytes)
+    protection = mmap.PROT_READ | mmap.PROT_WRITE
+    address = libc.mmap(None, size, protection, mmap.MAP_PRIVATE, descriptor, ctypes.c_long(0))
+    if address == ctypes.c_void_p(-1).value:
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
+    mapped = (ctypes.c_ubyte * size_bytes).from_address(address)
+    unmap = weakref.finalize(mapped, libc.munmap, ctypes.c_void_p(address), size)
+    unmap.atexit = False  # other threads may still read it
+    return memoryview(mapped).cast("B")
+
+
 def peak_resident_bytes() -> int:
     """The most memory that this process has held."""
     unit = 1 if sys.platform == "darwin" else 1_024

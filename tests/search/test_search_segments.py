@@ -1,9 +1,11 @@
 """Large namespaces: segments give the same answers, and costs follow what changed or matched."""
 
 import hashlib
+import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from pathlib import Path
 from unittest.mock import patch
 
 import numpy as np
@@ -21,7 +23,7 @@ from hive.search.storage import vectors
 from hive.search.storage.catalogue import Catalogue
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.storage.segments import columns, excerpts, segment
-from hive.search.storage.segments.files import MappedFile
+from hive.search.storage.segments.files import FRONT_ARRAYS, MappedFile, write_arrays
 from hive.search.storage.signs import Probe, planes_of, set_in_planes, signs_of
 from hive.search.text.analysis import terms
 from hive.wire.randomness import Stream
@@ -370,3 +372,15 @@ def test_a_graph_is_built_only_for_one_organisation_after_enough_queries(tmp_pat
     index.feed([entry(41, org=b"bell")])
     ask(index)
     assert (index.grow_graphs(99), index._vectors.graphed()) == (0, [])
+
+
+@pytest.mark.skipif(sys.platform != "linux", reason="reads /proc/self")
+def test_a_segment_holds_no_descriptor_and_is_mapped_while_an_array_is_in_use(tmp_path):
+    path = tmp_path / "one.segment"
+    file = write_arrays(path, [], dict.fromkeys(FRONT_ARRAYS, np.arange(3)))
+    rows = MappedFile(tmp_path, file).arrays["rows"]
+    assert path not in [link.resolve() for link in Path("/proc/self/fd").iterdir()]
+    assert str(path) in Path("/proc/self/maps").read_text()
+    assert rows.tolist() == [0, 1, 2]
+    del rows
+    assert str(path) not in Path("/proc/self/maps").read_text()

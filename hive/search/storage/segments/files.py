@@ -8,7 +8,7 @@ have a CRC-32, so that the rest need not be read before its namespace is used.
 from __future__ import annotations
 
 import json
-import mmap
+import os
 from collections.abc import Sequence
 from math import prod
 from pathlib import Path
@@ -18,6 +18,7 @@ from zlib import crc32
 import numpy as np
 from numpy.typing import NDArray
 
+from hive import system
 from hive.files import replace_file
 from hive.search.storage.snapshots import Chunk, SnapshotBroken
 
@@ -58,15 +59,15 @@ class MappedFile:
         self.file = file
         try:
             with (directory / file.name).open("rb") as opened:
-                mapped = mmap.mmap(opened.fileno(), file.size_bytes, access=mmap.ACCESS_COPY)
+                if os.fstat(opened.fileno()).st_size < file.size_bytes:
+                    raise SnapshotBroken(f"{file.name}: the file is too short")
+                mapped = system.map_privately(opened.fileno(), file.size_bytes)
         except (FileNotFoundError, PermissionError) as error:
             raise SnapshotBroken(f"{file.name}: {error.strerror}") from None
-        except ValueError:
-            raise SnapshotBroken(f"{file.name}: the file is too short") from None
-        self._content = memoryview(mapped)
+        self._content = mapped
         self._check(self._content[: file.front_bytes], file.front_checksum)
         end = 4 + int.from_bytes(mapped[:4])
-        orgs, shapes = json.loads(mapped[4:end])
+        orgs, shapes = json.loads(bytes(mapped[4:end]))
         self.orgs = list(map(bytes.fromhex, orgs))
         self.arrays: Arrays = {}
         for name, dtype, shape in shapes:
