@@ -8,7 +8,6 @@ from contextlib import nullcontext
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, cast
-from weakref import WeakKeyDictionary
 
 import trio
 
@@ -53,7 +52,6 @@ Verb = Callable[..., Awaitable[View]]
 
 SLOW_CALL_S: Final = 1.0
 """A call is logged if it takes this much longer than it asked to wait."""
-_SHARED: Final[WeakKeyDictionary[Node, SharedState]] = WeakKeyDictionary()
 _COPYING: Final = ("backup", "repair")
 """What a read-only home serves besides reads. `repair` is refused unless it is a dry run."""
 _CREATING: Final = ("agent_issue", "agent_issue_many", "invite", "org_invite", "token_create")
@@ -70,7 +68,9 @@ class Api:
 
     def __init__(self, node: Node) -> None:
         self.node = node
-        self._shared = _SHARED.setdefault(node, SharedState(node))
+        if not isinstance(node.api_state, SharedState):
+            node.api_state = SharedState(node)
+        self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:
             from hive.api.pool.router import router_of

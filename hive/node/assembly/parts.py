@@ -142,6 +142,8 @@ class NodeParts:
         self.connections = ConnectionSlots(file_limit(), settings.connections_max)
         self.editing = trio.Lock()
         """Serialises updates, forgets and approved writes, so that none misses a new version."""
+        self.api_state: object = None
+        """What all `Api` objects of this node share. It is kept here to be freed with the node."""
         self.stop = trio.Event()
         self.on_reload: list[Callable[[], None]] = []
         """Called in order on SIGHUP. Each logs its own failure."""

@@ -1,7 +1,9 @@
 """Costs that must not follow the size of the store, and reads beside an erasure pass."""
 
+import gc
 import sqlite3
 import threading
+import weakref
 from functools import partial
 from unittest.mock import Mock
 
@@ -115,3 +117,18 @@ def test_the_search_index_takes_a_forget_without_waiting_for_the_disk(tmp_path, 
             assert set(were_locked) == {False}
 
     run(main)
+
+
+def test_a_closed_node_frees_its_index(tmp_path):
+    home = found(tmp_path, ("acme",)).member("acme")
+    indexes = weakref.WeakSet()
+
+    async def main():
+        async with living(home, is_online=False) as acme:
+            await acme.call("remember", text="Pump seven leaks")
+            await acme.call("search", text="pump")
+            indexes.add(acme.node.indexer.projection)
+
+    run(main)
+    gc.collect()
+    assert not indexes
