@@ -176,14 +176,20 @@ def varied(texts):
 @pytest.mark.parametrize("store", ["large", "varied"])
 def test_a_search_by_words_scores_few_rows_and_is_exact(request, store, texts, scored):
     index = request.getfixturevalue(store)
+    filters = [
+        *[NO_FILTER] * 3,
+        RecallFilter(orgs=(b"bell", b"cora")),
+        RecallFilter(orgs=(b"nobody",)),
+        RecallFilter(as_of_ms=1_000),
+        RecallFilter(valid_at_ms=9_999),
+    ]
     asked = [" ".join(text.split()[1 : 2 + len(text) % 5]) for text in texts[:900:30]]
     queries = [
         Query(
             words if is_keyword else f"Wie ist das mit der {words} und die nicht",
             ("small", "m", "n"),
             (1, 3, 15)[number % 3],
-            filter=RecallFilter(orgs=() if number % 5 else (b"bell", b"cora")),
-            is_narrowed=number % 5 == 0,
+            filter=filters[number % len(filters)],
             is_keyword=is_keyword,
             is_pooled=number % 2 == 0,
             folds=number % 4 > 0,
@@ -195,9 +201,19 @@ def test_a_search_by_words_scores_few_rows_and_is_exact(request, store, texts, s
     queries = [query for query in queries if not read_question(query, EMBEDDER, 64).has_vector]
     found = list(map(index.query, queries))
     assert median(scored) < index.last_row / 10
-    assert sum(bool(hits) for hits, _ in found) > 35
+    assert sum(bool(hits) for hits, _ in found) > 25
     for query, answer in zip(queries, found, strict=True):
         assert answer == index.query(replace(query, is_exact=True)), query
+
+
+def test_a_search_by_words_is_exact_if_a_variant_collides_with_a_fingerprint():
+    query = Query("Wie ist das mit der Rinderherde und die nicht", ("n",), 10)
+    _, variant = read_question(query, EMBEDDER, 64).words.variants(["fr"])[0]
+    rows = [entry(row, "Nous avons une pompe qui est dans la cave") for row in range(1, 200)]
+    index = index_of(rows)
+    with patch("hive.search.ranking.scoring.fingerprint", return_value=variant.to_bytes(8)):
+        index.feed([entry(200, "The pump is new")])
+    assert index.query(query) == index.query(replace(query, is_exact=True))
 
 
 def test_a_first_page_reads_only_the_newest_segments(large):

@@ -455,11 +455,7 @@ class Corpus:
 
     @cached_property
     def _languages(self) -> list[str]:
-        """The languages in which some row has variants."""
-        codes = list(WITH_VARIANTS)
-        wanted = np.array([LANGUAGE_TERMS[code] for code in codes], dtype=np.uint32)
-        lookups = (hits for index, _ in self._indexes for _, hits in index.lookups(wanted))
-        return sorted({codes[number] for hits in lookups for number, _, _ in hits})
+        return languages_in(self._indexes)
 
     def _matches(self, query: QueryTerms) -> tuple[Integers, Integers, NDArray[np.uint8]]:
         """`_postings`, in which the variants of a term count as that term."""
@@ -578,6 +574,14 @@ def inverted_indexes(
         else:
             found += [(columns.postings, offset) for columns, offset in run]
     return found
+
+
+def languages_in(indexes: Sequence[tuple[Postings | SegmentedColumns, int]]) -> list[str]:
+    """The languages in which some row has variants."""
+    codes = list(WITH_VARIANTS)
+    wanted = np.array([LANGUAGE_TERMS[code] for code in codes], dtype=np.uint32)
+    lookups = (hits for index, _ in indexes for _, hits in index.lookups(wanted))
+    return sorted({codes[number] for hits in lookups for number, _, _ in hits})
 
 
 def _pooled(namespaces: Sequence[Contents]) -> Postings:

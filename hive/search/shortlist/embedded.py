@@ -19,7 +19,7 @@ from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import Query
 from hive.search.ranking.question import Question
 from hive.search.ranking.retrieval import SEED_COUNT
-from hive.search.ranking.scoring import Part, inverted_indexes, names_in
+from hive.search.ranking.scoring import Part, inverted_indexes, languages_in, names_in
 from hive.search.shortlist.by_words import deciding_slots
 from hive.search.shortlist.estimate import Allowed, Estimate, of_orgs
 from hive.search.shortlist.ranking import rank_shortlist, score_chosen
@@ -134,7 +134,15 @@ class ScopeSketch:
     def _estimate(self, query: Query, question: Question) -> Estimate:
         if not query.is_narrowed:
             self._postings = {}
-        return Estimate(self, self._allowed(query.filter.orgs), query, question, self._config)
+        allowed = self._allowed(query.filter.orgs)
+        languages = (
+            self._languages if question.words.inflected and not question.has_vector else None
+        )
+        return Estimate(self, allowed, query, question, self._config, languages)
+
+    @cached_property
+    def _languages(self) -> list[str]:
+        return languages_in(self._indexes)
 
     def _allowed(self, orgs: tuple[bytes, ...]) -> Allowed:
         if not orgs:

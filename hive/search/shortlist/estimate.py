@@ -91,7 +91,10 @@ class Estimate:
         query: Query,
         question: Question,
         config: RankingConfig,
+        languages: list[str] | None = None,
     ) -> None:
+        """An exact answer needs `languages_in` all rows: a variant's hash can collide in any."""
+        self.languages = languages
         self.query = query
         self.question = question
         self.config = config
@@ -110,7 +113,13 @@ class Estimate:
         self.spreads = has_context and not query.is_keyword
         context_percent = config.context_percent * self.spreads
         matches = WordMatches(
-            sketch, allowed.mask, allowed.row_count, allowed.total_length, question, context_percent
+            sketch,
+            allowed.mask,
+            allowed.row_count,
+            allowed.total_length,
+            question,
+            context_percent,
+            languages,
         )
         self.statistics = matches.statistics
         self._witnesses: list[int] = []

@@ -21,6 +21,7 @@ from hive.search.ranking.scoring import (
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
 from hive.search.storage.postings import Posting
+from hive.search.text.languages import WITH_VARIANTS
 
 Scores = NDArray[np.float32]
 
@@ -36,6 +37,7 @@ class WordMatches:
         total_length: int,
         question: Question,
         context_percent: int,
+        languages: list[str] | None,
     ) -> None:
         self._sketch = sketch
         self._allowed = allowed
@@ -43,7 +45,7 @@ class WordMatches:
         self._words = question.words
         self._context_percent = context_percent
         names = [term | 1 for term, span in question.subjects.items() if question.marks_name(*span)]
-        postings = self._term_postings(names)
+        postings = self._term_postings(names, languages)
         about = [postings.pop()[0] for _ in names]
         self.subjects = np.concatenate([_NO_SLOTS, *about])
         """The allowed slots whose subject the question names."""
@@ -62,9 +64,9 @@ class WordMatches:
             found = found[is_among(found, slots)]
         return found
 
-    def _term_postings(self, names: list[int]) -> list[Posting]:
+    def _term_postings(self, names: list[int], languages: list[str] | None) -> list[Posting]:
         """The allowed postings of each term with its variants, and then of each name."""
-        variants = self._words.variants()
+        variants = self._words.variants(WITH_VARIANTS if languages is None else languages)
         terms = [*self._words.terms, *names, *(term for _, term in variants)]
         found = list(map(self._visible, self._sketch.postings(terms, len(self._allowed))))
         count = len(self._words.terms) + len(names)

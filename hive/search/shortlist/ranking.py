@@ -19,6 +19,8 @@ class _Shortlisted(Corpus):
     def __init__(self, parts: Sequence[Part], estimate: Estimate) -> None:
         super().__init__(parts, estimate.config)
         self._estimate = estimate
+        if estimate.languages is not None:
+            self._languages = estimate.languages
 
     def linking_names(self, positions: list[int]) -> list[list[int]]:
         orgs = [self.org_ids[self.orgs[position]] for position in positions]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from itertools import accumulate, pairwise
 from typing import NamedTuple, TypeVar
 
 import numpy as np
@@ -149,13 +150,7 @@ class Contents:
 
     def arrays_at(self, slots: Integers) -> ContentArrays:
         """A copy of these slots."""
-        stops = self._ends.take(slots)
-        lengths = stops - self._ends.take(slots - 1) * (slots > 0)
-        ends = lengths.cumsum()
-        places = (stops - ends).repeat(lengths)
-        places += np.arange(len(places))
-        ids = self._ids.take(slots, axis=0)
-        return ContentArrays(ids, self.vectors_at(slots), ends, self._terms.take(places))
+        return gathered([(self, slots)])
 
     def word_counts(self, first: int = 0) -> NDArray[np.int32]:
         """The last term of each slot from `first` on."""
@@ -215,6 +210,26 @@ class Contents:
             some = slots[start : start + SCAN_ROWS]
             found[some] = inner_products(self.vectors_at(some), vector)
         return found
+
+
+def gathered(picks: Sequence[tuple[Contents, Integers]]) -> ContentArrays:
+    """A copy of some slots of each block. The positions of all terms are computed together."""
+    stops = np.concatenate([block._ends.take(slots) for block, slots in picks])
+    starts = np.concatenate([block._ends.take(slots - 1) for block, slots in picks])
+    starts *= np.concatenate([slots for _, slots in picks]) > 0
+    lengths = stops - starts
+    ends = lengths.cumsum()
+    places = (stops - ends).repeat(lengths)
+    places += np.arange(len(places))
+    row_bounds = accumulate((len(slots) for _, slots in picks), initial=0)
+    spans = pairwise(ends.item(row - 1) if row else 0 for row in row_bounds)
+    terms = [
+        block._terms.take(places[first:end])
+        for (block, _), (first, end) in zip(picks, spans, strict=True)
+    ]
+    ids = np.concatenate([block._ids.take(slots, axis=0) for block, slots in picks])
+    vectors = np.concatenate([block.vectors_at(slots) for block, slots in picks])
+    return ContentArrays(ids, vectors, ends, np.concatenate(terms))
 
 
 def inner_products(vectors: NDArray[np.int8], vector: NDArray[np.int8]) -> NDArray[np.int32]:

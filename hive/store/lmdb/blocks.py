@@ -8,6 +8,7 @@ forget or a truncation first splits the block into single entries.
 
 from __future__ import annotations
 
+import struct
 from functools import lru_cache
 from typing import Final, NamedTuple
 
@@ -72,10 +73,10 @@ def run_in(value: bytes) -> Joined:
 def _decode(block: _Block) -> Joined:
     value = block.value
     end = _FRONT + value[1] * DIGEST_BYTES
-    ids = tuple(DeltaId(value[at : at + DIGEST_BYTES]) for at in range(_FRONT, end, DIGEST_BYTES))
     try:
+        ids: tuple[DeltaId, ...] = struct.unpack_from(f"{DIGEST_BYTES}s" * value[1], value, _FRONT)
         return parse_own_joined(value[end:], ids)
-    except (MalformedFrame, ValueError) as error:
+    except (MalformedFrame, ValueError, struct.error) as error:
         raise StoreDamaged(f"a block does not decode: {error}", hint=DAMAGED_HINT) from None
 
 

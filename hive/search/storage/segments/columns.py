@@ -22,7 +22,7 @@ from numpy.typing import NDArray
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import INSERT_COUNT_MAX, Integers, Mask
 from hive.search.storage.columns import BaseColumns, Columns, OrgUsage
-from hive.search.storage.contents import ContentArrays, Contents, grown
+from hive.search.storage.contents import ContentArrays, Contents, gathered, grown
 from hive.search.storage.dictionary import GrowingDictionary
 from hive.search.storage.fields import estimate_bytes
 from hive.search.storage.postings import Piece, joined_postings
@@ -295,7 +295,7 @@ class SegmentedColumns(BaseColumns):
         return np.concatenate([block.vectors_at(own) for block, own in self._split(slots)])
 
     def arrays_at(self, slots: Integers) -> ContentArrays:
-        return ContentArrays.joined([block.arrays_at(own) for block, own in self._split(slots)])
+        return gathered(self._split(slots))
 
     def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
         placed = zip(self.offsets, self.blocks, strict=True)
