@@ -23,11 +23,12 @@ from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
 from hive.errors import HiveError, LocalError, Refused, StoreError
 from hive.node.concurrency.turns import Overloaded
+from hive.node.pool.stored import KEY_LIFETIME_US
 from hive.node.presentation.views import View
 from hive.node.reporting.logs import Log
 from hive.protocol.refusals import APPROVAL_REQUIRED
 
-LIFETIME_US: Final = 86_400 * 10**6
+LIFETIME_US: Final = KEY_LIFETIME_US
 
 
 class Attempt(NamedTuple):

@@ -1,5 +1,6 @@
 """What calls see while a pool loses nodes and changes its primary."""
 
+from contextlib import suppress
 from unittest.mock import Mock
 
 import pytest
@@ -280,3 +281,34 @@ def test_a_long_write_continues_after_a_late_renewal_of_the_lease(in_pool):
         ids = (await world.call(follower, "remember_many", items=items))["ids"]
         assert waits.call_count >= 1
         assert len(ids) == world.node(other).store.last_row() == 130
+
+
+def test_concurrent_puts_share_round_trips_and_each_key_has_one_winner(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        won = []
+
+        async def put(name, key):
+            with suppress(Conflict):
+                await world.call(name, "remember", text=name, key=str(key), if_absent=True)
+                won.append(key)
+
+        world.set_line(primary, delay_ms=50)
+        with trio.fail_after(2):  # 30 round trips would take 3 s
+            async with trio.open_nursery() as nursery:
+                for key in range(30):
+                    nursery.start_soon(put, follower, key)
+                    nursery.start_soon(put, other, key)
+        assert sorted(won) == list(range(30))
+
+
+def test_a_primary_with_a_fast_clock_fails_no_fetch_and_prolongs_no_claim(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        world.machines[primary].clock.error_us = 900_000
+        await world.call(follower, "remember", text="Early")
+        assert "pool_fetch_failed" not in str(world.log(follower))
+        fence = (await world.call(follower, "claim", name="task"))["fence"]
+        await world.call(follower, "claim_release", name="task", fence=fence)
+        await world.stop(primary)
+        assert (await world.call(follower, "claim", name="task"))["fence"] > fence

@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from hive.errors import HiveError, NotFound, QuorumNotMet
+from hive.errors import Conflict, HiveError, NotFound, QuorumNotMet, Refused
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import MemoryBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
@@ -99,6 +99,7 @@ def test_a_later_takeover_discards_what_only_a_crashed_primary_had(in_pool):
                 await world.call(primary, "remember", text="lost")
 
         await world.call(primary, "remember", text="kept")
+        await world.advance(1)
         world.partition(primary)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(write)
@@ -126,3 +127,41 @@ def test_a_restarted_primary_that_reuses_a_staged_position_loses_neither_write(i
         await await_ready(world)
         for name in POOL:
             assert await texts(world, name) == ["later", "outside", "staged"]
+
+
+def test_no_write_overtakes_an_inherited_one_that_ingress_defers(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        put = {"key": "k", "if_absent": True}
+        is_synced = trio.Event()
+        for name in (follower, other):
+            world.node(name).access.policies.is_syncing = lambda: not is_synced.is_set()
+        cut_off_after_staging(world, primary, None)
+        with pytest.raises(QuorumNotMet):
+            await world.call(primary, "remember", text="first", **put)
+        with pytest.raises(Refused, match="previous primary"):
+            await world.call(follower, "remember", text="second", **put)
+        assert await texts(world, follower) == []
+        is_synced.set()
+        await world.advance(1)
+        with pytest.raises(Conflict):
+            await world.call(follower, "remember", text="second", **put)
+        await world.call(follower, "remember", text="third", key="k")
+
+
+def test_an_idle_pool_clears_its_staged_copies(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await world.call(primary, "remember", text="stored")
+        await world.advance(1)
+        assert not any(world.node(name).pool.table.staged for name in POOL)
+
+
+def test_a_forget_in_a_stopped_home_leaves_no_staged_copy(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await world.call(primary, "remember", text="zqmarker", key="k")
+        await world.crash(follower)
+        await world.machines[follower].call_stopped("forget", None, {"key": "k"})
+        await world.machines[follower].call_stopped("compact", None, {})
+        assert not world.files_containing(follower, "zqmarker")

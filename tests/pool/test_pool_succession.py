@@ -1,10 +1,15 @@
 """What clients keep when a node founds a pool or leaves it."""
 
+from contextlib import closing
+
 import pytest
 
+from hive.api.idempotency_keys import Attempt, Saved
 from hive.errors import Conflict
+from hive.server.http.idempotency import IdempotencyKeys
 from simulations.nodes import operators
 from simulations.nodes.pools.templates import await_ready, reconfigure
+from tests.pool.test_pool_calls import with_key
 
 pytestmark = pytest.mark.integration
 
@@ -45,5 +50,42 @@ def test_another_node_continues_the_founders_cursors_and_knows_its_writes(in_wor
         await world.advance(4)
         assert len(world.node("acme-2").pool.membership.members) == 1
         assert (await call("acme-2", "remember", text="First", once=True))["id"] == first["id"]
+
+    in_world(scenario, names=("acme-1",))
+
+
+def test_a_node_that_has_left_continues_the_pools_cursors(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await world.call(primary, "remember", text="First")
+        feeds = [await world.call(name, "changes") for name in (follower, other)]
+        await world.call(primary, "remember", text="Second")
+        page = await world.call(primary, "list", count=1)
+        await reconfigure(world, other, http_pool="")
+        page = await world.call(other, "list", count=1, cursor=page["cursor"])
+        assert [memory["text"] for memory in page["memories"]] == ["First"]
+        for feed in feeds:
+            rest = await world.call(other, "changes", cursor=feed["cursor"])
+            assert rest["changes"][-1]["text"] == "Second"
+            assert not (await world.call(other, "changes", cursor=rest["cursor"]))["changes"]
+        assert len(rest["changes"]) == 1
+
+
+def test_idempotency_keys_follow_a_node_into_its_pool_and_out_of_it(in_world):
+    async def scenario(world):
+        node = world.node("acme-1")
+        request = ["remember", {"text": "Shipped"}]
+        before, during = (Attempt.of(node.agents.find("me"), key, request) for key in "ab")
+        with closing(IdempotencyKeys(node.home.path, node.log)) as keys:
+            await keys.claim(before)
+            await keys.save(before, 504, b"{}")
+        await reconfigure(world, "acme-1", http_pool="web")
+        assert await with_key(world, "acme-1", "a", text="Shipped") == Saved(True, 504, b"{}")
+        stored = await with_key(world, "acme-1", "b", text="Shipped")
+        await reconfigure(world, "acme-1", http_pool="")
+        with closing(keys):
+            saved = await keys.find(during)
+        assert saved.is_same
+        assert stored["id"].encode() in saved.body
 
     in_world(scenario, names=("acme-1",))

@@ -120,6 +120,8 @@ async def revoke(
     signed = await signing.run(sign_record, revocation, held)
     carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
     await admit_own(node, [signed.to_bytes(), *carried])
+    if node.pool and isinstance(subject, AgentRecord):  # its next call may be faster than gossip
+        await node.pool.spreading.confirm(records=[signed.to_bytes()])
     shown["warnings"] += await node.secure_seal(signed.id)
     return {"revocation": signed.id.hex(), **shown}
 

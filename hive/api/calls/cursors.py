@@ -20,7 +20,7 @@ from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
 from hive.node.home import NODE, software_key
 from hive.node.node import Node
-from hive.node.pool.stored import CURSOR_SECRET_META
+from hive.node.pool.stored import CURSOR_SECRET_META, FORMER_SECRET_META
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES, NONCE_BYTES, open_secret, seal_secret
 from hive.wire.ids import PeerId, digest, peer_id
@@ -38,7 +38,8 @@ class Cursors:
         """The keys of one query, concatenated. The first seals a cursor, and any opens one."""
         own = await self.own_key(node, *scope)
         if node.pool is None or not (secret := node.pool.cursor_secret):
-            return own
+            former = node.store.meta(FORMER_SECRET_META)
+            return own + _derive(former, b"", scope) if former else own
         return _derive(secret, b"", scope) + own + _founders_key(node, scope)
 
     async def own_key(self, node: Node, *scope: object) -> bytes:

@@ -156,6 +156,12 @@ async def changes(
             at.in_pool = pool.positions.only_at(founder, at.epoch, at.row, at.seen_us)
     if at.in_pool and pool:
         at.row, at.seen_us, has_moved = await pool.positions.resume(at.in_pool)
+    elif at.in_pool:  # this node has left the pool
+        from hive.node.pool.positions import resume_alone
+
+        epochs = call.node.storage.row_epochs
+        at.row, at.seen_us, has_moved = resume_alone(at.in_pool, call.node.own.peer, epochs)
+        at.in_pool = b""
     elif cursor:
         if (row := call.node.storage.row_epochs.surviving_row(at.epoch, at.row)) is None:
             raise ConfigError(

@@ -92,7 +92,7 @@ class Batch:
             if has_keys:
                 self._ordered = await locks.enter_async_context(self._ordering(puts))
             if has_keys or (self._once and call.memories.writes):  # the outbox is sent under it
-                await locks.enter_async_context(call.shared.editing)
+                await locks.enter_async_context(self._editing(puts))
             if self._once:
                 await locks.enter_async_context(call.shared.locks.of(log))
             if has_keys or self._once:
@@ -114,6 +114,12 @@ class Batch:
             if expiring := [put.id for put in puts if put.replaces and put.content.expires_at_ms]:
                 await expire_parts(call, expiring)
         return left
+
+    def _editing(self, puts: Sequence[Put]) -> AbstractAsyncContextManager[None]:
+        pool = self._call.node.pool
+        if pool and (keys := {put.content.key for put in puts if put.content.key is not None}):
+            return pool.key_groups.editing(keys)
+        return self._call.shared.editing
 
     async def _recent(self, look_back_count: int) -> dict[Statement, Held]:
         """In a pool, an earlier primary may have taken the first attempt."""

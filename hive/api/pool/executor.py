@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import struct
 from collections.abc import Mapping
 from dataclasses import replace
 from functools import partial
@@ -21,6 +20,7 @@ from hive.node.concurrency.turns import Overloaded, Patience
 from hive.node.memories.admission import error_of
 from hive.node.node import Node
 from hive.node.pool.primary import unknown_outcome
+from hive.node.pool.request_keys import KEY_PREFIX, SAVED
 from hive.node.pool.service import Pool
 from hive.node.pool.table import Term
 from hive.node.pool.voting import now_us
@@ -32,7 +32,8 @@ from hive.wire.ids import Inception, PeerId
 
 SIGNING_S: Final = 2
 """How long a handover waits for a client to sign what this node has prepared."""
-_SAVED: Final = struct.Struct(">32sH")
+WITHDRAW: Final = "policy_withdraw"
+"""The governance log accepts this only from the proposing node, so that need not be the primary."""
 
 
 class LocalApi(Protocol):
@@ -84,7 +85,12 @@ class Executor:
             request = request._replace(arguments={**request.arguments, "agent": call.agent.hex()})
         response: View | Saved | HiveError
         try:
-            response = await self.run(operation, request, Term(membership.generation, call.term))
+            if operation.name == WITHDRAW and membership.leader != membership.own:
+                response = await self.run_anywhere(operation, request)
+            else:
+                response = await self.run(
+                    operation, request, Term(membership.generation, call.term)
+                )
         except NotPrimary:
             return CallResult(int(Outcome.NOT_PRIMARY))
         except HiveError as error:
@@ -97,6 +103,12 @@ class Executor:
         except HiveError as error:
             return not isinstance(error, Unauthenticated)  # the call reports any other error
         return self._node.agents.record_of(agent) is not None
+
+    async def run_anywhere(self, operation: Operation, request: Request) -> View:
+        with self._pool.running_call():
+            return await self._api.call_here(
+                operation, request.arguments, request.caller, request.patience
+            )
 
     async def run(self, operation: Operation, request: Request, term: Term) -> View | Saved:
         """Raises `NotPrimary`, or the call's error."""
@@ -160,23 +172,23 @@ class _PoolKeys(KeyStore):
         self.term = term
 
     async def find(self, attempt: Attempt) -> Saved | None:
-        if not (value := self._pool.table.get(b"request/" + attempt.id)):
+        if not (value := self._pool.table.get(KEY_PREFIX + attempt.id)):
             return None
-        digest, status = _SAVED.unpack_from(value)
-        return Saved(digest == attempt.digest, status, value[_SAVED.size :])
+        digest, status = SAVED.unpack_from(value)
+        return Saved(digest == attempt.digest, status, value[SAVED.size :])
 
     async def claim(self, attempt: Attempt) -> None:
-        if not await self._put(attempt, _SAVED.pack(attempt.digest, 0)):
+        if not await self._put(attempt, SAVED.pack(attempt.digest, 0)):
             await self.release(attempt)
             raise NotPrimary
 
     async def save(self, attempt: Attempt, status: int, body: bytes) -> None:
-        await self._put(attempt, _SAVED.pack(attempt.digest, status) + body)
+        await self._put(attempt, SAVED.pack(attempt.digest, status) + body)
 
     async def release(self, attempt: Attempt) -> None:
         await self._put(attempt, b"")
 
     async def _put(self, attempt: Attempt, value: bytes) -> bool:
         until_ms = (clocks.read().wall_us + LIFETIME_US) // 1_000
-        self._pool.table.put(self.term, b"request/" + attempt.id, value, until_ms, attempt.agent)
+        self._pool.table.put(self.term, KEY_PREFIX + attempt.id, value, until_ms, attempt.agent)
         return await self._pool.primary.replicate(self.term)

@@ -11,12 +11,12 @@ import trio
 from hive.api.calls.call import Caller, find_agent
 from hive.api.calls.operation import Operation, validate
 from hive.api.idempotency_keys import Saved
-from hive.api.pool.executor import Executor, LocalApi, NotPrimary
+from hive.api.pool.executor import WITHDRAW, Executor, LocalApi, NotPrimary
 from hive.api.pool.requests import Request, decode_response
 from hive.errors import TransportError
 from hive.node.concurrency import turns
 from hive.node.pool.primary import unknown_outcome
-from hive.node.pool.service import WAIT_S, Pool
+from hive.node.pool.service import WAIT_S, Pool, PoolUnavailable
 from hive.node.pool.voting import now_us
 from hive.node.presentation.views import View
 from hive.protocol.pool.messages import CallResult, ForwardedCall, Outcome
@@ -33,6 +33,16 @@ _READS_AT_PRIMARY: Final = (
     "import_links",
     "signing_prepare",
 )
+_SELECTS_MEMORIES: Final = (
+    "backup",
+    "bundle",
+    "org_forget",
+    "originals_bundle",
+    "subject_erase",
+    "subject_export",
+    "subject_find",
+)
+"""The operator's operations whose result is wrong on a node that lacks acknowledged writes."""
 
 
 def _is_local(operation: Operation, caller: Caller) -> bool:
@@ -69,11 +79,7 @@ class Router:
     ) -> View:
         pool = self._pool
         if _is_local(operation, caller):
-            row = self._node.store.last_row()
-            result = await self._api.call_here(operation, arguments, caller, patience)
-            if not operation.read_only and self._node.store.last_row() > row:
-                await pool.spread()
-            return result
+            return await self._administer(operation, arguments, caller, patience)
         if _needs_primary(operation):
             response = await self.at_primary(operation, arguments, caller, patience)
             assert not isinstance(response, Saved)
@@ -84,6 +90,32 @@ class Router:
             if arguments.get("must_see"):
                 await pool.spread()
             return result
+
+    async def _administer(
+        self,
+        operation: Operation,
+        arguments: Mapping[str, object],
+        caller: Caller,
+        patience: turns.Patience,
+    ) -> View:
+        """Keeps the pool's guarantees if it can, and otherwise runs all the same and warns."""
+        pool = self._pool
+        warnings = []
+        try:
+            if operation.name in _SELECTS_MEMORIES:
+                await pool.await_current()
+        except PoolUnavailable as error:
+            warnings.append(f"{error} This result may lack the pool's latest writes")
+        row = self._node.store.last_row()
+        result = await self._api.call_here(operation, arguments, caller, patience)
+        may_store = not operation.read_only and operation.name != "backup"
+        has_stored = may_store and self._node.store.last_row() > row
+        is_spread = not has_stored or await pool.spreading.confirm(pool.source.publish().row)
+        if not is_spread and operation.name in _SELECTS_MEMORIES:
+            warnings.append(f"pool {pool.name}: other nodes may show this change only later")
+        if warnings:
+            return {**result, "warnings": [*result.get("warnings", ()), *warnings]}
+        return result
 
     async def at_primary(
         self,
@@ -101,11 +133,26 @@ class Router:
             while True:
                 leader = pool.membership.leader
                 with suppress(NotPrimary):
+                    if proposer := self._proposer(request):
+                        if proposer == pool.membership.own:
+                            return await self._executor.run_anywhere(operation, request)
+                        return await self._forward(operation, request, proposer)
                     if leader == pool.membership.own:
                         return await self._executor.run(operation, request, pool.primary.term)
                     if leader and pool.membership.fits(leader):
                         return await self._forward(operation, request, leader)
                 await pool.await_change(deadline)
+
+    def _proposer(self, request: Request) -> PeerId | None:
+        """For a withdrawal, the member that was the primary when it took the pending write."""
+        if request.operation != WITHDRAW:
+            return None
+        digits = str(request.arguments.get("id")).strip().lower()
+        actions = self._node.approvals.actions()
+        nodes = [action.proposal.node for action in actions if action.id.hex().startswith(digits)]
+        membership = self._pool.membership
+        peers = (member.peer for member in membership.members if member.node in nodes)
+        return next((peer for peer in peers if peer != membership.leader), None)
 
     async def _forward(self, operation: Operation, request: Request, peer: PeerId) -> View | Saved:
         node = self._node

@@ -39,6 +39,7 @@ class Writes:
     def __init__(self, peer: Peer) -> None:
         self._core, self._authoring, self._lag = peer.core, peer.authoring, peer.lag
         self._healing, self._placement = peer.healing, peer.receipts.placement
+        self._ingress = peer.ingress
         self._signer_records = lru_cache(SIGNER_SET_COUNT)(self._find_signer_records)
 
     def refusal(self, agent: Inception, namespace: str) -> Refusal | None:
@@ -61,6 +62,11 @@ class Writes:
 
     def is_storing(self, id: DeltaId) -> bool:
         return self.is_admitted(id) and not self._core.reader.has(id)
+
+    def is_importing(self, envelopes: Sequence[bytes]) -> bool:
+        """Whether ingress may still admit one of the envelopes of an `Import`."""
+        ingress = self._ingress
+        return ingress.is_judging(self._core.own.peer) or ingress.waiting.has_any(envelopes)
 
     def is_idle(self) -> bool:
         """Whether no local write is queued or on its way to the disk."""

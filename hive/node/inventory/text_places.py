@@ -168,11 +168,13 @@ class StagedWrites(_NodePlace):
     async def review(self) -> None:
         node = self._node
         if node.pool:
-            await node.pool.table.scrub()
+            await node.pool.table.scrub(self._store)
         elif (node.home.path / TABLE_FILE).exists() and not self._store.is_read_only:
             from hive.node.pool.table import scrub_unused
 
-            await scrub_unused(node.home.path, has_left=self._store.meta(STATE_META) is None)
+            await scrub_unused(
+                node.home.path, self._store, has_left=self._store.meta(STATE_META) is None
+            )
 
     def has_remnants(self) -> bool:
         return bool(self._node.pool and self._node.pool.table.staged)

@@ -16,4 +16,5 @@ confirms the previous batch. Claims and idempotency keys travel the same way, in
     source     answers fetches, and grants leases       fetcher    follows another node
     primary    takes over, acknowledges, hands over     service    readiness and stopping
     staging    gives a majority each write before the primary stores it
+    spreading  confirms an operator's changes           key_groups stages many keys at once
 """

@@ -18,7 +18,7 @@ from hive.protocol.coordination.messages import OrderRequest, Status
 from hive.protocol.coordination.orderer import ENDED_KEPT_MS, Orderer
 from hive.protocol.coordination.replica import SOLO
 from hive.protocol.coordination.service import Order, Ordered
-from hive.protocol.coordination.table import Entry, Position, Table, pack, page_of, unpack
+from hive.protocol.coordination.table import NO_VALUE, Entry, Position, Table, pack, page_of, unpack
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader
 from hive.wire.ids import PeerId
 
@@ -53,16 +53,24 @@ class _Excerpt(NamedTuple):
 def _decide(table: PoolTable, term: Term, order: Order) -> Ordered:
     """The answer counts once the table is replicated."""
     pages = defaultdict[int, bytes](bytes)
+    now = clocks.read()
     for change in order.changes:
-        pages[page_of(change.key)] += table.get(_key(change.key))
+        known = unpack(table.get(_key(change.key)))
+        pages[page_of(change.key)] += pack(_as_of(entry, now.wall_us // 1_000) for entry in known)
     revision = max((entry.revision for entry in unpack(b"".join(pages.values()))), default=0)
     orderer = Orderer(_Excerpt(Position(0, revision), pages), 0)
     orderer.submit(PeerId(b""), OrderRequest(SOLO, 0, order.nonce, int(order.verb), order.changes))
-    batch = orderer.decide(clocks.read())
+    batch = orderer.decide(now)
     for entry in unpack(b"".join(batch.pages.values())):
         _put(table, term, entry)
     ((_, reply),) = batch.replies
     return Ordered(Status(reply.status), tuple(unpack(reply.entries)))
+
+
+def _as_of(entry: Entry, now_ms: int) -> Entry:
+    """A released claim has ended, even if the previous primary's clock was ahead."""
+    is_released = entry.value == NO_VALUE
+    return entry._replace(until_ms=min(entry.until_ms, now_ms)) if is_released else entry
 
 
 def carry_over(store: StoreReader, table: PoolTable, term: Term) -> None:
@@ -76,7 +84,7 @@ def carry_over(store: StoreReader, table: PoolTable, term: Term) -> None:
 def carry_back(store: StoreReader, home: Path) -> tuple[PutMeta | DropMeta, ...]:
     """The writes that keep a pool's claims on a node that goes on without it."""
     with closing(PoolTable(home)) as table:
-        pooled = unpack(b"".join(table.values_under(_key(b""))))
+        pooled = unpack(b"".join(entry.value for entry in table.entries_under(_key(b""))))
     own = Table(store, SOLO)
     entries = sorted([*unpack(b"".join(own.pages.values())), *pooled], key=attrgetter("revision"))
     newest = {entry.key: entry for entry in entries}  # the pool's wins a tie

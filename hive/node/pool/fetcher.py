@@ -9,6 +9,7 @@ import trio
 from hive.errors import HiveError, NotYetReplicated, TransportError
 from hive.memory.deltas.log import Held, State
 from hive.node import clocks
+from hive.node.concurrency.signal import Signal
 from hive.node.pool.channel import Channel
 from hive.node.pool.host import PoolHost
 from hive.node.pool.marks import Marks
@@ -22,6 +23,8 @@ from hive.wire.ids import DeltaId, PeerId
 TIMEOUT_S: Final = 10
 GOSSIP_S: Final = 0.1
 """How long gossip may take to deliver the next delta, before the rest is asked for."""
+CLOCK_SKEW_S: Final = 2
+"""Ingress defers a delta from a clock that is ahead, so a required one may take this long."""
 
 
 def awaits_body(store: StoreReader, held: Held) -> bool:
@@ -47,6 +50,11 @@ class Fetcher:
         self.lease_end_us = 0
         self.failure = ""
         """Why this node cannot store what the other one has."""
+        self._advanced = Signal()
+
+    async def reaches(self, row: int, deadline: float) -> bool:
+        """Waits until this node has the other one's store up to that row."""
+        return await self._advanced.until(lambda: self.marks.newest.row >= row, deadline)
 
     async def run(self) -> None:
         is_first = True
@@ -100,6 +108,7 @@ class Fetcher:
             node.driver.followers.confirm(rows)  # a recall must wait until they are indexed
         await self._table.merge(self._peer, reply.entries, reply.table_sequence)
         self.marks.add(max((held.row for held in found), default=0), reply.position)
+        self._advanced.notify()
 
     def _note_claims(self, reply: Fetched, *, is_snapshot: bool) -> None:
         """A returning node's snapshot may be outdated, so it shortens no claim."""
@@ -139,6 +148,9 @@ class Fetcher:
             required += reply.required
             ids = ids[max(1, reply.count) :]
         found = await self._await_gossip(wanted)
+        deadline = trio.current_time() + CLOCK_SKEW_S
+        while any(id in wanted for id in required) and trio.current_time() < deadline:
+            found += await self._await_gossip(wanted)
         if missing := [id for id in required if id in wanted]:
             raise NotYetReplicated(f"this node could not store the write {missing[0].hex()[:12]}")
         return found

@@ -22,6 +22,7 @@ from hive.node.storage.services import StorageServices
 
 class PoolHost(Coordinating, Protocol):
     claim_names: ClaimNames
+    editing: trio.Lock
     home: Home
     identity: IdentityServices
     indexer: Indexer

@@ -18,6 +18,7 @@ from hive.node.pool.channel import Channel
 from hive.node.pool.fetcher import Fetcher, awaits_body
 from hive.node.pool.source import Source
 from hive.node.pool.voting import now_us
+from hive.node.storage.row_epochs import RowEpochs
 from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import BATCH_COUNT, Locate, Located, RowPosition
 from hive.protocol.ports import Row, StoreReader
@@ -112,6 +113,13 @@ class FeedPositions:
                 break
             count += 1
         return Located(count, fetcher.marks.at(last_row))
+
+
+def resume_alone(packed: bytes, own: PeerId, epochs: RowEpochs) -> Resumed:
+    """Continues at a node that can ask no other, so events may repeat."""
+    seen = _unpack(packed).get(_tag(own), Seen())
+    row = epochs.surviving_row(int.from_bytes(seen.position.epoch), seen.position.row) or 0
+    return Resumed(row, seen.remote_us, not packed.startswith(_tag(own)))
 
 
 def _tag(peer: PeerId) -> bytes:

@@ -12,29 +12,31 @@ import trio
 
 from hive.errors import HiveError, QuorumNotMet
 from hive.node import clocks
-from hive.node.pool import claims, succession
+from hive.node.pool import claims, request_keys, succession
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
 from hive.node.pool.staging import Staging
 from hive.node.pool.stored import STATE_META
+from hive.node.pool.succession import CURSOR_SECRET
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.protocol.authoring import FENCED, UNSTAGED
 from hive.protocol.commands import Answer, Author, Authored, Declined
 from hive.protocol.pool.election import DRIFT_US, Election
 from hive.protocol.pool.messages import Phase
+from hive.protocol.refusals import NO_LEASE, Refusal
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES
 from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId, PeerId
 
-CURSOR_SECRET: Final = b"cursor-secret"
 CONFIRM_S: Final = 30
 """How long a write waits for a majority that answers heartbeats, but does not store it."""
 FINISH_S: Final = 10
 """How long a handover waits for the calls in progress."""
 TRANSFER_S: Final = 3
 CHECK_S: Final = 0.25
+UNFINISHED: Final = Refusal(NO_LEASE, "a write of the pool's previous primary is not admitted yet")
 
 
 def unknown_outcome(pool: str) -> QuorumNotMet:
@@ -99,6 +101,8 @@ class Primary:
 
     async def author(self, command: Author, term: Term) -> Answer:
         """Writes only under the lease. If a busy pool renews it late, the write continues then."""
+        if self.staging.is_deferred(command.namespace):
+            return Declined(UNFINISHED)
         written: tuple[DeltaId, ...] = ()
         fence = partial(self.has_lease, term)
         own = self._node.own
@@ -128,7 +132,7 @@ class Primary:
 
     async def replicate(self, term: Term) -> bool:
         """Waits until all that is stored here may be acknowledged. False if that never happens."""
-        refused = [batch for batch in self.staging.clear_finished() if batch.term == term]
+        refused = [batch for batch in self.staging.clear_refused() if batch.term == term]
         await self._table.save()
         wanted = self._source.publish()
         deadline = trio.current_time() + CONFIRM_S
@@ -217,6 +221,7 @@ class Primary:
         if is_new or (is_founder and self._ran_alone):
             succession.record_founder(table, term, node.own.inception, node.store)
             claims.carry_over(node.store, table, term)
+            request_keys.carry_over(node.home.path, table, term)
         succession.record_primary(table, term, node.own.inception)
 
     async def _change_members(self, election: Election) -> None:

@@ -16,9 +16,11 @@ from hive.node.pool.channel import Channel
 from hive.node.pool.claims import PoolOrdering
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
+from hive.node.pool.key_groups import KeyGroups
 from hive.node.pool.positions import FeedPositions
-from hive.node.pool.primary import CHECK_S, CURSOR_SECRET, FINISH_S, TRANSFER_S, Primary
+from hive.node.pool.primary import CHECK_S, FINISH_S, TRANSFER_S, Primary
 from hive.node.pool.source import Source
+from hive.node.pool.spreading import Spreading
 from hive.node.pool.table import PoolTable, Term
 from hive.node.pool.voting import Voting, now_us
 from hive.protocol.pool.election import LEASE_US
@@ -59,6 +61,8 @@ class Pool:
         self.positions = FeedPositions(
             node.store, self.membership, self.channel, self.source, self.fetchers
         )
+        self.spreading = Spreading(node, self.membership, self.channel, self.primary, self.fetchers)
+        self.key_groups = KeyGroups(node.editing, node.nursery)
         self.can_search = False
         self.current_at_us: int | None = None
         """When this node last had a lease."""
@@ -78,7 +82,7 @@ class Pool:
 
     @property
     def cursor_secret(self) -> bytes:
-        return self.table.get(CURSOR_SECRET)
+        return self.table.get(succession.CURSOR_SECRET)
 
     @property
     def founder(self) -> succession.Founder | None:
@@ -170,6 +174,7 @@ class Pool:
                     nursery.start_soon(self.voting.run)
                     nursery.start_soon(self.primary.run)
                     nursery.start_soon(self.primary.staging.run)
+                    nursery.start_soon(self.primary.staging.watch_deferred)
                     nursery.start_soon(self._prepare_search)
                     nursery.start_soon(self._keep_up)
                     task_status.started()
@@ -261,8 +266,8 @@ class Pool:
             if marks or unused:
                 await commit_in_order(self._node.store, [*unused, *marks])
             await self.table.drop_old()
-            self.primary.staging.clear_finished()
+            self.primary.staging.clear_refused()
             if self.table.remnants:
-                await self.table.scrub()
+                await self.table.scrub(self._node.store)
         except HiveError as error:
             self._node.log.write("warning", "pool_upkeep_failed", reason=str(error))

@@ -8,8 +8,12 @@ no effect. Each log has one entry there, which follows the rules of Paxos:
 2. A new primary stages again what it finds at a majority, and stores it before it serves.
 3. An entry from before the last takeover was never stored by any node, and is discarded.
 
-An entry is cleared once its batch is stored or refused. Fetches deliver rows before entries, so a
-node that sees the cleared entry has the stored batch.
+The entry of a refused batch is cleared before its caller is answered. That of a stored batch is
+cleared with the next staging or within `CLEAR_S`, which saves each node a commit. Fetches deliver
+rows before entries, so a node that sees the cleared entry has the stored batch.
+
+Ingress may defer an inherited batch, as for a policy that this node lacks. Its namespace then takes
+no write, because the batch could overtake that write's condition.
 
 If a node has refused a staged batch, its successor may still store it. That log is *in doubt*: it
 takes no unstaged write, which could fork it. After a restart, such a fork heals like a revert's.
@@ -17,6 +21,7 @@ takes no unstaged write, which could fork it. After a restart, such a fork heals
 
 from __future__ import annotations
 
+import math
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, NamedTuple
 
@@ -38,6 +43,9 @@ from hive.wire.ids import DeltaId, Digest
 
 DEFERRED_S: Final = 2
 """How long a takeover waits for a staged batch that ingress has not accepted at once."""
+DEFERRED_S_MAX: Final = 600
+"""How long such a batch can block its namespace after that."""
+CLEAR_S: Final = 0.25
 
 
 class Submitted(NamedTuple):
@@ -67,6 +75,9 @@ class Staging:
         self._wake = Signal()
         self._open: dict[Digest, Submitted] = {}
         """Each log's last staged batch, until it is stored or can no longer be."""
+        self._deferred: dict[Digest, tuple[Term, StagedBatch]] = {}
+        self._deferred_until_s = 0.0
+        self._has_deferred = Signal()
         self._writes.guard_logs(self.is_in_doubt)
 
     def submit(self, term: Term, token: Token, runs: Sequence[Run]) -> None:
@@ -80,7 +91,9 @@ class Staging:
     async def run(self) -> None:
         while True:
             while not self._queued:
-                await self._wake.wait()
+                await self._wake.wait(trio.current_time() + CLEAR_S if self._open else math.inf)
+                if not self._queued:
+                    await self._clear_when_idle()
             term = self._queued[0].term
             batches = [batch for batch in self._queued if batch.term == term]
             self._queued = [batch for batch in self._queued if batch.term != term]
@@ -88,8 +101,16 @@ class Staging:
             for batch in batches:
                 self._node.driver.tell(ReleaseBatch(batch.token, refusal))
 
+    async def _clear_when_idle(self) -> None:
+        try:
+            self._clear_stored()
+            await self._table.save()
+        except HiveError as error:
+            self._node.log.write("warning", "pool_upkeep_failed", reason=str(error))
+
     async def _stage(self, term: Term, batches: Sequence[Submitted]) -> bool:
         try:
+            self._clear_stored()
             for batch in batches:
                 # The entry replaces that of the log's previous batch.
                 while self._writes.is_storing(DeltaId(batch.runs[0].first.previous)):
@@ -111,17 +132,21 @@ class Staging:
             envelopes=tuple(run.envelope for run in batch.runs),
         )
 
-    def clear_finished(self) -> list[Submitted]:
-        """Clears the entries of stored and refused batches. Returns the refused ones."""
-        refused = []
+    def _clear_stored(self) -> None:
         for batch in list(self._open.values()):
-            if any(self._writes.is_storing(run.ids[-1]) for run in batch.runs):
-                continue
-            self._table.unstage(batch.term, batch.chain)
             if self._node.store.has(batch.last_id):
+                self._table.unstage(batch.term, batch.chain)
                 del self._open[batch.chain]
-            else:
-                refused.append(batch)
+
+    def clear_refused(self) -> list[Submitted]:
+        refused = [
+            batch
+            for batch in self._open.values()
+            if not self._writes.is_admitted(batch.last_id)
+            if not any(self._writes.is_storing(run.ids[-1]) for run in batch.runs)
+        ]
+        for batch in refused:
+            self._table.unstage(batch.term, batch.chain)
         return refused
 
     def end_doubt(self, refused: Sequence[Submitted]) -> None:
@@ -144,12 +169,35 @@ class Staging:
             await node.admit(batch.records)
             if isinstance(answer := await node.driver.ask(Import(batch.envelopes)), Declined):
                 raise error_of(answer.refusal)
-        deadline = trio.current_time() + DEFERRED_S
-        for chain, batch in inherited.items():
-            while not node.store.has(DeltaId(batch.last_id)):
-                if trio.current_time() >= deadline:  # for example, its author is revoked by now
-                    node.log.write("warning", "pool_write_dropped", id=batch.last_id.hex())
-                    break
-                await node.driver.followers.committed.wait(deadline)
-            self._table.unstage(term, chain)
+        self._deferred = {chain: (term, batch) for chain, batch in inherited.items()}
+        self._deferred_until_s = trio.current_time() + DEFERRED_S_MAX
+        await node.driver.progressed.until(self._settle_deferred, trio.current_time() + DEFERRED_S)
+        self._has_deferred.notify()
         return True
+
+    def is_deferred(self, namespace: str) -> bool:
+        return any(batch.namespace == namespace for _, batch in self._deferred.values())
+
+    async def watch_deferred(self) -> None:
+        while True:
+            await self._has_deferred.until(lambda: self._deferred)
+            await trio.sleep(CLEAR_S)
+            async with self._node.editing:  # not between the check of a condition and its write
+                try:
+                    self._settle_deferred()
+                except HiveError as error:
+                    self._node.log.write("warning", "pool_upkeep_failed", reason=str(error))
+
+    def _settle_deferred(self) -> bool:
+        """Clears the inherited batches that are stored or refused. True if none is left."""
+        for chain, (term, batch) in list(self._deferred.items()):
+            id = DeltaId(batch.last_id)
+            if not self._node.store.has(id):
+                is_open = self._writes.is_admitted(id) or self._writes.is_importing(batch.envelopes)
+                if is_open and trio.current_time() < self._deferred_until_s:
+                    continue
+                # For example, its author is revoked by now.
+                self._node.log.write("warning", "pool_write_dropped", id=id.hex())
+            self._table.unstage(term, chain)
+            del self._deferred[chain]
+        return not self._deferred

@@ -1,4 +1,4 @@
-"""Where a node keeps its state of a pool."""
+"""Where a node keeps its state of a pool, and the state that it carries into one."""
 
 from __future__ import annotations
 
@@ -11,3 +11,14 @@ MARKS_META: Final = "pool/marks/"
 TABLE_FILE: Final = "pool.sqlite"
 CURSOR_SECRET_META: Final = "cursor-secret"
 """The node's own secret. The founder of a pool shares it, for the cursors that it issued before."""
+FORMER_SECRET_META: Final = "pool/cursor-secret"
+"""The cursor secret of the pool that this node has left."""
+
+KEY_LIFETIME_US: Final = 86_400 * 10**6
+LONE_KEYS_FILE: Final = "idempotency.sqlite"
+"""The idempotency keys of a node outside any pool."""
+LONE_KEYS_SCHEMA: Final = """
+CREATE TABLE IF NOT EXISTS keys (id BLOB PRIMARY KEY, agent, at_us, request, status, body);
+CREATE INDEX IF NOT EXISTS by_agent ON keys (agent, at_us);
+CREATE INDEX IF NOT EXISTS by_time ON keys (at_us);
+"""

@@ -1,15 +1,20 @@
-"""What a pool keeps about its founder and its former primaries, so that clients can continue."""
+"""What lets clients continue when a node founds a pool, takes it over or leaves it."""
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import Final, NamedTuple
 
-from hive.node.pool.stored import CURSOR_SECRET_META
-from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
-from hive.protocol.ports import StoreReader
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.pool import claims, request_keys
+from hive.node.pool.host import PoolHost
+from hive.node.pool.stored import CURSOR_SECRET_META, FORMER_SECRET_META, STATE_META
+from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term, scrub_unused
+from hive.protocol.ports import DropMeta, PutMeta, StoreReader
 from hive.wire.ids import DIGEST_BYTES, Inception
 
 PRIMARY_COUNT_MAX: Final = 16
+CURSOR_SECRET: Final = b"cursor-secret"
 _FOUNDER: Final = b"founder"
 _PRIMARIES: Final = b"primaries"
 
@@ -39,3 +44,14 @@ def primaries(table: PoolTable) -> list[Inception]:
 def record_primary(table: PoolTable, term: Term, node: Inception) -> None:
     nodes = list(dict.fromkeys([node, *primaries(table)]))
     table.put(term, _PRIMARIES, b"".join(nodes[:PRIMARY_COUNT_MAX]), FOR_EVER_MS)
+
+
+async def leave(node: PoolHost) -> None:
+    """Drops this node's vote. It keeps the pool's claims, idempotency keys and cursors."""
+    home = node.home.path
+    await request_keys.carry_back(home)
+    with closing(PoolTable(home)) as table:
+        secret = PutMeta(FORMER_SECRET_META, table.get(CURSOR_SECRET))
+    writes = [*claims.carry_back(node.store, home), secret, DropMeta(STATE_META)]
+    await commit_in_order(node.store, writes)
+    await scrub_unused(home, node.store, has_left=True)  # release 0.8 does not know the file

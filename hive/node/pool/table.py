@@ -9,6 +9,7 @@ from __future__ import annotations
 import struct
 from collections.abc import Sequence
 from contextlib import closing
+from dataclasses import replace
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -18,7 +19,8 @@ from hive.node import clocks
 from hive.node.concurrency.sqlite_file import SqliteFile
 from hive.node.pool.stored import TABLE_FILE
 from hive.protocol.pool.messages import BATCH_COUNT, StagedBatch, TableEntry
-from hive.wire.ids import Digest, PeerId
+from hive.protocol.ports import StoreReader
+from hive.wire.ids import DeltaId, Digest, PeerId
 
 FOR_EVER_MS: Final = 2**62
 OWNED_COUNT_MAX: Final = 10_000
@@ -89,16 +91,16 @@ class PoolTable:
         entry = self._entry(key)
         return entry.value if entry and entry.kept_until_ms > _now_ms() else b""
 
-    def values_under(self, prefix: bytes) -> list[bytes]:
-        """The saved values whose keys start with the prefix."""
-        query = "SELECT value FROM entries WHERE substr(key, 1, ?) = ? AND kept_until_ms > ?"
-        return [value for (value,) in self._file.query(query, len(prefix), prefix, _now_ms())]
+    def entries_under(self, prefix: bytes) -> list[TableEntry]:
+        """The saved entries whose keys start with the prefix."""
+        query = f"SELECT {_FIELDS} FROM entries WHERE substr(key, 1, ?) = ? AND kept_until_ms > ?"
+        return [TableEntry(*row) for row in self._file.query(query, len(prefix), prefix, _now_ms())]
 
     def put(self, term: Term, key: bytes, value: bytes, until_ms: int, owner: bytes = b"") -> None:
         """An entry is kept at least as long as the one that it replaces, or that could return."""
         counter = clocks.read().wall_us
         if old := self._entry(key):
-            counter = max(counter, _VERSION.unpack(old.version)[-1] + 1)
+            counter = max(counter, _VERSION.unpack(old.version)[-1] + 2)  # see `_clear_stored`
             until_ms = max(until_ms, old.kept_until_ms)
         self._merge(TableEntry(key, _VERSION.pack(*term, counter), until_ms, owner, value))
 
@@ -177,17 +179,25 @@ class PoolTable:
         self.put(term, _TAKEOVER, b"", FOR_EVER_MS)  # last, so that no node gets it before them
         return adopted
 
-    async def scrub(self) -> None:
-        """Removes the text of all batches that are no longer staged from the files."""
+    async def scrub(self, store: StoreReader) -> None:
+        """Removes the text of all batches that are stored or no longer staged from the files."""
         if self._file.is_read_only:
             return
         async with self._saving:
             self._discard_outdated()
+            self._clear_stored(store)
             kept = _remnants_of(self.staged)
             if self._unsaved:
                 await self._write(list(self._unsaved.values()))
             if await self._file.truncate_log():
                 self.remnants = _remnants_of(self.staged) | kept
+
+    def _clear_stored(self, store: StoreReader) -> None:
+        """Any node may do this, because `put` skips the version that follows each entry."""
+        for chain, (term, batch) in list(self.staged.items()):
+            if store.has(DeltaId(batch.last_id)) and (entry := self._entry(_STAGED + chain)):
+                version = _VERSION.pack(*term, _VERSION.unpack(entry.version)[-1] + 1)
+                self._merge(replace(entry, version=version, value=b""))
 
     def _discard_outdated(self) -> None:
         takeover = self._entry(_TAKEOVER)
@@ -230,13 +240,13 @@ def _term_of(entry: TableEntry) -> Term:
     return Term(*_VERSION.unpack(entry.version)[:2])
 
 
-async def scrub_unused(home: Path, *, has_left: bool) -> None:
-    """For a node that runs without its pool. A member keeps the staged batches."""
+async def scrub_unused(home: Path, store: StoreReader, *, has_left: bool) -> None:
+    """For a node that runs without its pool. A member keeps the batches that it lacks."""
     with closing(PoolTable(home)) as table:
         if has_left:
             for chain, (term, _) in list(table.staged.items()):
                 table.unstage(term, chain)
-        await table.scrub()
+        await table.scrub(store)
 
 
 def _now_ms() -> int:

@@ -6,7 +6,7 @@ fetches again. Entries are keyed by delta and sender, so a forged copy cannot di
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import TypeAlias
 
 from hive.errors import ConfigError
@@ -65,6 +65,10 @@ class DeferredQueue:
 
     def __len__(self) -> int:
         return len(self._kept)
+
+    def has_any(self, envelopes: Sequence[bytes]) -> bool:
+        """Scans the whole queue."""
+        return any(kept.arrival.untrusted in envelopes for _, kept in self._kept.items())
 
     def for_record(self, delta: DeltaId, arrival: Arrival, record: RecordId) -> None:
         """Defers an arrival until a trust record is admitted."""

@@ -184,6 +184,24 @@ class Located(Record):
     """It also had everything up to this row of the asker's store."""
 
 
+@record("pool-spread", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Spread(Record):
+    """Asks for a confirmation of what an operator has changed on the sender."""
+
+    row: Number
+    """Of the sender's store; 0 if only the records matter."""
+    records: _Blobs
+    is_for_all: _Flag
+    """The receiver is the primary, and answers for the whole pool."""
+
+
+@record("pool-spread-done", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class SpreadDone(Record):
+    pass
+
+
 # Calls.
 
 

@@ -14,21 +14,20 @@ from hive.api.calls.pacing import encode_result
 from hive.api.idempotency_keys import LIFETIME_US, Attempt, KeyStore, Saved
 from hive.errors import ConfigError, StateError, StoreError
 from hive.node import clocks
+from hive.node.pool.stored import LONE_KEYS_FILE, LONE_KEYS_SCHEMA
 from hive.node.reporting.logs import Log
 from hive.server.http.problems import JSON, PROBLEM_JSON, Rejected
 
-FILE: Final = "idempotency.sqlite"
+FILE: Final = LONE_KEYS_FILE
 KEY_PATTERN: Final = "^[!-~]{1,255}$"
 KEY_COUNT_MAX: Final = 10_000
 """For each agent; the oldest are dropped first."""
 
-_SCHEMA: Final = """
+_SCHEMA: Final = f"""
 PRAGMA journal_mode = WAL;
 PRAGMA synchronous = FULL;
 PRAGMA fullfsync = ON;
-CREATE TABLE IF NOT EXISTS keys (id BLOB PRIMARY KEY, agent, at_us, request, status, body);
-CREATE INDEX IF NOT EXISTS by_agent ON keys (agent, at_us);
-CREATE INDEX IF NOT EXISTS by_time ON keys (at_us);
+{LONE_KEYS_SCHEMA}
 """
 _TRIM: Final = """DELETE FROM keys WHERE rowid IN
 (SELECT rowid FROM keys WHERE agent = ? ORDER BY at_us DESC LIMIT -1 OFFSET ?)"""
