@@ -423,6 +423,11 @@ class StorageQuotas:
                 row = held.row
         self._observed_charged_bytes = self.charged_bytes
 
+    def load(self, reader: StoreReader) -> None:
+        """`recover` at a start. A long recount, as after a restore, makes a checkpoint due."""
+        self.recover(reader)
+        self._unsaved_count = max(0, reader.last_row() - self._checkpoint_row)
+
     def snapshot(self, reader: StoreReader) -> tuple[PutMeta, ...]:
         """The writes for a new checkpoint, if `snapshot_every_count` changes have accumulated.
 

@@ -269,7 +269,7 @@ class WriteQueue(Component):
 
     def load(self, now: Now) -> None:
         """Recomputes the quota usage from the store."""
-        self.core.quotas.recover(self.core.reader)
+        self.core.quotas.load(self.core.reader)
         # Store `REGIONS_META` even if it is empty, or every start reads the heads of all logs.
         is_large = self.core.reader.last_row() > _PAGE
         if (self.core.access.rules.signed_regions or is_large) and self.core.reader.meta(

@@ -194,6 +194,18 @@ def test_usage_is_the_same_after_a_restart() -> None:
     assert [(org, vars_of(count)) for org, count in afresh.totals()] == before
 
 
+def test_a_start_that_recounts_many_rows_saves_a_checkpoint() -> None:
+    world, node, agent = alone(QuotaConfig())
+    written(world, node, agent, 10)
+    quotas = StorageQuotas(QuotaConfig(snapshot_every_count=4), node.peer.core.trust.org_of)
+    quotas.load(node.store)
+    writes = quotas.snapshot(node.store)
+    assert writes
+    node.store.apply(writes)
+    quotas.load(node.store)
+    assert not quotas.snapshot(node.store)
+
+
 def test_freed_space_stays_free_after_a_restart() -> None:
     """The forgotten deltas lie before the row of the last quota checkpoint."""
     world, node, agent = alone(QuotaConfig(snapshot_every_count=10))
