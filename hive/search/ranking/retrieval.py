@@ -284,8 +284,11 @@ class Retrieval:
         for name in filter(rows.__contains__, names):
             if len(mentions := self._rare(rows[name], seed)) < 2:
                 continue
-            statements = set(prints := corpus.fingerprints(mentions))
-            if not 1 < len(statements) <= NAME_ROWS_MAX:
+            # The first mentions usually show that a name is too common.
+            prints = corpus.fingerprints(mentions[: NAME_ROWS_MAX + 1])
+            if len(set(prints)) <= NAME_ROWS_MAX < len(mentions):
+                prints = corpus.fingerprints(mentions)
+            if not 1 < len(set(prints)) <= NAME_ROWS_MAX:
                 continue
             others = {at: each for at, each in zip(mentions, prints, strict=True) if each != own}
             subjects = rows[name | 1].tolist() if name | 1 in rows else ()

@@ -95,13 +95,19 @@ class Postings:
         Terms in fewer than `count_min` slots, forgotten ones included, are left out.
         """
         listed = wanted.tolist()
-        spans = [span for segment in self._segments for span in segment.spans(wanted, listed)]
+        spans = self.spans(wanted, listed)
         counts = [0] * len(listed)
         for number, _, start, stop in spans:
             counts[number] += stop - start
         for number, segment, start, stop in spans:
             if counts[number] >= count_min:
                 yield number, segment.slots[start:stop], segment.frequencies[start:stop]
+
+    def spans(
+        self, wanted: NDArray[np.uint32], listed: list[int]
+    ) -> list[tuple[int, Segment, int, int]]:
+        """`Segment.spans` of all segments, oldest first."""
+        return [span for segment in self._segments for span in segment.spans(wanted, listed)]
 
     def lookups(self, wanted: NDArray[np.uint32]) -> Iterator[tuple[int, Iterator[Piece]]]:
         """`lookup` in the form that `joined_postings` takes."""
@@ -128,12 +134,21 @@ class SealedPostings(NamedTuple):
         return cls(built.terms, starts, slots, built.frequencies)
 
     def lookup(self, wanted: NDArray[np.uint32]) -> Iterator[Piece]:
-        places = self.terms.searchsorted(wanted)
+        for number, _, start, stop in self.spans(wanted, wanted.tolist()):
+            yield number, self.slots[start:stop], self.frequencies[start:stop]
+
+    def spans(
+        self, wanted: NDArray[np.uint32], listed: list[int]
+    ) -> list[tuple[int, SealedPostings, int, int]]:
+        """As `Segment.spans`."""
+        terms = self.terms.data
         starts = self.starts.data
-        for number in (self.terms.take(places, mode="clip") == wanted).nonzero()[0].tolist():
-            at = places.item(number)
-            span = slice(starts[at], starts[at + 1])
-            yield number, self.slots[span], self.frequencies[span]
+        end = len(terms)
+        return [
+            (number, self, starts[at], starts[at + 1])
+            for number, at in enumerate(self.terms.searchsorted(wanted).tolist())
+            if at < end and terms[at] == listed[number]
+        ]
 
 
 def joined_postings(

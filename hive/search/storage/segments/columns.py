@@ -25,7 +25,7 @@ from hive.search.storage.columns import BaseColumns, Columns, OrgUsage
 from hive.search.storage.contents import ContentArrays, Contents, gathered, grown
 from hive.search.storage.dictionary import GrowingDictionary
 from hive.search.storage.fields import estimate_bytes
-from hive.search.storage.postings import Piece, joined_postings
+from hive.search.storage.postings import Piece, Postings, SealedPostings
 from hive.search.storage.segments.catalogue import SegmentedCatalogue
 from hive.search.storage.segments.segment import Segment, SourceRows, renumbered
 
@@ -244,8 +244,24 @@ class SegmentedColumns(BaseColumns):
 
     def lookup(self, wanted: NDArray[np.uint32], count_min: int = 1) -> Iterator[Piece]:
         """As `Postings.lookup`."""
-        for number, (slots, counts) in joined_postings(self.lookups(wanted), count_min).items():
-            yield number, slots, counts
+        listed = wanted.tolist()
+        indexes: list[Postings | SealedPostings] = [segment.inverted for segment in self.segments]
+        if self._tail.count:
+            indexes.append(self._tail.postings)
+        found = [index.spans(wanted, listed) for index in indexes]
+        counts = [0] * len(listed)
+        for spans in found:
+            for number, _, start, stop in spans:
+                counts[number] += stop - start
+        for offset, spans in zip(self.offsets, found, strict=False):
+            for number, source, start, stop in spans:
+                if counts[number] >= count_min:
+                    slots = source.slots[start:stop].astype(np.int64)
+                    yield (
+                        number,
+                        slots + offset if offset else slots,
+                        source.frequencies[start:stop],
+                    )
 
     def lookups(self, wanted: NDArray[np.uint32]) -> Iterator[tuple[int, Iterator[Piece]]]:
         """The first slot of each block, and its postings."""

@@ -11,7 +11,7 @@ from numpy.typing import NDArray
 from hive.memory.queries.filters import RecallFilter
 from hive.search.storage.catalogue import Catalogue, Integers, Mask
 from hive.search.storage.columns import Columns
-from hive.search.storage.postings import Postings
+from hive.search.storage.postings import Postings, joined_postings
 from hive.search.storage.segments.columns import AnyColumns
 
 COPIED_ROWS_MAX: Final = 2_048
@@ -39,7 +39,8 @@ class _ViewedPostings(Postings):
     def lookup(
         self, wanted: NDArray[np.uint32], count_min: int = 1
     ) -> Iterator[tuple[int, NDArray[np.int32], NDArray[np.uint8]]]:
-        for number, slots, counts in self._whole.postings.lookup(wanted, count_min):
+        postings = joined_postings(self._whole.postings.lookups(wanted), count_min)
+        for number, (slots, counts) in postings.items():
             if len(kept := self._is_included.take(slots).nonzero()[0]):
                 yield number, self._slots.searchsorted(slots[kept]).astype(np.int32), counts[kept]
 
