@@ -383,10 +383,20 @@ class CallQueue:
                 self._dequeue(turn)
                 self._start(turn)
                 turn.decided.set()
+                await self._yield_to(turn)
             else:
                 with trio.move_on_at(min(start_at, sweep_at)) as self._dispatcher_sleep:
                     await trio.sleep_forever()
         self._is_dispatching = False
+
+    async def _yield_to(self, turn: Turn) -> None:
+        """Most calls end or wait in their first step, which saves looking for one to run beside.
+
+        That step can take two passes, because trio runs the tasks of a pass in any order.
+        """
+        for _ in range(2):
+            if turn in self._running and len(self._running) == self._width:
+                await trio.lowlevel.checkpoint()
 
     async def _yield_to_servers(self) -> None:
         """Lets new requests reach the queue, which takes each several passes of the event loop.
