@@ -20,8 +20,8 @@ that Linux charges to each process from its start to its exit, so use a disk and
 reuses the homes, including that fiftieth.
 
 If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search gets the same texts and questions, in
-turns with the node. It has a full-text index, IVF_HNSW_SQ and a B-tree on the customer, and no
-writer. It answers every question once before it is timed.
+turns with the node. It has a full-text index, IVF_SQ with up to 256 partitions and a B-tree on the
+customer, and no writer. It answers every question once before it is timed.
 """
 
 from __future__ import annotations
