@@ -10,7 +10,7 @@ from hive.node.monitoring import health
 from hive.node.pool.service import PoolUnavailable
 from hive.protocol.pool.frames import PoolFrame
 from hive.protocol.pool.messages import Trait
-from simulations.nodes import operators
+from simulations.nodes import homes, operators
 from simulations.nodes.pools.templates import POOL, await_ready, primary_of, reconfigure
 
 pytestmark = pytest.mark.integration
@@ -173,3 +173,19 @@ def test_a_pool_serves_through_a_rotation_of_the_issuer_key(in_pool):
         for name in POOL * 3:
             await world.advance(0.3)
             await world.call(name, "remember", text=name, key="k")
+
+
+def test_a_restored_node_takes_the_vote_of_its_former_identity(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await homes.back_up(world.machines[other])
+        await world.call(primary, "remember", text="Later", key="k")
+        await homes.restore_in_place(world.machines[other])
+        await world.restart(other)
+        await await_ready(world)
+        await world.advance(4)
+        assert await voters(world, primary) == list(POOL)
+        await world.crash(primary)
+        await await_ready(world, [follower, other])
+        await world.advance(4)
+        assert (await world.call(other, "get", key="k"))["text"] == "Later"

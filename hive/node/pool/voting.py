@@ -22,6 +22,7 @@ from hive.protocol.pool.frames import KeepPoolLinks, NoPool
 from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import Hello, Phase
 from hive.protocol.ports import DropMeta, PutMeta, noted
+from hive.trust.identity.clones import sources_of
 from hive.trust.identity.standbys import marked_nodes
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
@@ -184,6 +185,11 @@ class Voting:
             node.driver.tell(KeepPoolLinks(tuple(standbys)))
         membership.standbys = standbys
         membership.traits = traits_of(self._record(node.own.record), node.settings)
+        members = [member.node for member in membership.members]
+        records = (self._record(chain.leaf) for chain in chains if chain.identity in members)
+        membership.cloned = [
+            source.inception for record in records for source in sources_of(record)
+        ]
         membership.revoked = [
             member.peer
             for member in membership.members

@@ -6,6 +6,8 @@
   that name. So a partition never yields a second pool.
 - A member has *left* if it is revoked, or says that it is not in this pool. Silence never counts.
   The primary removes it. If the rest are no majority, they found the pool again.
+- The primary also removes a silent member whose clone has joined, as after a restore. If it
+  returns, it joins again.
 - The second of two voters becomes a learner while it stops, so that the first can go on alone.
 """
 
@@ -56,6 +58,8 @@ class Membership:
         self.standbys: Mapping[PeerId, Voter] = {}
         """The organisation's other full standbys."""
         self.revoked: Sequence[PeerId] = ()
+        self.cloned: Sequence[bytes] = ()
+        """The inceptions of the nodes from whose disks or backups members were made."""
         self.heard: dict[PeerId, Heard] = {}
         self.election = Election(self.own, state, stream, now_us) if state else None
         self._stream = stream
@@ -216,8 +220,9 @@ class Membership:
     # The primary's decisions.
 
     def next_change(self, now_us: int) -> tuple[Change, Voter] | None:
+        replaced = [node.peer for node in self.silent(now_us) if node.node in self.cloned]
         for member in self.members:
-            if self._has_left(member.peer, now_us):
+            if self._has_left(member.peer, now_us) or member.peer in replaced:
                 return Change.REMOVE, member
         for peer, hello in self.live(now_us).items():
             if peer in self.voters:
