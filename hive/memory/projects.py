@@ -76,11 +76,21 @@ class Project(NamedTuple):
         return self.bound or f"{self.personal}/{self.name}".rstrip("/")
 
     @property
+    def chosen(self) -> str:
+        """Where its memories are written unless sharing is paused."""
+        return self.paused if self.is_paused else self.namespace
+
+    @property
+    def closed(self) -> tuple[str, ...]:
+        """The shared namespaces in which hosts may not write."""
+        return tuple(filter(None, (*self.left, self.paused)))
+
+    @property
     def namespaces(self) -> tuple[str, ...]:
         """Where its memories are read, `namespace` first. Empty outside a project."""
         own = (f"{self.personal}/{each}" for each in (self.name, *self.other_names))
         found = dict.fromkeys((self.namespace, *own) if self.name else ())
-        kept = [name for name in found if name not in (*self.left, self.paused)]
+        kept = [name for name in found if name not in self.closed]
         return tuple(dict.fromkeys(filter(None, (*kept, self.paused, *self.uncopied))))
 
     @property
@@ -98,6 +108,10 @@ class Project(NamedTuple):
         """Whether the project was once shared in this namespace, and no longer is."""
         is_current = covers_namespace(self.namespace, namespace)
         return not is_current and any(covers_namespace(each, namespace) for each in self.left)
+
+    def only_reads(self, namespace: str) -> bool:
+        """Whether a pause, or a stop that is still copying, lets hosts read there but not write."""
+        return bool(self.paused) and covers_namespace(self.paused, namespace)
 
     def hides(self, namespace: str) -> bool:
         """Whether a host in this project does not read the namespace."""

@@ -19,13 +19,14 @@ For example, bob accepts ann's invite, and later stops:
     STOP     STOPPING   WRITTEN    LEFT (read until his memories there are copied)
     COPIED   PRIVATE    WRITTEN    LEFT
 
+Only this module reads or changes the fields that record a decision. Other code asks it questions.
 Which repositories have the project is a separate question: see `hive.node.hosts.identity`.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
@@ -195,6 +196,86 @@ class Sharing(NamedTuple):
             uncopied=(), read_names=(), is_decided_here=False, is_from_server=False
         )
 
+    @property
+    def was_bound(self) -> bool:
+        """Whether the person has ever chosen a namespace, in any release."""
+        return bool(self.changed_ms)
+
+    @property
+    def has_decision(self) -> bool:
+        """Like `was_bound`, but false for a record of release 0.6."""
+        return bool(self.decision)
+
+    @property
+    def is_kept_private(self) -> bool:
+        """Whether the person chose privacy, or has chosen nothing."""
+        return self.decision == Decision.PRIVATE or not self.was_bound
+
+    @property
+    def uses_own_name(self) -> bool:
+        """Whether the chosen namespace is the one with its name."""
+        return not self.bound
+
+    @property
+    def bindings(self) -> tuple[str, ...]:
+        """The namespace to which it is bound, if any, and the shared ones that it has left."""
+        return tuple(filter(None, (self.bound, *self.left)))
+
+    @property
+    def last_left(self) -> str:
+        """The shared namespace that it left last; empty if there is none, or it has returned."""
+        return self.stopped
+
+    @property
+    def started_elsewhere(self) -> str:
+        """The namespace that another of the person's machines chose to share; or empty."""
+        return self.bound if self.decision == Decision.SHARED and not self.is_decided_here else ""
+
+    @property
+    def stopped_elsewhere(self) -> str:
+        """The namespace that another of the person's machines chose to leave; or empty."""
+        return "" if self.is_decided_here else self.stopped
+
+    @property
+    def name_from_invite(self) -> str:
+        """The new name that its first invite gave it, private until the invitee joins; or empty."""
+        name = self.bound.rpartition("/")[2]
+        return name if self.former and not self.left and name.startswith(f"{self.name}.") else ""
+
+    @property
+    def pending_sources(self) -> tuple[str, ...]:
+        """The namespaces from which this node has yet to relocate memories."""
+        return self.uncopied
+
+    @property
+    def finished_sources(self) -> frozenset[str]:
+        """The shared namespaces that it has left, and that hosts no longer read."""
+        return frozenset(self.left).difference(self.uncopied)
+
+    def has_left(self, namespace: str) -> bool:
+        return namespace in self.left
+
+    def has_just_left(self, namespace: str) -> bool:
+        """Whether a new binding takes the person's memories from this shared namespace."""
+        return namespace in (self.stopped, *self.uncopied)
+
+    def takes_back_from(self, namespace: str) -> bool:
+        """Whether a private project copies the person's memories from there without a command.
+
+        A backup or an absent machine can miss several changes, so every left namespace counts.
+        """
+        return bool(self.stopped) and namespace in self.left
+
+    def continues_in(self, personal: str, namespace: str) -> bool:
+        """Whether the project is in the namespace, or would resume its sharing there."""
+        would_resume = namespace in self.left and self.is_kept_private
+        return would_resume or namespace == self.chosen(personal)
+
+    def was_bound_to(self, other: Sharing, personal: str) -> bool:
+        """Whether it was ever bound to a namespace of another project."""
+        namespaces = {other.chosen(personal), *other.left, *other.former}
+        return not namespaces.isdisjoint((*self.bindings, *self.former))
+
 
 class Facts(NamedTuple):
     """What a node knows. The functions only read."""
@@ -320,6 +401,44 @@ def roles_of(sharing: Sharing, facts: Facts) -> dict[str, Role]:
     return roles
 
 
+def has_paused(sharing: Sharing, facts: Facts) -> bool:
+    """Whether a project that was never bound writes, or has written, in a second namespace."""
+    if not facts.restored_ms and facts.is_own(sharing.chosen(facts.personal)):
+        return False
+    return any(name.endswith(PRIVATE_SUFFIX) for name in project_in(sharing, facts).namespaces)
+
+
+def joint_namespaces(
+    sharing: Sharing, personal: str, roots: Sequence[str], projects: Iterable[Sharing]
+) -> dict[str, int]:
+    """The namespaces that also hold another project's memories or personal notes.
+
+    Each comes with the time before which only this project wrote there. `roots` are the keys of
+    `roles_of`, and `projects` are all of the person's.
+    """
+    joint = {
+        f"{personal}/{name}": 0
+        for name in sharing.other_names
+        if not GENERATED_NAME.fullmatch(name)
+        and f"{personal}/{name}" not in (roots[0], *sharing.former)
+    }
+    for other in projects:
+        for namespace in () if sharing.includes(other.name) else _written_by(other, personal):
+            since_ms = other.borrowed_ms if namespace in other.borrowed else 0
+            for root in roots:
+                outer, inner = sorted((root, namespace), key=len)
+                if covers_namespace(outer, inner):
+                    joint[inner] = min(since_ms, joint.get(inner, since_ms))
+    return joint | dict.fromkeys(sharing.borrowed, 0)
+
+
+def _written_by(sharing: Sharing, personal: str) -> Iterable[str]:
+    if not sharing.name:
+        return ()
+    names = sharing.chosen(personal), f"{personal}/{sharing.name}", *sharing.former
+    return (name for name in names if name not in sharing.left)
+
+
 # Transitions.
 
 
@@ -333,8 +452,15 @@ def bind(
     return _decide(sharing, facts, namespace, decision, now_ms, leaves=leaves)
 
 
-def stop(sharing: Sharing, facts: Facts, unused: str, now_ms: int) -> Sharing:
-    """`STOP`, after this node has cancelled its invites. `unused` is a new private namespace."""
+def stop(
+    sharing: Sharing, facts: Facts, unused: str, now_ms: int, *, has_open_invites: bool = False
+) -> Sharing:
+    """`STOP`, after this node has cancelled its invites. `unused` is a new private namespace.
+
+    `has_open_invites` says that a standby has missed the cancellation.
+    """
+    if has_open_invites:
+        sharing = sharing._replace(is_decided_here=False)
     current = sharing.chosen(facts.personal)
     # Only the machine that made an invite can cancel it, and a restore loses its record.
     is_known = sharing.is_decided_here and sharing.changed_ms >= facts.restored_ms
@@ -435,7 +561,78 @@ def after_move(sharing: Sharing, personal: str, renamed: Callable[[str], str]) -
     )
 
 
+# Decisions that travel through a server: see `hive.node.relocation.decision_markers`.
+
+
+class Marked(NamedTuple):
+    """The time of a project's last marker of each kind, by namespace."""
+
+    starts: Mapping[str, int]
+    stops: Mapping[str, int]
+
+    @property
+    def open_starts(self) -> dict[str, int]:
+        """The starts that no stop has followed."""
+        starts = self.starts.items()
+        return {name: at_ms for name, at_ms in starts if at_ms > self.stops.get(name, 0)}
+
+
+def follow_markers(
+    sharing: Sharing, facts: Facts, marked: Marked, has_caught_up: Callable[[str], bool]
+) -> Sharing:
+    """The record after the markers that are later than its last decision."""
+    chosen = sharing.chosen(facts.personal) if sharing.decision == Decision.SHARED else ""
+    starts = marked.open_starts
+    namespace = max(starts, key=starts.__getitem__, default=chosen)
+    known_ms = max(sharing.changed_ms, facts.restored_ms)
+    if namespace != chosen and starts[namespace] > known_ms and has_caught_up(namespace):
+        return follow_start(sharing, facts, namespace, starts[namespace])
+    stopped_ms = marked.stops.get(chosen, 0)
+    if stopped_ms <= sharing.changed_ms or chosen in starts:
+        return sharing
+    return follow_stop(sharing, facts, stopped_ms)
+
+
+def unmarked_stops(
+    sharing: Sharing, personal: str, marked: Marked, has_server: Callable[[str], bool]
+) -> list[str]:
+    """Any machine ends an outdated start, because the one that stopped may not be able to."""
+    ended = {
+        name
+        for name, at_ms in marked.open_starts.items()
+        if name != sharing.chosen(personal) and at_ms < sharing.changed_ms
+    }
+    is_unmarked = marked.stops.get(sharing.stopped, 0) < sharing.changed_ms
+    if sharing.is_decided_here and sharing.stopped and is_unmarked and has_server(sharing.stopped):
+        ended.add(sharing.stopped)
+    return sorted(ended)
+
+
+def has_unmarked_start(sharing: Sharing, facts: Facts, starts: Mapping[str, int]) -> bool:
+    """Whether this machine has started sharing since the last marker in the chosen namespace."""
+    return (
+        sharing.is_decided_here
+        and sharing.decision == Decision.SHARED
+        and starts.get(sharing.chosen(facts.personal), 0) < sharing.changed_ms
+        and state_of(sharing, facts) is State.SHARED
+    )
+
+
 # Several records of one project.
+
+
+def stop_first(sharing: Sharing) -> tuple[bool, int, str]:
+    """Sorts decisions of the same millisecond, in the same way on every node."""
+    return sharing.decision != Decision.PRIVATE, -len(sharing.left), sharing.bound
+
+
+def original_first(sharing: Sharing) -> bool:
+    """Sorts the record of the machine that decided before its announcement."""
+    return not sharing.is_decided_here
+
+
+def have_same_bindings(one: Sharing, other: Sharing) -> bool:
+    return (one.bound, one.left) == (other.bound, other.left)
 
 
 def reconcile(latest: Sharing, other: Sharing) -> Sharing:
@@ -452,7 +649,7 @@ def can_merge_unasked(old: Sharing, new: Sharing, personal: str) -> bool:
     """Whether `merge` would share no more than before, and end only what the person has stopped."""
     earlier, latest = sorted((old, new), key=lambda sharing: sharing.changed_ms)
     namespace = earlier.chosen(personal)
-    is_private = earlier.decision == Decision.PRIVATE or not earlier.changed_ms
+    is_private = earlier.is_kept_private
     if latest.uncopied:  # a merge would cancel the approval of those copies
         return False
     if latest.decision == Decision.PRIVATE:

@@ -288,10 +288,9 @@ async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus
     sharing = entry.sharing
     for namespace in dict.fromkeys((sharing.chosen(personal), *sharing.own_namespaces(personal))):
         await cancel_offers(node, namespace)
-    if await deliver_to_standbys(call, OrgRequests.name):  # they could still accept an invitee
-        sharing = sharing._replace(is_decided_here=False)
+    has_open_invites = bool(await deliver_to_standbys(call, OrgRequests.name))
     unused = node.projects.unused_namespace(personal, entry.name)
-    stopped = stop(sharing, _facts(call), unused, call.now_ms)
+    stopped = stop(sharing, _facts(call), unused, call.now_ms, has_open_invites=has_open_invites)
     return await _relocate(call, entry._replace(sharing=stopped), is_stop=True)
 
 
@@ -329,8 +328,9 @@ async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> Proje
     if failure := await announce(call):
         call.warnings.append(f"Your other machines were not told of this change: {failure}")
     if is_stop:
+        stopped = entry.sharing.last_left
         call.warnings += [
-            f"No private copy was made of {what} ({count:,}); they are in {entry.sharing.stopped}."
+            f"No private copy was made of {what} ({count:,}); they are in {stopped}."
             for what, count in plan.staying.items()
         ]
     count = sum(held.delta.header.kind in VERSION_KINDS for held in plan.entries)
@@ -356,7 +356,7 @@ async def _status(call: Call, name: str) -> ProjectStatus:
     ]
     knowledge = RecallFilter(without_kind=MESSAGE_KIND)
     counts = await node.indexer.counts(earlier, knowledge) if earlier else {}
-    chosen = project.paused if project.is_paused else project.namespace
+    chosen = project.chosen
     return {
         "partners": _partners(node, chosen),
         "invited": await invitees(node, chosen),
@@ -374,9 +374,9 @@ async def _status(call: Call, name: str) -> ProjectStatus:
             Source(
                 namespace=namespace,
                 is_private=_facts(call).is_own(namespace),
-                is_main=namespace in (project.namespace, *entry.sharing.uncopied),
+                is_main=namespace in (project.namespace, *entry.sharing.pending_sources),
             )
-            for namespace in dict.fromkeys((*project.namespaces, *entry.sharing.uncopied))
+            for namespace in dict.fromkeys((*project.namespaces, *entry.sharing.pending_sources))
         ],
         "private_count": sum(counts.values()),
         "pending_count": node.relocator.pending_count(entry),

@@ -7,7 +7,7 @@ from typing import Final
 
 from hive.api.calls.call import Call
 from hive.errors import HiveError, StateError
-from hive.memory.sharing import Decision, Sharing
+from hive.memory.sharing import Sharing
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
@@ -84,14 +84,14 @@ async def _local_agents(node: Node, only: str) -> list[tuple[str, Signed[AgentRe
 async def follow_first_machine(call: Call, sharing: Sharing) -> None:
     """Lets a further machine's hosts use a project that the person accepted after it joined."""
     node = call.node
-    if sharing.decision != Decision.SHARED or sharing.is_decided_here or not sharing.bound:
+    if not (namespace := sharing.started_elsewhere):
         return
     own = node.trust.chain_of(node.own.record)
     personal = personal_namespace(own.capabilities) if own else ""
-    if not personal or node.store.is_read_only or not can_grant(node, sharing.bound):
+    if not personal or node.store.is_read_only or not can_grant(node, namespace):
         return
     try:
-        if call.allows(RECALL, personal) and not call.allows(RECALL, sharing.bound):
-            await extend_agents(call, personal, sharing.bound)
+        if call.allows(RECALL, personal) and not call.allows(RECALL, namespace):
+            await extend_agents(call, personal, namespace)
     except HiveError as error:  # hosts write privately, and their next call tries again
         node.log.write("warning", "agents_not_extended", reason=str(error))

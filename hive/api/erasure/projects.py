@@ -37,7 +37,7 @@ async def erase_unused_projects(node: Node, term: Term, prefix: str, dry_run: bo
 def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
     sharing = entry.sharing
     names = [name for name in (entry.name, *sharing.other_names, *sharing.read_names) if name]
-    shared = [name for name in (sharing.bound, *sharing.left) if name]
+    shared = sharing.bindings
     places = (*shared, *(f"{node.settings.namespace}/{each}" for each in names))
     is_below = any(covers_namespace(prefix, each) for each in places)
     return is_below and any(map(term.is_in, (*names, *shared, sharing.founder)))
@@ -46,7 +46,7 @@ def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
 def _is_needed(node: Node, entry: Entry) -> bool:
     """Any segment of a namespace counts, because agents' personal namespaces can differ."""
     was_off = entry.switch.is_off or entry.switch.off_periods
-    if entry.needs_announcing or entry.sharing.changed_ms or was_off:
+    if entry.needs_announcing or entry.sharing.was_bound or was_off:
         return True
     queued = (each.write.namespace for each in node.outbox.entries.values())
     names = {entry.name, *entry.sharing.other_names, *entry.sharing.read_names}

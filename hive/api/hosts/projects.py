@@ -159,23 +159,23 @@ async def open_entry(call: Call, repository: RepositoryId) -> Entry:
 
 
 def project_view(call: Call, name: str) -> ProjectView:
-    found = project_named(call, name)
+    project = project_named(call, name)
     return {
-        "name": found.name,
-        "namespace": found.namespace,
-        "personal": found.personal,
-        "bound": found.bound,
-        "other_names": list(found.other_names),
-        "read_names": list(found.read_names),
-        "former_personal": list(found.former_personal),
-        "left": list(found.left),
-        "uncopied": list(found.uncopied),
-        "founder": found.founder,
-        "is_off": found.is_off,
-        "is_paused": found.is_paused,
-        "paused": found.paused,
-        "notice": found.notice,
-        "stall": stall_notice(call, found),
+        "name": project.name,
+        "namespace": project.namespace,
+        "personal": project.personal,
+        "bound": project.bound,
+        "other_names": list(project.other_names),
+        "read_names": list(project.read_names),
+        "former_personal": list(project.former_personal),
+        "left": list(project.left),
+        "uncopied": list(project.uncopied),
+        "founder": project.founder,
+        "is_off": project.is_off,
+        "is_paused": project.is_paused,
+        "paused": project.paused,
+        "notice": project.notice,
+        "stall": stall_notice(call, project),
     }
 
 

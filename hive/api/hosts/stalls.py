@@ -81,12 +81,12 @@ def _stopped_elsewhere(call: Call, project: Project) -> str:
     node = call.node
     if not (project.bound.endswith(PRIVATE_SUFFIX) and node.networking.servers.by_name()):
         return ""
-    sharing = node.projects.named(project.name).sharing
-    if sharing.is_decided_here or not (sharing.stopped and _may_read(call, sharing.stopped)):
+    stopped = node.projects.named(project.name).sharing.stopped_elsewhere
+    if not (stopped and _may_read(call, stopped)):
         return ""
     return (
         "Another of your machines has stopped sharing this project. In the repository, "
-        f"`hive mcp share --namespace {sharing.stopped}` shares it again, and "
+        f"`hive mcp share --namespace {stopped}` shares it again, and "
         "`hive mcp share --undo` keeps it private."
     )
 
@@ -96,7 +96,7 @@ def _missed_binding(call: Call, project: Project) -> str:
     node = call.node
     if not node.networking.servers.by_name() or node.identity.issuer_service.is_open:
         return ""
-    if project.is_paused or node.projects.named(project.name).sharing.changed_ms:
+    if project.is_paused or node.projects.named(project.name).sharing.was_bound:
         return ""
     if node.own.org in node.deliveries.reached_orgs():
         return ""
@@ -120,13 +120,13 @@ def earlier_project(call: Call, project: Project, *, unless_read: bool) -> str:
     """Offers to continue the project from before a change of origin or disk, until a decision."""
     projects = call.node.projects
     entry = projects.named(project.name)
-    for chain in () if entry.sharing.changed_ms else earlier_projects(entry, projects.current):
+    for chain in () if entry.sharing.was_bound else earlier_projects(entry, projects.current):
         old = chain[0]
         namespace, *older = (earlier.sharing.chosen(project.personal) for earlier in chain)
         is_read = namespace in project.read_namespaces
         if old.identity.origin:
             cause = "This repository's origin has changed"
-        elif (is_read and unless_read) or not (is_read or old.sharing.changed_ms):
+        elif (is_read and unless_read) or not (is_read or old.sharing.was_bound):
             continue
         else:
             cause = "This repository was copied or moved to another disk"

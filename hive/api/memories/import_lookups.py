@@ -73,7 +73,7 @@ def project_counterparts(call: Call, namespace: str) -> dict[str, bool]:
         if covering and not covers_namespace(nearest := max(covering, key=len), personal):
             names = (root + namespace.removeprefix(nearest) for root in roots)
             for name in filter(is_namespace, names):
-                is_paused = bool(project.paused) and covers_namespace(project.paused, name)
+                is_paused = project.only_reads(name)
                 found[name] = found.get(name, True) and (is_paused or project.has_left(name))
     return found
 

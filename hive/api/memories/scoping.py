@@ -48,9 +48,7 @@ def project_named(call: Call, name: str) -> Project:
     project = project_of(call.node, call.node.projects.named(name), own.personal)
     if not project.bound or call.sees_everything or call.allows(RECALL, project.bound):
         return project
-    return (
-        project if own.namespace in (*project.left, project.paused) else project._replace(bound="")
-    )
+    return project if own.namespace in project.closed else project._replace(bound="")
 
 
 def resolve_aliases(node: Node, arguments: dict[str, Any]) -> None:

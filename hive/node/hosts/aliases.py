@@ -35,8 +35,8 @@ def real_namespace(node: _Node, name: str) -> str:
     if moved == name or not is_namespace(name) or covers_namespace(COMMONS, name):
         return moved
     projects = (entry.sharing for entry in node.projects.entries)
-    chosen = (place for sharing in projects for place in (sharing.bound, *sharing.left))
-    if any(place and covers_namespace(place, name) for place in chosen):
+    chosen = (place for sharing in projects for place in sharing.bindings)
+    if any(covers_namespace(place, name) for place in chosen):
         return name
     heads = node.store.heads(name) if node.access.is_private(name) else ()
     return name if any(head.writer == node.own.inception for head in heads) else moved

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Protocol
 
 from hive.memory.projects import Project
-from hive.memory.sharing import PRIVATE_SUFFIX, Facts, Sharing, project_in
+from hive.memory.sharing import Facts, project_in
 from hive.node.facades.all import Facades
 from hive.node.hosts.former_trees import former_trees
 from hive.node.hosts.project_table import Entry
@@ -54,13 +54,6 @@ def former_personal(node: Binding, personal: str, project: str = "") -> tuple[st
         if tree != personal
         if _is_used(node, tree) and node.facades.access.is_private(f"{tree}/{project}".rstrip("/"))
     )
-
-
-def has_paused(sharing: Sharing, facts: Facts) -> bool:
-    """Whether a project that was never bound writes, or has written, in a second namespace."""
-    if not facts.restored_ms and facts.is_own(sharing.chosen(facts.personal)):
-        return False
-    return any(name.endswith(PRIVATE_SUFFIX) for name in project_in(sharing, facts).namespaces)
 
 
 def _is_used(node: Binding, namespace: str) -> bool:

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hive.memory.sharing import Decision, Sharing, can_merge_unasked, merge
+from hive.memory.sharing import can_merge_unasked, merge
 from hive.node.hosts.project_table import Entry
 
 
@@ -32,7 +32,7 @@ def _is_copy(new: Entry, old: Entry) -> bool:
 def _undecided_chain(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
     """A project, then those of its earlier origins, back to the person's last decision."""
     chain = [entry]
-    while not chain[-1].sharing.changed_ms:
+    while not chain[-1].sharing.was_bound:
         earlier = (old for old in predecessors(chain[-1], entries) if old.identity.origin)
         if (previous := next((old for old in earlier if old not in chain), None)) is None:
             break
@@ -55,20 +55,13 @@ def continued_by_binding(
     """
     for chain in earlier_projects(entry, entries):
         for count, old in enumerate(chain, start=1):
-            is_double = _is_private(old.sharing) and _has_used(entry.sharing, old.sharing, personal)
-            if is_double or _continues_in(old.sharing, personal, namespace):
+            is_double = old.sharing.is_kept_private and entry.sharing.was_bound_to(
+                old.sharing, personal
+            )
+            if is_double or old.sharing.continues_in(personal, namespace):
                 return chain[:count]
     namesakes = (old for old in entries if _is_namesake(old, entry))
-    return [old for old in namesakes if _continues_in(old.sharing, personal, namespace)][:1]
-
-
-def _continues_in(old: Sharing, personal: str, namespace: str) -> bool:
-    """Whether the project is in the namespace, or would resume its sharing there."""
-    return namespace == old.chosen(personal) or (namespace in old.left and _is_private(old))
-
-
-def _is_private(sharing: Sharing) -> bool:
-    return sharing.decision == Decision.PRIVATE or not sharing.changed_ms
+    return [old for old in namesakes if old.sharing.continues_in(personal, namespace)][:1]
 
 
 def _is_namesake(old: Entry, new: Entry) -> bool:
@@ -76,12 +69,6 @@ def _is_namesake(old: Entry, new: Entry) -> bool:
     if new.sharing.includes(old.name) or not (old.identity.origin and new.identity.origin):
         return False
     return bool(old.repository_name) and old.repository_name == new.repository_name
-
-
-def _has_used(new: Sharing, old: Sharing, personal: str) -> bool:
-    """Whether the new project was ever bound to a namespace of the old one."""
-    namespaces = {old.chosen(personal), *old.left, *old.former}
-    return not namespaces.isdisjoint((new.bound, *new.left, *new.former))
 
 
 def continued(old: Entry, new: Entry, personal: str) -> Entry:
@@ -100,7 +87,7 @@ def next_repair(entries: Sequence[Entry], personal: str) -> Entry | None:
     for new in (entry for entry in entries if entry.identity.previous_origin):
         for old in predecessors(new, entries):
             records = old.sharing, new.sharing
-            is_double = old.identity.origin and _has_used(new.sharing, old.sharing, personal)
+            is_double = old.identity.origin and new.sharing.was_bound_to(old.sharing, personal)
             if is_double and can_merge_unasked(*records, personal):
                 return continued(old, new, personal)
     return None

@@ -99,7 +99,7 @@ class Deliveries:
         """Asks the partners that are in contact about unconfirmed writes."""
         node = self._node
         try:
-            bound = (entry for entry in node.projects.entries if entry.sharing.changed_ms)
+            bound = (entry for entry in node.projects.entries if entry.sharing.was_bound)
             chosen = (entry.sharing.chosen(node.settings.namespace) for entry in bound)
             if namespaces := list(filter(self._partners, chosen)):
                 async with self._lock:

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
 from hive.memory.namespaces import is_namespace
-from hive.memory.sharing import Sharing, reconcile
+from hive.memory.sharing import Sharing, original_first, reconcile
 from hive.node.hosts.git import UnreadableRepository
 from hive.node.hosts.identity import Identity
 from hive.node.hosts.off_periods import OffSwitch
@@ -76,8 +76,8 @@ class Entry(NamedTuple):
     def needs_announcing(self) -> bool:
         """Whether another node would not derive it from the origin."""
         origin = self.identity.current_origin or self.identity.origin
-        is_derived = self.name.endswith(origin[:_SUFFIX_LENGTH]) and not self.sharing.changed_ms
-        return bool(self.name and (origin or self.sharing.decision)) and not is_derived
+        is_derived = self.name.endswith(origin[:_SUFFIX_LENGTH]) and not self.sharing.was_bound
+        return bool(self.name and (origin or self.sharing.has_decision)) and not is_derived
 
     def without_clone(self, clone: str) -> Entry:
         clones = tuple(other for other in self.identity.clones if other != clone)
@@ -98,17 +98,15 @@ class Entry(NamedTuple):
             return repository.has_origin(known.origin) or known.origin == repository.released_origin
         is_unchanged = (known.path, known.history) == (repository.path, repository.history)
         if known.inode and repository.inode:
-            is_restored = is_unchanged and bool(known.history) and not sharing.changed_ms
+            is_restored = is_unchanged and bool(known.history) and not sharing.was_bound
             return known.inode == repository.inode or (is_restored and is_private(sharing))
         if known.history:  # on a file system without birth times
             return is_unchanged
         is_there = known.path == repository.path or known.lost_folder == digest_of(
             repository.folder
         )
-        bound_name = sharing.bound.rpartition("/")[2]
-        if sharing.former and not sharing.left and bound_name.startswith(f"{self.name}."):
-            # An invite gave it a new namespace, which stays private until the invitee joins.
-            return is_there and is_private(Sharing(bound_name))
+        if name := sharing.name_from_invite:
+            return is_there and is_private(Sharing(name))
         return is_there and is_private(sharing)
 
 
@@ -155,7 +153,7 @@ def merged(
             not entry.identity.origin,
             is_derived,
             entry.name,
-            not entry.sharing.is_decided_here,
+            original_first(entry.sharing),
         )
 
     sharing, identity, switch = min(entries, key=rank)

@@ -219,14 +219,14 @@ class Projects:
         if name in (CONVERSATIONS, ANNOUNCEMENTS):
             return True
         return (access.is_private(personal) and not access.is_private(namespace)) or any(
-            name in (other.name, *other.other_names) or namespace in (other.bound, *other.left)
+            name in (other.name, *other.other_names) or namespace in other.bindings
             for other in (entry.sharing for entry in (*self.entries, *self._announcements()))
         )
 
     def _is_private(self, personal: str, sharing: Sharing) -> bool:
         access = self._node.access
         is_private = access.is_private(f"{personal}/{sharing.name}".rstrip("/"))
-        return not sharing.bound and (is_private or not access.is_private(personal))
+        return sharing.uses_own_name and (is_private or not access.is_private(personal))
 
     def _is_used(self, personal: str, name: str) -> bool:
         places = f"{personal}/{name}", f"{personal}/{CONVERSATIONS}/{name}"

@@ -21,7 +21,7 @@ from hive.errors import HiveError
 from hive.federation.file import current_orgs
 from hive.memory.deltas.delta import Header
 from hive.memory.projects import is_whole_org
-from hive.memory.sharing import Decision, Sharing, State, follow_start, follow_stop, state_of
+from hive.memory.sharing import Marked, Sharing, follow_markers, has_unmarked_start, unmarked_stops
 from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.project_table import Entry
 from hive.node.network.servers import server_in
@@ -52,21 +52,13 @@ class DecisionMarkers:
         personal = node.settings.namespace
         if not (sharing.name and is_whole_org(personal)):
             return sharing
-        chosen = sharing.chosen(personal) if sharing.decision == Decision.SHARED else ""
-        starts = self._open_starts(sharing)
-        namespace = max(starts, key=starts.__getitem__, default=chosen)
-        known_ms = max(sharing.changed_ms, node.projects.restored_ms)
-        if namespace != chosen and starts[namespace] > known_ms and self._has_caught_up(namespace):
-            return follow_start(sharing, facts_of(node, personal), namespace, starts[namespace])
-        stopped_ms = self._latest(Change.STOPPED, sharing).get(chosen, 0) if chosen else 0
-        if stopped_ms <= sharing.changed_ms or chosen in starts:
-            return sharing
-        return follow_stop(sharing, facts_of(node, personal), stopped_ms)
+        facts = facts_of(node, personal)
+        return follow_markers(sharing, facts, self._marked(sharing), self._has_caught_up)
 
     async def follow(self) -> None:
         """Saves the decisions that markers have brought."""
         for entry in self._node.projects.current:
-            if entry.sharing.decision:  # the others can wait until their repository is used
+            if entry.sharing.has_decision:  # the others can wait until their repository is used
                 await self.follow_for(entry)
 
     async def follow_for(self, entry: Entry) -> Entry:
@@ -79,7 +71,7 @@ class DecisionMarkers:
     async def publish(self) -> None:
         """Writes the markers that are due. One that is refused, as while offline, stays due."""
         node = self._node
-        decided = [entry.sharing for entry in node.projects.current if entry.sharing.decision]
+        decided = [entry.sharing for entry in node.projects.current if entry.sharing.has_decision]
         if not (decided and is_whole_org(node.settings.namespace) and can_write_markers(node)):
             return
         async with self._publishing:
@@ -88,25 +80,13 @@ class DecisionMarkers:
                     await self._write(change, namespace, sharing)
 
     def _due(self, sharing: Sharing) -> Iterator[tuple[Change, str]]:
-        """Any machine ends an outdated start, because the one that stopped may not be able to."""
-        node = self._node
-        personal = node.settings.namespace
+        personal = self._node.settings.namespace
+        for namespace in unmarked_stops(sharing, personal, self._marked(sharing), self._has_server):
+            yield Change.STOPPED, namespace
         chosen = sharing.chosen(personal)
-        starts = self._open_starts(sharing)
-        ended = {name for name in starts if name != chosen and starts[name] < sharing.changed_ms}
-        if sharing.is_decided_here and sharing.stopped and self._has_server(sharing.stopped):
-            stopped_ms = self._latest(Change.STOPPED, sharing).get(sharing.stopped, 0)
-            if stopped_ms < sharing.changed_ms:
-                ended.add(sharing.stopped)
-        yield from ((Change.STOPPED, namespace) for namespace in sorted(ended))
-        if not (sharing.is_decided_here and sharing.decision == Decision.SHARED):
-            return
-        if (
-            self._latest(Change.STARTED, sharing).get(chosen, 0) < sharing.changed_ms
-            and self._has_server(chosen)
-            and self._has_other_machines()
-            and state_of(sharing, facts_of(node, personal)) is State.SHARED
-        ):
+        starts = self._latest(Change.STARTED, sharing)
+        is_unmarked = has_unmarked_start(sharing, facts_of(self._node, personal), starts)
+        if is_unmarked and self._has_server(chosen) and self._has_other_machines():
             yield Change.STARTED, chosen
 
     def _has_caught_up(self, namespace: str) -> bool:
@@ -143,11 +123,10 @@ class DecisionMarkers:
                 node.log.write("warning", "sharing_change_not_published", reason=str(error))
             self._last_failure = str(error)
 
-    def _open_starts(self, sharing: Sharing) -> dict[str, int]:
-        """The starts that count and that no stop has followed, by namespace."""
+    def _marked(self, sharing: Sharing) -> Marked:
+        """The markers that count."""
         starts = self._latest(Change.STARTED, sharing, checks_author=True)
-        stops = self._latest(Change.STOPPED, sharing) if starts else {}
-        return {name: at_ms for name, at_ms in starts.items() if at_ms > stops.get(name, 0)}
+        return Marked(starts, self._latest(Change.STOPPED, sharing))
 
     def _latest(
         self, change: Change, sharing: Sharing, *, checks_author: bool = False

@@ -11,8 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from hive.memory.sharing import GENERATED_NAME, Facts, Role, Sharing, State, roles_of, state_of
-from hive.policy.table import overlaps
+from hive.memory.sharing import Facts, Role, Sharing, State, joint_namespaces, roles_of, state_of
 from hive.trust.capability import covers_namespace
 
 
@@ -29,8 +28,7 @@ class Layout(NamedTuple):
     closed: tuple[str, ...]
     """The shared namespaces in which its hosts may not write: stopped or paused."""
     joint: tuple[tuple[str, int], ...]
-    """The namespaces that also hold another project's memories or personal notes. Each comes with
-    the time before which only this project wrote there."""
+    """The result of `joint_namespaces`."""
 
     @property
     def roots(self) -> tuple[str, ...]:
@@ -44,15 +42,14 @@ class Layout(NamedTuple):
         """None outside the project."""
         root = self.root_of(namespace)
         if root in self.closed:
-            return Role.LEFT if root in self.sharing.left else Role.PAUSED
+            return Role.LEFT if self.sharing.has_left(root) else Role.PAUSED
         if root in self.earlier:
             return Role.EARLIER
         return Role.WRITTEN if root else None
 
     def sources(self, *, is_stop: bool) -> list[str]:
         """From where a new binding takes memories. A stop leaves private ones where they are."""
-        recent = self.sharing.stopped, *self.sharing.uncopied
-        shared = [name for name in self.closed if name in recent]
+        shared = list(filter(self.sharing.has_just_left, self.closed))
         return shared if is_stop else [*shared, *self.earlier]
 
     def in_home(self, namespace: str) -> str:
@@ -88,22 +85,9 @@ class Layout(NamedTuple):
 
 def layout_of(sharing: Sharing, facts: Facts, projects: Iterable[Sharing]) -> Layout:
     """`projects` are all of the person's."""
-    personal = facts.personal
     roles = roles_of(sharing, facts)
     home, *others = roles
-    joint = {
-        f"{personal}/{name}": 0
-        for name in sharing.other_names
-        if not GENERATED_NAME.fullmatch(name)
-        and f"{personal}/{name}" not in (home, *sharing.former)
-    }
-    for other in projects:
-        for namespace in () if sharing.includes(other.name) else _written_by(other, personal):
-            for root in (root for root in (home, *others) if overlaps(root, namespace)):
-                inner = max(root, namespace, key=len)
-                since_ms = other.borrowed_ms if namespace in other.borrowed else 0
-                joint[inner] = min(since_ms, joint.get(inner, since_ms))
-    joint |= dict.fromkeys(sharing.borrowed, 0)
+    joint = joint_namespaces(sharing, facts.personal, list(roles), projects)
     return Layout(
         sharing,
         home,
@@ -112,10 +96,3 @@ def layout_of(sharing: Sharing, facts: Facts, projects: Iterable[Sharing]) -> La
         closed=tuple(name for name in others if roles[name] is not Role.EARLIER),
         joint=tuple(sorted(joint.items())),
     )
-
-
-def _written_by(sharing: Sharing, personal: str) -> Iterable[str]:
-    if not sharing.name:
-        return ()
-    names = sharing.chosen(personal), f"{personal}/{sharing.name}", *sharing.former
-    return (name for name in names if name not in sharing.left)

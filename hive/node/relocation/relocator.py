@@ -26,11 +26,11 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
-from hive.memory.sharing import Role, finish_copying, resume_copying
+from hive.memory.sharing import Role, finish_copying, has_paused, resume_copying
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
-from hive.node.hosts.bindings import facts_of, has_paused
+from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.project_table import Entry
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
@@ -146,11 +146,12 @@ class Relocator:
         """Whether a write was queued after another machine had stopped sharing its namespace."""
         for entry in () if queued.is_forget else self._node.projects.current:
             sharing = self.decision_markers.applied_to(entry.sharing)
-            if sharing.stopped and covers_namespace(sharing.stopped, queued.write.namespace):
+            stopped = sharing.stopped_elsewhere
+            if stopped and covers_namespace(stopped, queued.write.namespace):
                 changed_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
                 was_unaware = changed_ms != sharing.changed_ms or queued.at_ms <= learnt_ms
                 is_late = queued.at_ms >= sharing.changed_ms
-                if was_unaware and is_late and not sharing.is_decided_here:
+                if was_unaware and is_late:
                     return not self.layout_of(entry).is_joint(queued.write.namespace)
         return False
 
@@ -247,7 +248,7 @@ class Relocator:
         layouts = (
             layout_of(sharing, facts, projects)
             for sharing in projects
-            if sharing.name and (sharing.changed_ms or has_paused(sharing, facts))
+            if sharing.name and (sharing.was_bound or has_paused(sharing, facts))
         )
         return [layout for layout in layouts if len(layout.roots) > 1]
 
@@ -409,15 +410,11 @@ class Relocator:
         return all(self._node.retention.may_erase(held.delta.header) for held in ended)
 
     def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
-        """After a stop, each machine makes the private copies that it finds missing.
-
-        A backup or an absent machine can miss several changes, so every left namespace counts.
-        """
+        """After a stop, each machine makes the private copies that it finds missing."""
         if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
             return True
         header = held.delta.header
-        sharing = layout.sharing
-        is_in_source = sharing.stopped and layout.root_of(header.namespace) in sharing.left
+        is_in_source = layout.sharing.takes_back_from(layout.root_of(header.namespace))
         if not (layout.is_private and is_in_source):
             return False
         had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
@@ -449,7 +446,7 @@ class Relocator:
             return
         is_at_home = layout.root_of(memory.namespace) == layout.home
         for namespace, version in left_behind:
-            if not layout.sharing.decision and layout.role_of(namespace) is Role.LEFT:
+            if not layout.sharing.has_decision and layout.role_of(namespace) is Role.LEFT:
                 continue  # release 0.6 stopped it, and an upgrade changes no listing
             is_vacated = layout.root_of(namespace) in layout.earlier and not layout.is_joint(
                 namespace
@@ -508,9 +505,9 @@ class Relocator:
                 await projects.put(entry._replace(sharing=sharing))
                 self.layouts = self._current_layouts()
 
-    def _left_with_pending(self, entry: Entry) -> set[str]:
+    def _left_with_pending(self, entry: Entry) -> frozenset[str]:
         layout = self.layout_of(entry)
-        unread = set(entry.sharing.left).difference(entry.sharing.uncopied)
+        unread = entry.sharing.finished_sources
         pending = filter(None, map(self.finder().get, self._state.approved if unread else ()))
         return unread & {layout.root_of(held.delta.header.namespace) for held in pending}
 

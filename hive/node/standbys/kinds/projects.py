@@ -12,7 +12,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 
-from hive.memory.sharing import Decision, reconcile
+from hive.memory.sharing import have_same_bindings, reconcile, stop_first
 from hive.node.hosts.former_trees import FORMER_TREES_META, encode_trees, parse_trees
 from hive.node.hosts.off_periods import shared_times
 from hive.node.hosts.project_table import Entry, merged
@@ -109,7 +109,7 @@ def _combined(entries: Sequence[Entry]) -> Entry:
     entry = merged(sorted(entries, key=_precedence))
     rivals = [other for other in entries if _decided(other) == _decided(entry)]
     best = min(rivals, key=_precedence).sharing
-    if (best.bound, best.left) != (entry.sharing.bound, entry.sharing.left):
+    if not have_same_bindings(best, entry.sharing):
         for other in entries:
             best = reconcile(best, other.sharing)
         entry = entry._replace(sharing=best)
@@ -122,12 +122,4 @@ def _decided(entry: Entry) -> tuple[int, str]:
 
 
 def _precedence(entry: Entry) -> tuple[bool | int | str, ...]:
-    """Of two decisions in the same millisecond, a stop comes first."""
-    sharing = entry.sharing
-    return (
-        sharing.decision != Decision.PRIVATE,
-        -len(sharing.left),
-        sharing.bound,
-        not entry.identity.current_origin,
-        entry.identity.origin,
-    )
+    return *stop_first(entry.sharing), not entry.identity.current_origin, entry.identity.origin
