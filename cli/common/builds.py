@@ -59,37 +59,59 @@ def outdated(home: Path) -> Build | None:
     except (OSError, ValueError, TypeError):
         running = None
     if running is None or running.pid != pid:  # a release that recorded no build
-        return Build(pid, 0, 0, _seems_for_mcp(home, pid))
+        return Build(pid, 0, 0, False)
     return None if running.checksum == installed().checksum else running
 
 
 def is_replaceable(home: Path) -> bool:
-    """Whether `hive mcp` started the running node, and can start it again with newer code.
+    """Whether the running node is outdated, and `hive mcp` would start it in the same way.
 
     Only the later of two installations replaces the node, or they would take turns for ever.
     """
     running = outdated(home)
-    if not (running and running.for_mcp and (home / "keys" / UNLOCK_FILE).exists()):
+    if not (running and (home / "keys" / UNLOCK_FILE).exists()):
+        return False
+    if not (running.for_mcp or (_serves_hosts(home) and _has_no_options(running.pid))):
         return False
     return running.installed_ns < installed().installed_ns
 
 
-def _seems_for_mcp(home: Path, pid: int) -> bool:
-    """True for a detached node without options, in a home with the settings of `hive mcp`.
+def detached_pid(home: Path) -> int | None:
+    """The process of the home's outdated node, if its command line confirms the PID file."""
+    running = outdated(home)
+    found = running and re.search(rb" up --home (.+) --ready-fd ", _command_line(running.pid))
+    is_ours = found and Path(os.fsdecode(found[1])).resolve() == home.resolve()
+    return running.pid if running and is_ours else None
 
-    In any other home, nothing distinguishes it from the node of `hive up --detach`.
-    """
-    import subprocess
+
+def _serves_hosts(home: Path) -> bool:
+    """Whether hosts were installed or hooks have run here, or the home is one of `hive mcp`."""
     import tomllib
 
+    from hive.memory.projects import UNNAMED_ORG
+
     settings = tomllib.loads((home / "config.toml").read_text(encoding="utf-8-sig"))
-    if [settings.get(each) for each in ("udp_port", "tls_port", "outbox")] != [0, 0, True]:
-        return False
+    is_personal = UNNAMED_ORG in settings.get("namespace", "").split("/")
+    has_no_port = settings.get("udp_port") == settings.get("tls_port") == 0
+    return (home / "mcp").exists() or (
+        bool(settings.get("outbox")) and (is_personal or has_no_port)
+    )
+
+
+def _has_no_options(pid: int) -> bool:
+    """Whether it is a plain detached node. A service's node runs in the foreground."""
+    return re.search(rb" --ready-fd \d+\s*$", _command_line(pid)) is not None
+
+
+def _command_line(pid: int) -> bytes:
+    import subprocess
+
     try:
-        line = Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ")
-    except FileNotFoundError:  # macOS
-        line = subprocess.run(["ps", "-wwo", "args=", "-p", str(pid)], capture_output=True).stdout
-    return re.search(rb" --ready-fd \d+\s*$", line) is not None
+        return Path(f"/proc/{pid}/cmdline").read_bytes().replace(b"\0", b" ")
+    except FileNotFoundError:  # macOS, or the process has ended
+        if Path("/proc/self").exists():
+            return b""
+        return subprocess.run(["ps", "-wwo", "args=", "-p", str(pid)], capture_output=True).stdout
 
 
 def is_unknown_to_node(error: HiveError) -> bool:

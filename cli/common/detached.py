@@ -5,14 +5,17 @@ from __future__ import annotations
 import fcntl
 import json
 import os
+import signal
 import subprocess
 import sys
 import time
+from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hive.errors import HiveError, ResourceError, StateError
 
+from .builds import detached_pid
 from .custody import pass_secrets
 from .output import FAILED, Failure
 from .session import VARIABLE, Session
@@ -118,7 +121,14 @@ def _failure(code: int, log: Path, began: int) -> Failure:
 
 def stop_node(session: Session, within: float) -> None:
     """Returns when the node has closed its store."""
-    session.call_node("stop", within)
+    try:
+        session.call_node("stop", within)
+    except HiveError:
+        # After an upgrade in place, the node may fail to import the code of this operation.
+        if (pid := detached_pid(session.home)) is None:
+            raise
+        with suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGTERM)
     lock = session.home / "store" / "hive.lock"
     for _ in range(int(within / _POLL_S) + 1):
         if _is_free(lock):

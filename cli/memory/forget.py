@@ -8,6 +8,8 @@ from typing import Any
 
 import click
 
+from hive.errors import StateError
+
 from ..common.command import command
 from ..common.inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
 from ..common.output import outline, quoted, table
@@ -98,12 +100,11 @@ def forget(
         done = call("forget", ids=list(ids), dry_run=dry_run)
     else:
         done = call("forget_matching", dry_run=dry_run or not yes, **filters)
-        # Forget exactly what is confirmed, not what matches by the time of the answer.
-        shown = [*(each["id"] for each in done["targets"]), *done.get("pending_writes", ())]
-        if shown and not (dry_run or yes):
+        if _ids_in(done) and not (dry_run or yes):
+            if "withdrawn" in done:
+                session.warn(done)
             session.confirm(f"Permanently forget {_described(done)}?")
-            report = {name: done[name] for name in ("left", "warnings") if name in done}
-            done |= call("forget", ids=shown) | report
+            done = _forget_confirmed(call, done, filters)
     session.warn(done)
     hidden = ("memory", "warnings") if done.get("left") else ("memory", "warnings", "left")
     session.emit(done, outline({name: done[name] for name in done if name not in hidden}))
@@ -111,6 +112,24 @@ def forget(
         session.say("Nothing was changed.")
     if done.get("more"):
         session.say("More entries match than one command forgets; repeat it for the rest.")
+
+
+def _forget_confirmed(
+    call: Callable[..., dict[str, Any]], plan: dict[str, Any], filters: dict[str, Any]
+) -> dict[str, Any]:
+    """Forgets what was confirmed, and not what matches by the time of the answer."""
+    if "withdrawn" not in plan:
+        report = {name: plan[name] for name in ("left", "warnings") if name in plan}
+        return plan | call("forget", ids=_ids_in(plan)) | report
+    # A forget by id would also erase the copies in other namespaces.
+    now = call("forget_matching", dry_run=True, **filters)
+    if (_ids_in(now), now.get("withdrawn")) != (_ids_in(plan), plan["withdrawn"]):
+        raise StateError("the matches have changed; nothing was erased", hint="repeat the command")
+    return call("forget_matching", **filters)
+
+
+def _ids_in(plan: dict[str, Any]) -> list[str]:
+    return [*(target["id"] for target in plan["targets"]), *plan.get("pending_writes", ())]
 
 
 def _described(plan: dict[str, Any]) -> str:

@@ -94,6 +94,7 @@ def _prepare(session: Session, setup: Setup) -> list[str]:
     with closing(LocalNode(session)) as node:
         is_new = not node.has_home
         node.ensure("", may_create=True)
+    (session.home / "mcp").mkdir(mode=0o700, exist_ok=True)  # hosts may now replace its node
     if is_new:
         upgrade_new_home(session, None)
     with session.client() as client:

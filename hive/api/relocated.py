@@ -78,8 +78,11 @@ async def follow(call: Call, named: Held) -> Held:
             f"{named.delta.id.hex()[:12]} is not a live memory",
             hint="it was forgotten or has expired after its project changed its namespace",
         )
+    if _is_private_copy(call, namespace, copies) and memory.lives[namespace].current:
+        return named
+    is_withdrawn = named.state is State.FORGOTTEN  # it may have been shared again under a new id
     for place in (memory.namespace, copies.layout.in_home(namespace) if copies.layout else ""):
-        if place == namespace and _is_reachable(call, named):
+        if place == namespace and not is_withdrawn and _is_reachable(call, named):
             break
         heads = memory.lives[place].heads if place in memory.lives else []
         equal = memory.copies_in(place, named.delta.id)
@@ -87,6 +90,17 @@ async def follow(call: Call, named: Held) -> Held:
             if _is_reachable(call, copies.deltas[version.id]):
                 return call.require_in_scope(copies.deltas[version.id])
     return named
+
+
+def _is_private_copy(call: Call, namespace: str, copies: Copies) -> bool:
+    """Whether a stopped project has it there, while another project still shares the memory."""
+    return any(
+        layout.is_private
+        and layout.role_of(namespace) is Role.WRITTEN
+        and layout.role_of(copies.memory.namespace) is Role.LEFT
+        for layout in call.node.relocator.layouts
+        if layout != copies.layout
+    )
 
 
 def _is_reachable(call: Call, held: Held) -> bool:

@@ -156,7 +156,7 @@ class EvidenceReader:
             ancestors, is_truncated = self.ancestors(held, share) if has_parents else ([], False)
             is_truncated |= standing.is_truncated or len(standing.citations) > CITATION_COUNT_MAX
             found.append(
-                Evidence(standing, self._citations(held, standing), ancestors, is_truncated)
+                Evidence(standing, self.citations(held, standing), ancestors, is_truncated)
             )
         return found
 
@@ -225,9 +225,12 @@ class EvidenceReader:
             for mark in self.view.marks(missing, self.now_ms, MARKS_PER_ORG + 1):
                 self._marks[mark.target].append(mark)
 
-    def standing(self, held: Held, duplicates: Sequence[Held] = ()) -> Standing:
+    def standing(
+        self, held: Held, duplicates: Sequence[Held] = (), other_ids: Sequence[str] = ()
+    ) -> Standing:
+        """The marks on `duplicates` and on `other_ids` count too."""
         id, header = held.delta.id, held.delta.header
-        if not duplicates and id in self._standings:
+        if not (duplicates or other_ids) and id in self._standings:
             return self._standings[id]
         found = Standing(self._lives.of(held))
         self.asked.setdefault(id.hex(), header.namespace)
@@ -236,10 +239,11 @@ class EvidenceReader:
             self._use_versions(found.life, header.namespace)
             names += [x.hex() for each in found.life.versions for x in (each.id, each.blinded_id)]
         names += [name for each in duplicates for name in _ids(each)]
+        names += other_ids
         if marks := self.marks([*dict.fromkeys(names)]):
             self.sort_into(found, marks)
             found.invalidation = self._invalidation(held, found.life, found.life.get(id))
-        if not duplicates:
+        if not (duplicates or other_ids):
             self._standings[id] = found
         return found
 
@@ -373,7 +377,7 @@ class EvidenceReader:
                     source = self.cited(id, citing)
                     yield (source.delta.id if source else id), source
 
-    def _citations(self, cited: Held, standing: Standing) -> list[Citation]:
+    def citations(self, cited: Held, standing: Standing) -> list[Citation]:
         if not standing.citations:
             return []
         marks = sorted(standing.citations[:CITATION_COUNT_MAX], key=lambda each: each.kind)

@@ -57,6 +57,12 @@ def origins_of(header: Header) -> tuple[Origin, ...]:
     return origins_in(header.parents) if header.parents else ()
 
 
+def original_id(delta: Delta) -> DeltaId:
+    """The id of its first original, which every reissue names; or else its own."""
+    origins = origins_of(delta.header)
+    return origins[0].id if origins else delta.id
+
+
 def former_ids(header: Header) -> list[DeltaId]:
     """The delta's own earlier ids. An absorbed one has the marker of the origin that follows it."""
     return list({each[1:]: each.id for each in origins_of(header)}.values())

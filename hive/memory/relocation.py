@@ -1,9 +1,10 @@
 """The life cycle of a memory that has versions in several namespaces.
 
 A namespace's holders cannot be changed for one memory, so a project that starts or stops sharing
-*relocates* its memories: their current versions are reissued in its new namespace. Nothing is
-erased. `hive.memory.life_cycle` decides the state within each namespace, and `Relocated` joins the
-results:
+*relocates* its memories: their current versions are reissued in its new namespace. A stop
+also reissues the earlier versions. Nothing is erased.
+
+`hive.memory.life_cycle` decides the state within each namespace, and `Relocated` joins the results:
 
 - A version and its reissues have one *value*, which is dated by its first signature.
 - A value that is replaced, forgotten or expired in one namespace is so in all.
@@ -135,6 +136,43 @@ class Relocated:
             if has_text or not head.is_removal
             if all(copy.is_forgotten for copy in self.copies_in(namespace, head.id))
         ]
+
+    def earlier_only_in(self, namespaces: Container[str]) -> list[Version]:
+        """The earlier values, oldest first, that a withdrawal from these namespaces would erase."""
+        kept = {
+            self._values[version.id]
+            for namespace, version in self.versions
+            if namespace not in namespaces and self.lives[namespace].is_readable(version)
+        }
+        kept.update(self._values[head.id] for head in self.heads)
+        earlier = (version for _, version in self.history() if not version.is_removal)
+        return [version for version in earlier if self._values[version.id] not in kept]
+
+    def history_missing_from(self, namespace: str, shared: Container[str]) -> list[Version]:
+        """What a stop reissues before the current version. Each is newer than all that is there."""
+        there = (self._values[version.id] for name, version in self.versions if name == namespace)
+        newest = max(there, default=None)
+        earlier = self.earlier_only_in(shared)
+        return [version for version in earlier if not newest or self._values[version.id] > newest]
+
+    def with_earlier_text(self, id: bytes) -> set[bytes]:
+        """The ids and origins of the versions, in any namespace, whose text this one has changed.
+
+        Copies are recognised by their date, because a withdrawn one may not be named as an origin.
+        """
+        versions = sorted((version for _, version in self.versions), key=lambda v: -v.signed_ms)
+        signed_ms: dict[bytes, int] = {version.id: version.signed_ms for version in versions}
+        text_ms = signed_ms.get(id, 0)
+        for version in versions:
+            if version.signed_ms == text_ms:
+                text_ms = min(text_ms, signed_ms.get(version.text_id, text_ms))
+        earlier = [version for version in versions if version.signed_ms < text_ms]
+        for shown in (
+            version for version in versions if version.id == id
+        ):  # it may be no true copy
+            same = b"", shown.text_digest
+            earlier += [old for old in versions if old < shown and old.text_digest not in same]
+        return {name for version in earlier for name in (version.id, *version.origins)}
 
     def left_behind(self) -> list[Placed]:
         """The versions that would pass for current if each namespace were read by itself."""

@@ -95,6 +95,7 @@ SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "project-resume": ("project", ""),
     "project-transfer": ("project", ""),
     "project-undo": ("project", ""),
+    "project-withdraw": ("project", ""),
     "project-off": ("project", ""),
     "project-on": ("project", ""),
     "new-disk": ("", ""),

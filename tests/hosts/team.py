@@ -1,6 +1,10 @@
 """One repository on the simulated nodes of two people: acme with two machines, and bell."""
 
 import shutil
+from functools import partial
+from unittest.mock import Mock
+
+import trio
 
 from hive.federation.project_invites import ProjectInvite
 from hive.node import config
@@ -45,6 +49,16 @@ class Clone:
         return sorted(
             memory["text"] for memory in listed["memories"] if memory.get("indexed", True)
         )
+
+    async def command(self, run):
+        """Runs `run(session)`, a part of the CLI, against this node. Returns what it said."""
+        lines = []
+
+        def call(operation, **arguments):
+            return trio.from_thread.run(partial(self.call, operation, **arguments))
+
+        await trio.to_thread.run_sync(run, Mock(call=call, say=lines.append))
+        return "\n".join(lines)
 
     async def share_with(self, other):
         namespace = (await self.call("project_invite", name=other.org))["namespace"]

@@ -67,7 +67,20 @@ STOPPED_AND_RESTORED = f"""{SHARED}
     bell-1 partition
     bell-1 new-disk
     bell-1 host-store project=shop"""
+WITHDRAWN = f"""{SHARED}
+    bell-1 host-update of=1
+    bell-1 host-update of=1
+    acme-1 host-dispute of=1
+    acme-1 project-withdraw project=shop
+    acme-1 project-offer project=shop to=bell
+    bell-1 project-accept project=shop
+    bell-1 project-withdraw project=shop"""
 MUTANTS = {
+    "versions after a withdrawal": (
+        "hive.memory.relocation.Relocated.history_missing_from",
+        lambda *_: [],
+        WITHDRAWN,
+    ),
     "newest value once in list": (
         "hive.node.relocation.relocator.Relocator.hidden_in",
         lambda *_, **__: frozenset(),
@@ -99,6 +112,12 @@ def test_a_defect_in_sharing_fails_the_check(monkeypatch, check):
 
 
 FOUND = {
+    "both people withdraw what they shared": WITHDRAWN,
+    "a partner's disputed memory is shared in a new namespace": f"""{SHARED}
+        acme-1 host-dispute of=1
+        acme-1 project-undo project=shop
+        acme-1 project-offer project=shop to=bell
+        bell-1 project-accept project=shop""",
     "a shared memory is forgotten by its first id": f"""{SHARED}
         bell-1 host-forget of=1 id=first proof=yes""",
     "a backup is restored before a partner has the shared memories": """

@@ -41,7 +41,7 @@ def accept(
             raise _for_another_person(status, invite)
         warn_ignored("because this home has already joined", "--listen", "--advertise")
         reconnect(run, invite, status)
-        run.bind(invite.namespace, status["founder"] or invite.founder)
+        _accept_as_member(run, invite, status)
         return
     _require_free_to_join(status, invite)
     listen = listen_address(run.session, listen, Offer.of(invite.org_invite).addresses)
@@ -64,6 +64,22 @@ def accept(
     _move(run, invite, listen, advertise, no_wait=no_wait)
     if Home(run.session.home).settings().federation == invite.federation.hex():
         run.bind(invite.namespace, invite.founder, agreed=invite.partners)
+
+
+def _accept_as_member(run: Sharing, invite: ProjectInvite, status: Status) -> None:
+    """Of two invites that crossed, the one that was accepted first stands."""
+    founder = status["founder"] or invite.founder
+    inviter = invite.partners[0]
+    if status["is_shared"] and status["namespace"] != invite.namespace:
+        planned = run.call("project_bind", namespace=invite.namespace, dry_run=True)
+        if inviter in planned.get("came_from_there", ()):
+            run.session.say(
+                f"{people([inviter], founder)} has joined you in {status['namespace']} since "
+                "making this invite, so the project stays there."
+            )
+            run.report(status)
+            return
+    run.bind(invite.namespace, founder)
 
 
 def _require_membership(status: Status) -> None:

@@ -96,7 +96,7 @@ class Sharing:
         if rest := total - len(preview["examples"]):
             lines.append(f"    and {rest:,} more, which `hive list --namespace NAME` shows")
         if count := preview["statement_count"]:
-            lines.append(f"  your disputes, confirmations and invalidations of them ({count:,})")
+            lines.append(f"  your disputes, confirmations, invalidations and links ({count:,})")
         lines.append(f"  every memory that your hosts store in {self.repository.name} from now on")
         lines.append(STAYS_PRIVATE)
         if staying := [f"{what} ({count:,})" for what, count in preview["staying"].items()]:
@@ -188,7 +188,7 @@ def _erasure_line(status: Status, namespace: str) -> str:
             f"You still share {others} in {namespace}. Stop that too, in its repository, before "
             "you erase anything there."
         )
-    line = f"To erase that too: hive forget --namespace {namespace} --org {status['org']}"
+    line = f"To erase that too: hive forget --namespace {namespace} --org {status['org']} --links"
     if status["has_other_nodes"] and status["servers"]:
         line += (
             "\nBefore that, let your other machines come online and make their private copies. "

@@ -8,6 +8,7 @@ namespace. A *binding* only chooses where a person's hosts write; it gives nobod
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import replace
 from typing import Annotated, Final, NotRequired, TypedDict
 
@@ -24,7 +25,7 @@ from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_na
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
 from hive.api.memories.scoping import project_named, require_unambiguous_binding
 from hive.api.standby_delivery import deliver_to_standbys
-from hive.errors import ConfigError, NotPermitted
+from hive.errors import ConfigError, HiveError, NotPermitted
 from hive.federation.project_invites import ProjectInvite
 from hive.federation.requests import GRANT, PENDING, member, require_available
 from hive.federation.rights import CoOwnership
@@ -36,12 +37,13 @@ from hive.memory.sharing import GENERATED_NAME, Facts, bind, state_of, stop
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
 from hive.node.hosts.bindings import facts_of
-from hive.node.hosts.continuation import continued, continued_by_binding
+from hive.node.hosts.continuation import continued, continued_by_binding, earlier_projects
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.hosts.project_table import Entry
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
+from hive.node.relocation.partners import mark_move, moves_from
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import ProjectChoices
 from hive.policy.table import overlaps
@@ -84,6 +86,7 @@ class ProjectStatus(Binding, total=False):
     other_projects: Annotated[list[str], "The person's others that write in the same namespace."]
     continues: Annotated[str, "In a dry run: the project with which this one would be merged."]
     ends_with: Annotated[list[str], "In a dry run: the partners in the namespace that it leaves."]
+    came_from_there: Annotated[list[str], "Those of them who moved there from the new one."]
     is_shared: bool
     is_off: bool
     paused: Annotated[str, "A shared namespace that hosts read, but do not write."]
@@ -264,16 +267,25 @@ async def project_bind(
         entry = continued(rebound._replace(switch=switch), entry, personal)
     if dry_run:
         layout = node.relocator.layout_of(entry)
+        moves = moves_from(node, namespace)
         return ProjectStatus(
             namespace=namespace,
             partners=_partners(node, namespace),
             invited=invited,
             continues=earlier[-1].name if earlier else "",
             ends_with=[] if namespace == previous else _partners(node, previous),
+            came_from_there=[
+                name for org, name in org_names(node).items() if moves.get(org) == previous
+            ],
             preview=await preview_of(call, layout, with_present=False),
         )
     await _grant_to_agents(call, before.personal, namespace)
-    return await _relocate(call, entry)
+    status = await _relocate(call, entry)
+    try:
+        await mark_move(node, node.relocator.layout_of(entry))
+    except HiveError as error:
+        call.warnings.append(f"Your partners were not told of this change: {error}")
+    return status
 
 
 @operation(destructive=True)
@@ -286,6 +298,7 @@ async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus
         hint = "set `namespace` in config.toml to a private namespace, and restart the node"
         raise NotPermitted(f"all of {personal} is shared", hint=hint)
     sharing = entry.sharing
+    call.warnings += _declined_projects(call, entry)
     for namespace in dict.fromkeys((sharing.chosen(personal), *sharing.own_namespaces(personal))):
         await cancel_offers(node, namespace)
     has_open_invites = bool(await deliver_to_standbys(call, OrgRequests.name))
@@ -300,6 +313,19 @@ async def project_copied(call: Call, repository: RepositoryId) -> ProjectStatus:
     entry = await open_entry(call, repository)
     await _finish(call, entry)
     return await _status(call, entry.name)
+
+
+def _declined_projects(call: Call, entry: Entry) -> Iterator[str]:
+    """After a change of origin, a stop concerns only the new project, and ends the hook's offer."""
+    projects = call.node.projects.current
+    for old, *_ in () if entry.sharing.was_bound else earlier_projects(entry, projects):
+        namespace = old.sharing.chosen(call.default_namespace)
+        state = "still shared" if _partners(call.node, namespace) else "private"
+        yield (
+            f"This repository's earlier memories stay in {namespace}, which is {state}. To keep "
+            f"them here privately, run `hive mcp share --namespace {namespace}` and then "
+            "`hive mcp share --undo`."
+        )
 
 
 def _with_founder(node: Node, entry: Entry, founder: str) -> Entry:

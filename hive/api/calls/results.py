@@ -324,6 +324,7 @@ class ForgottenMatches(Forgotten):
 
     skipped: Annotated[int, "Matching memories that the agent may not forget."]
     more: Annotated[bool, "Whether the limit was reached; repeat the call for the rest."]
+    withdrawn: NotRequired[Annotated[int, "Targets that live on elsewhere, unless erased by id."]]
 
 
 class Change(Entry):

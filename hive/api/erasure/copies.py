@@ -103,6 +103,7 @@ async def left_behind(call: Call, targets: Sequence[Held], *, by_content: bool) 
     matched = {held.delta.id for held in targets}
     withdrawn: set[DeltaId] = set()
     places: set[str] = set()
+    lost_count = 0
     for copies in await all_copies(call, targets):
         memory = copies.memory
         ids = matched.intersection(copies.deltas)
@@ -115,12 +116,29 @@ async def left_behind(call: Call, targets: Sequence[Held], *, by_content: bool) 
         if memory.heads and not is_matched:
             withdrawn |= ids
             places.add(memory.namespace)
+            sources = {copies.deltas[id].delta.header.namespace for id in ids}
+            lost_count += len(memory.earlier_only_in(sources))
     if shown := sorted(filter(call.may_read, places)):
         call.warnings.append(
             f"these memories live on in {', '.join(shown[:3])}: forget them there, or by id, "
             "to erase them everywhere"
         )
+    if lost_count:
+        call.warnings.append(
+            f"earlier versions that have no other copy are erased too ({lost_count:,})"
+        )
     return withdrawn
+
+
+def without_uncopied(call: Call, matches: list[list[Held]]) -> list[list[Held]]:
+    """A withdrawal leaves the memories whose private copy the node has yet to write."""
+    copied = [group for group in matches if not any(map(call.node.relocator.awaits_copy, group))]
+    if count := len(matches) - len(copied):
+        call.warnings.append(
+            f"entries that have no private copy yet are not erased ({count:,}): see `hive doctor` "
+            "and repeat this, or forget them by id"
+        )
+    return copied
 
 
 def was_copied_without_link(call: Call, held: Held) -> bool:

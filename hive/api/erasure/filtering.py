@@ -23,7 +23,7 @@ from hive.errors import ConfigError
 from hive.memory.deltas.authoring import OnConflict
 from hive.memory.deltas.bodies import REMOVED, Content, InvalidateBody
 from hive.memory.deltas.delta import Kind
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.parts import listed_parts
 from hive.memory.queries.filters import NO_FILTER, RecallFilter
@@ -86,6 +86,8 @@ class ForgetFilter:
         self._wanted = wanted
         self._needle = normalised(contains).casefold()
         self._decided: set[DeltaId] = set()
+        self._taken: set[DeltaId] = set()
+        """The versions of the matching memories."""
         self.ignores_content = not contains and replace(wanted, orgs=(), authors=()) == NO_FILTER
         self._takes_everything = self.ignores_content and call.scope.has_scope_id
         self._takes_links = links
@@ -118,6 +120,7 @@ class ForgetFilter:
                     self._decided |= outdated
                     continue
                 self._decided.update(each.delta.id for each in versions)
+                self._taken.update(version.delta.id for version in versions)
                 yield versions
         if self._takes_everything:
             async with aclosing(self._others()) as others:
@@ -135,7 +138,7 @@ class ForgetFilter:
                         yield [held]
 
     async def _links(self, queued: Sequence[Held]) -> AsyncGenerator[Held, None]:
-        """The matching links and entity statements, then the invalidations of erased links.
+        """The matching links and entity statements, then the invalidations of erased entries.
 
         Another invalidation stays, because forgetting it would make its target hold again.
         """
@@ -151,14 +154,17 @@ class ForgetFilter:
             is_by = self._is_by(self._call.node.own.org, held.delta.header.author)
             if is_by and self._is_wanted_draft(held):
                 yield held
-        is_obsolete = await paced_map(self._ends_erased_link, endings)
+        is_obsolete = await paced_map(self._ends_erased_entry, endings)
         for held in compress(endings, is_obsolete):
             yield held
 
-    def _ends_erased_link(self, ending: Held) -> bool:
+    def _ends_erased_entry(self, ending: Held) -> bool:
         target = self._call.get(_subject_id(ending))
-        if target is None or target.delta.header.kind != Kind.LINK:
+        if target is None:
             return False
+        if target.delta.header.kind != Kind.LINK:  # only for a project's withdrawal
+            is_erased = target.delta.id in self._taken or target.state is State.FORGOTTEN
+            return is_erased and self._call.node.relocator.covers(ending.delta.header.namespace)
         return target.delta.id in self._decided or not target.delta.body
 
     def _is_wanted_draft(self, held: Held) -> bool:

@@ -41,7 +41,13 @@ from hive.api.cut_off.lookup import (
     with_cut_off_relatives,
 )
 from hive.api.erasure.backlog import index_backlog
-from hive.api.erasure.copies import left_behind, was_copied_without_link, with_copies, write_forget
+from hive.api.erasure.copies import (
+    left_behind,
+    was_copied_without_link,
+    with_copies,
+    without_uncopied,
+    write_forget,
+)
 from hive.api.erasure.filtering import (
     GRAPH_KINDS,
     MEMORY_KINDS,
@@ -243,12 +249,14 @@ async def forget_matching(
                 break
             matches += filter(is_allowed, [group])
             await trio.lowlevel.checkpoint()
+        by_content = call.scope.has_scope_id or not selector.ignores_content
+        if prefix and not by_content:
+            matches = without_uncopied(call, matches)
         pieces = await call.memories.pieces_of([group[-1] for group in matches])
         for group in matches:
             item = item_of(call.node, group[-1].delta) if pieces else None
             whole = [*group, *pieces.get(item, ())] if item else group
             plan.targets += whole if whole is group or is_allowed(whole) else ()
-        by_content = call.scope.has_scope_id or not selector.ignores_content
         plan.withdrawn = await left_behind(call, plan.targets, by_content=by_content)
         if not more:
             room = len(plan.targets) + LEFT_COUNT_MAX + 1
@@ -259,7 +267,10 @@ async def forget_matching(
                 held.delta.header.kind in GRAPH_KINDS for held in own
             )
         done = await _erase(call, plan, reason, dry_run)
-    return cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
+    result = cast("ForgottenMatches", {**done, "skipped": skipped, "more": more})
+    if plan.withdrawn:
+        result["withdrawn"] = len(plan.withdrawn)
+    return result
 
 
 async def _with_whole_items(call: Call, some: list[Held], also: Sequence[Item] = ()) -> list[Held]:

@@ -25,7 +25,7 @@ class Preview(TypedDict):
 
     present: Annotated[dict[str, int], "The memories that are there, by namespace."]
     relocated: Annotated[dict[str, int], "Those whose current version goes there, by namespace."]
-    statement_count: Annotated[int, "Their disputes, confirmations and invalidations."]
+    statement_count: Annotated[int, "The disputes, confirmations, invalidations and links."]
     examples: Annotated[list[str], "The start of the oldest texts."]
     staying: Annotated[dict[str, int], "What stays where it is, by a description."]
 

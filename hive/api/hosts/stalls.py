@@ -9,8 +9,9 @@ from hive.memory.projects import UNNAMED_ORG, Project
 from hive.memory.sharing import PRIVATE_SUFFIX
 from hive.node.hosts.continuation import earlier_projects
 from hive.node.node import Node
+from hive.node.relocation.partners import partners_elsewhere
 from hive.transport.addresses import format_address
-from hive.trust.capability import RECALL
+from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.records import DAY_MS
 
 STALLED_DAYS: Final = 3
@@ -72,6 +73,7 @@ def stall_notice(call: Call, project: Project) -> str:
         earlier_project(call, project, unless_read=True)
         or _stopped_elsewhere(call, project)
         or _missed_binding(call, project)
+        or _partner_elsewhere(call, project)
         or _old_writes(call, project)
     )
 
@@ -148,6 +150,28 @@ def _continuation(latest: str, older: list[str]) -> str:
         f"Its earlier memories are in {' and '.join((latest, *older))}. In the repository, "
         f"{choices}, and `hive mcp share --undo` keeps the new project."
     )
+
+
+def _partner_elsewhere(call: Call, project: Project) -> str:
+    """After two people have swapped namespaces, both notices name the same one as the remedy."""
+    node = call.node
+    ours = project.namespace
+    if node.access.is_private(ours) or not _may_read(call, ours):
+        return ""
+    layout = node.relocator.layout_of(node.projects.named(project.name))
+    for org, theirs in partners_elsewhere(node, layout):
+        if not ((name := org_names(node).get(org)) and _may_read(call, theirs)):
+            continue
+        common = ours if project.has_left(theirs) else theirs
+        if covers_namespace(name, ours) and covers_namespace(project.personal, theirs):
+            common = min(ours, theirs)
+        person = project.founder if project.founder and name == UNNAMED_ORG else name
+        who = f"Ask {person} to run" if common == ours else "Run"
+        return (
+            f"{person} shares this project in {theirs} and you in {ours}, so your hosts do not get "
+            f"each other's memories. {who} `hive mcp share --namespace {common}` in the repository."
+        )
+    return ""
 
 
 def _old_writes(call: Call, project: Project) -> str:

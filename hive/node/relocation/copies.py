@@ -1,6 +1,6 @@
 """Finds an entry's copies in other namespaces, and gives them to the life cycle.
 
-Only this organisation's deltas count, so a partner cannot claim that its own is a copy.
+Only one organisation's deltas count, so nobody can claim that theirs is a copy of another's.
 """
 
 from __future__ import annotations
@@ -89,24 +89,35 @@ def hint_across_gap(store: StoreReader, held: Held) -> bytes:
 class CopyFinder:
     """Reads the store and a snapshot of the outbox. The caller checks who may see the result."""
 
-    def __init__(self, node: Finding, layouts: Sequence[Layout], state: RelocationState) -> None:
+    def __init__(
+        self, node: Finding, layouts: Sequence[Layout], state: RelocationState, partner: bytes = b""
+    ) -> None:
+        """It finds this organisation's entries, or else those of `partner`."""
+        self._org = partner or node.own.org
         self._node = node
         self._layouts = layouts
         self._state = state
         self._now_ms = clocks.read().wall_us // 1_000
         self.reader = MemoryReader(node)
-        if node.outbox.entries:
+        if node.outbox.entries and not partner:
             self.reader = OutboxReader(node, lambda queued: not queued.write.refusal)
 
+    def for_author_of(self, held: Held) -> CopyFinder:
+        """The finder for the organisation that wrote an entry."""
+        org = self._node.trust.org_of(RecordId(held.delta.header.leaf))
+        if not org or org == self._org:
+            return self
+        return CopyFinder(self._node, self._layouts, self._state, org)
+
     def get(self, id: bytes) -> Held | None:
-        """A stored or queued entry of this organisation that can have copies."""
+        """A stored or queued entry of the organisation that can have copies."""
         held = self.reader.get(DeltaId(id))
         if held is None or held.state is State.VOID or held.delta.header.kind in PERMANENT_KINDS:
             return None
         if held.delta.header.namespace.endswith(f"/{subject_requests.SEGMENT}"):
             return None  # it is addressed to the holders of that namespace
         org = self._node.trust.org_of(RecordId(held.delta.header.leaf))
-        return held if org == self._node.own.org or id in self.reader.writes else None
+        return held if org == self._org or id in self.reader.writes else None
 
     def is_local(self, header: Header) -> bool:
         """Whether this node, or the one from whose backup it was restored, wrote a delta."""
@@ -153,7 +164,7 @@ class CopyFinder:
         found = []
         for layout in self._layouts:
             for sibling in layout.siblings(namespace):
-                (life,) = await self.reader.keyed(sibling, self._node.own.org, [key])
+                (life,) = await self.reader.keyed(sibling, self._org, [key])
                 if life.current:
                     found.append(life.current.id)
         return found
@@ -185,9 +196,11 @@ class CopyFinder:
         yield from self._state.same_content.get(id, ())
 
     def _decide(self, lives: dict[str, Life], deltas: dict[bytes, Held]) -> Copies:
-        def share(layout: Layout) -> tuple[int, bool]:
+        first = min(lives, key=lambda name: lives[name].versions[:1], default="")
+
+        def share(layout: Layout) -> tuple[int, bool, bool]:
             roots = list(filter(None, map(layout.root_of, lives)))
-            return len(roots), layout.home in roots
+            return len(roots), layout.home in roots, bool(layout.root_of(first))
 
         owners = [layout for layout in self._layouts if any(map(layout.root_of, lives))]
         layout = max(owners, key=share, default=None)

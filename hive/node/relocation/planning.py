@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
@@ -19,7 +20,8 @@ from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.moved import with_new_ends
 from hive.memory.namespaces import is_namespace
 from hive.memory.projects import is_whole_org
-from hive.memory.reissue import first_signed_ms, is_relocated
+from hive.memory.reissue import first_signed_ms, is_relocated, original_id
+from hive.memory.sharing import GENERATED_NAME
 from hive.node.concurrency.pacing import paced_map
 from hive.node.memories.screening import refuses_credentials
 from hive.node.presentation import views
@@ -33,6 +35,7 @@ CHAT_MESSAGES: Final = "chat messages"
 PROGRAM_STATE: Final = "items of agent frameworks"
 OTHER_PROJECTS: Final = "entries that may be personal or of another project"
 LINKS: Final = "links and entities"
+_SUFFIX: Final = re.compile(r"\.(\d+|private)$")
 
 
 @dataclass(slots=True)
@@ -97,7 +100,7 @@ async def plan_relocation(
                 reason = OTHER_PROJECTS
             if reason:
                 plan.staying[reason] += 1
-            elif await _has_its_subjects(finder, layout, current, arriving):
+            elif await _has_its_subjects(node, finder, layout, current, arriving):
                 plan.entries.append(current)
                 arriving.update(copies.deltas)
     return plan
@@ -118,20 +121,59 @@ def _is_the_projects(layout: Layout, copies: Copies) -> bool:
         return True
     if any(layout.root_of(name) and not layout.is_joint(name) for name in copies.memory.lives):
         return True
+    shared = layout.root_of(copies.memory.namespace)
+    if layout.is_private and shared in layout.closed and _is_named_after(shared, header.namespace):
+        return True  # this repository may be a fresh clone of that one, under a new name
     return bool(root) and layout.is_surely_ours(header.namespace, first_signed_ms(header))
 
 
+def _is_named_after(shared: str, private: str) -> bool:
+    """Whether hive named both namespaces for one repository, apart from a suffix such as `.2`."""
+    name = shared.rpartition("/")[2]
+    stems = [_SUFFIX.sub("", segment) for segment in private.split("/")]
+    return bool(GENERATED_NAME.fullmatch(name)) and _SUFFIX.sub("", name) in stems
+
+
 async def _has_its_subjects(
-    finder: CopyFinder, layout: Layout, held: Held, arriving: set[bytes]
+    node: Finding, finder: CopyFinder, layout: Layout, held: Held, arriving: set[bytes]
 ) -> bool:
     """A statement about a memory is shared only if that memory is."""
     for id in () if layout.is_private else subjects_of(views.body_of(held.delta)):
-        if id not in arriving:
-            subject = finder.get(id)
-            namespace = (await finder.of(subject)).memory.namespace if subject else ""
-            if layout.root_of(namespace) != layout.home:
+        if id in arriving:
+            continue
+        if subject := finder.get(id):
+            if layout.root_of((await finder.of(subject)).memory.namespace) != layout.home:
                 return False
+        elif not (_was_shared(layout, held) and await partners_entry(node, finder, layout, id)):
+            return False
     return True
+
+
+async def partners_entry(
+    node: Finding, finder: CopyFinder, layout: Layout, id: DeltaId
+) -> DeltaId | None:
+    """The id by which a statement in the project's home names a partner's entry.
+
+    The partner may bring the entry later. Until then, that is the id of its first original. None if
+    the entry has ended, or if the home is shared without its author.
+    """
+    stored = filter(None, map(node.store.delta, (id, *node.store.reissues_of(id))))
+    held = next((held for held in stored if layout.root_of(held.delta.header.namespace)), None)
+    if held is None or finder.get(held.delta.id):
+        return None
+    org = node.trust.org_of(RecordId(held.delta.header.leaf))
+    if not (layout.is_private or org in node.facades.access.receivers(layout.home)):
+        return None
+    memory = (await finder.for_author_of(held).of(held)).memory
+    if not memory.heads:
+        return None
+    at_home = memory.copies_in(layout.in_home(held.delta.header.namespace), held.delta.id)
+    return next((copy.id for copy in at_home if copy.has_body), original_id(held.delta))
+
+
+def _was_shared(layout: Layout, statement: Held) -> bool:
+    header = statement.delta.header
+    return is_relocated(header) or layout.root_of(header.namespace) in layout.closed
 
 
 def subjects_of(body: Body | None) -> list[DeltaId]:
@@ -167,7 +209,7 @@ def why_it_stays(node: Finding, layout: Layout, held: Held) -> str:
     if not is_coming_home:  # hosts go on reading these where they are
         if reason := why_never_shared(content):
             return reason
-        if not (content or _is_about_an_entry(body)):
+        if not (content or _is_about_an_entry(body) or _was_shared(layout, held)):
             return LINKS
     if not is_namespace(destination):
         return "entries whose namespace would get too long"

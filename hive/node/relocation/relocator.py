@@ -2,7 +2,8 @@
 
 All work is one idempotent step, the *review* of a memory. It finds the memory's copies and then:
 
-1. reissues the current version in the project's home, if that is approved and missing;
+1. reissues the current version in the project's home, if that is approved and missing. A private
+   home first gets the earlier versions that only shared namespaces have;
 2. forgets the copies that a forget or an expiry in another namespace has ended;
 3. records which copies listings leave out.
 
@@ -26,12 +27,14 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
+from hive.memory.relocation import first_version_elsewhere
 from hive.memory.sharing import Role, finish_copying, has_paused, resume_copying
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
 from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.project_table import Entry
+from hive.node.presentation import views
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
 from hive.node.relocation.decision_markers import DecisionMarkers
@@ -43,7 +46,7 @@ from hive.node.relocation.writer import Relocating, RelocationWriter
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.ports import Row
 from hive.trust.capability import covers_namespace
-from hive.wire.ids import digest
+from hive.wire.ids import RecordId, digest
 
 POLL_S: Final = 2
 RETRY_MS: Final = 10_000
@@ -112,6 +115,11 @@ class Relocator:
         reissues = [id for name in (held.delta.id, *originals) for id in store.reissues_of(name)]
         if not (header.parents or reissues):
             return set()
+        if self._node.trust.org_of(RecordId(header.leaf)) != self._node.own.org:
+            is_first = header.kind != Kind.SUPERSEDE and not first_version_elsewhere(
+                header, views.body_of(held.delta)
+            )
+            return {*originals, *reissues} - {held.delta.id} if is_first else None
         ids: set[bytes] = {held.delta.id, *filter(store.has, originals), *reissues}
         others = ids - {held.delta.id}
         # A review hides each unchanged copy, unless an update has replaced it in its namespace.
@@ -141,6 +149,12 @@ class Relocator:
         """The approved entries of a project that are not relocated yet."""
         approval = _approval(self.layout_of(entry))
         return sum(given == approval for given in self._state.approved.values())
+
+    def awaits_copy(self, held: Held) -> bool:
+        """Whether an entry is in a namespace that its project has left, and is not copied yet."""
+        namespace = held.delta.header.namespace
+        is_left = any(layout.role_of(namespace) is Role.LEFT for layout in self.layouts)
+        return is_left and held.delta.id in self._state.approved
 
     def holds_back(self, queued: Queued) -> bool:
         """Whether a write was queued after another machine had stopped sharing its namespace."""
@@ -368,7 +382,7 @@ class Relocator:
             else:
                 self._record(copies)
         await writer.flush()
-        self._own_reissues.update(writer.reissued)
+        self._own_reissues.update(writer.reissued.values())
         for held in changed:
             copies = await self.finder().of(held)
             self._record(copies, has_failed=not failures.keys().isdisjoint(copies.deltas))
@@ -445,6 +459,8 @@ class Relocator:
         if (layout := copies.layout) is None:
             return
         is_at_home = layout.root_of(memory.namespace) == layout.home
+        if not layout.root_of(memory.namespace):  # another project has updated its private copy
+            is_at_home = any(layout.root_of(name) == layout.home for name, _ in left_behind)
         for namespace, version in left_behind:
             if not layout.sharing.has_decision and layout.role_of(namespace) is Role.LEFT:
                 continue  # release 0.6 stopped it, and an upgrade changes no listing

@@ -12,6 +12,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBody
 from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
 from hive.memory.deltas.log import Held
+from hive.memory.life_cycle import Life
 from hive.memory.reissue import cited_parents
 from hive.memory.relocation import relocation_draft
 from hive.node import clocks
@@ -20,7 +21,7 @@ from hive.node.memories.admission import Admitting, error_of, require_admissible
 from hive.node.presentation import views
 from hive.node.relocation.copies import Copies, CopyFinder, Finding
 from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import subjects_of
+from hive.node.relocation.planning import partners_entry, subjects_of, why_it_stays
 from hive.node.reporting.logs import Log
 from hive.policy.decisions import ALLOW
 from hive.policy.model import CLIENT_CUSTODY
@@ -49,11 +50,44 @@ class RelocationWriter:
         self._finder = finder
         self._batches: dict[tuple[bytes, str], tuple[Chain, list[tuple[DeltaId, Draft]]]] = {}
         self._unwritten: set[bytes] = set()
-        self.reissued: list[DeltaId] = []
+        self.reissued: dict[DeltaId, DeltaId] = {}
+        """The id of each stored copy, by that of its original."""
         self.failures: dict[bytes, HiveError] = {}
         """By the id of the original, or of a forget's first target."""
 
     async def reissue(self, copies: Copies, original: Held, layout: Layout) -> None:
+        """Copies a current version to the project's home, after any history that it needs.
+
+        An update names the id of its predecessor, so earlier versions are stored one at a time.
+        """
+        namespace = layout.in_home(original.delta.header.namespace)
+        life = copies.memory.lives.get(namespace)
+        history = self._missing_history(copies, layout, namespace)
+        for earlier in history:
+            id = earlier.delta.id
+            if id not in self.reissued:
+                await self._reissue_after(life, copies, earlier, layout)
+                await self.flush()
+            if id in self.failures or not (copy := self._finder.get(self.reissued[id])):
+                return
+            life = await self._finder.reader.life_of(copy)
+        await self._reissue_after(life, copies, original, layout)
+        if history:  # until then, an earlier version is the newest in the home
+            await self.flush()
+
+    def _missing_history(self, copies: Copies, layout: Layout, namespace: str) -> list[Held]:
+        """A shared home gets none."""
+        if not layout.is_private:
+            return []
+        shared = [name for name in copies.memory.lives if layout.root_of(name) in layout.closed]
+        versions = copies.memory.history_missing_from(namespace, shared)
+        earlier = (copies.deltas[version.id] for version in versions)
+        return [held for held in earlier if not why_it_stays(self._node, layout, held)]
+
+    async def _reissue_after(
+        self, life: Life | None, copies: Copies, original: Held, layout: Layout
+    ) -> None:
+        """`life` is what the memory already has in the home."""
         delta = original.delta
         namespace = layout.in_home(delta.header.namespace)
         body = views.body_of(delta)
@@ -62,27 +96,29 @@ class RelocationWriter:
         if not self._unwritten.isdisjoint(named):
             await self.flush()
         is_invalidation = isinstance(body, InvalidateBody)
-        new_ids = {id: await self._in_home(id, layout, same_text=is_invalidation) for id in named}
+        new_ids = {
+            id: await self._in_home(DeltaId(id), layout, same_text=is_invalidation) for id in named
+        }
         if (is_invalidation or not layout.is_private) and not all(map(new_ids.get, subjects)):
             if self.failures:  # its subject may be among them
                 self.failures[delta.id] = next(iter(self.failures.values()))
             return
-        life = copies.memory.lives.get(namespace)
-        replaced = copies.deltas[life.current.id].delta if life and life.current else None
+        replaced = self._finder.get(life.current.id) if life and life.current else None
         draft = relocation_draft(
             delta,
             clocks.entropy(SALT_BYTES),
             life,
             lambda id: new_ids.get(id) or id,
-            keeps_text=replaced is not None and views.text_of(replaced) == views.text_of(delta),
+            keeps_text=replaced is not None
+            and views.text_of(replaced.delta) == views.text_of(delta),
         )
         await self._add(namespace, draft, [original])
         self._unwritten.update(copies.deltas)
 
-    async def _in_home(self, id: bytes, layout: Layout, *, same_text: bool) -> DeltaId | None:
+    async def _in_home(self, id: DeltaId, layout: Layout, *, same_text: bool) -> DeltaId | None:
         """The version that stands for an entry in the project's home."""
         if (held := self._finder.get(id)) is None:
-            return None
+            return await partners_entry(self._node, self._finder, layout, id)
         memory = (await self._finder.of(held)).memory
         source = memory.lives[held.delta.header.namespace]
         namespace = layout.in_home(held.delta.header.namespace)
@@ -146,8 +182,9 @@ class RelocationWriter:
                 if isinstance(answer, Declined):
                     raise error_of(answer.refusal)
                 assert isinstance(answer, Authored)
-                written = zip(answer.ids, drafts, strict=True)
-                self.reissued += [id for id, draft in written if draft.kind != Kind.FORGET]
+                for written, (id, draft) in zip(answer.ids, batch, strict=True):
+                    if draft.kind != Kind.FORGET:
+                        self.reissued[id] = written
             except HiveError as error:
                 self.failures.update((id, error) for id, _ in batch)
         self._batches.clear()

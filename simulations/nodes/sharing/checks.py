@@ -119,6 +119,7 @@ class Checks:
                 continue
             if namespace == model.certain_share(replica, host.project):
                 rows = await host.read("list")
+                self._check_own_disputes(host.node, shared, rows)
             else:
                 page = await self._session.call(
                     host.node, "list", prefix=namespace, count=PAGE_COUNT
@@ -129,6 +130,13 @@ class Checks:
                     found = [row["text"] for row in rows if row["text"] in memory.values]
                     expected = [memory.published[namespace]]
                     self._expect("P8", host.node, f"partner's memory: {namespace}", found, expected)
+
+    def _check_own_disputes(self, node: str, memories: list[Memory], rows: list[Row]) -> None:
+        """A partner's unchanged memory keeps them in every namespace to which it is relocated."""
+        for memory in memories:
+            for row in rows:
+                if memory.values == [row["text"]]:
+                    self._check_fields(node, memory, row)
 
     def _on_disk(self, node: str, texts: Iterable[str]) -> list[str]:
         files = markers_on_disk(self._session, node)

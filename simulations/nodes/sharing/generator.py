@@ -128,6 +128,8 @@ class _Generator:
         del self._steps[self._length :]
         if self._chance(ENDING_PERCENT):
             self._end_with(self._choose(ENDINGS), main_project)
+        elif self._chance(ENDING_PERCENT):
+            self._end_with([(self._main_node, "project-withdraw")], main_project)
         return tuple(self._steps)
 
     def _end_with(self, ending: Sequence[tuple[str, str]], project: str) -> None:

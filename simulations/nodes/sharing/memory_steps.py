@@ -103,6 +103,7 @@ class MemorySteps:
             await self._machines.settle()
         if memory.person != step.org:
             await self._machines.converge()
+            replica.learn(memory, Knowledge(disputes=frozenset({step.text})))
             replica = self._model.machines_of(memory.person)[0]
         replica.learn(memory, Knowledge(disputes=frozenset({step.text})))
         return True

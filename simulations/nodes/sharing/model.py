@@ -186,6 +186,13 @@ class SharingModel:
         replica.learn(memory, Knowledge(is_forgotten=replica.is_up_to_date(memory)))
         memory.may_be_forgotten = True
 
+    def withdraw_disputes(self, person: str, memory: Memory) -> None:
+        """The memory's author may no longer have what this partner said about it."""
+        reasons = {text for text, author in memory.disputes.items() if author == person}
+        for replica in self.machines_of(memory.person):
+            known = replica.knowledge(memory)
+            replica.memories[memory] = replace(known, disputes=known.disputes - reasons)
+
     def decide(self, replica: Replica, project: str, decision: str) -> None:
         decisions = self.decisions[replica.person, project]
         decisions.append(decision)

@@ -114,6 +114,31 @@ class ProjectSteps:
         self._model.decide(self._model.replicas[step.node], host.project, PRIVATE)
         return True
 
+    async def withdraw(self, step: Step, host: Host) -> bool:
+        """A stop and its forget. The person keeps every version, and the namespace keeps none."""
+        model = self._model
+        session = self._session
+        await self._machines.settle()
+        shared = model.certain_share(model.replicas[step.node], host.project)
+        if not shared:
+            return False
+        own = [row for row in await host.read("list") if not row["foreign"]]
+        ids = [row["id"] for row in own if not row.get("expires_at_ms")]
+        before = [await _history(host, id) for id in ids]
+        await self.undo(step, host)
+        await self._machines.settle()
+        await session.call(step.node, "forget_matching", prefix=shared, org=step.org, links=True)
+        for memory in model.memories_of(step.org, host.project):
+            memory.published.pop(shared, None)
+        after = [await _history(host, id) for id in ids]
+        session.expect("P8", step.node, "versions after a withdrawal", after, before)
+        left = await session.call(step.node, "list", prefix=shared, org=step.org)
+        session.expect("P11", step.node, "memories after a withdrawal", left["memories"], [])
+        for memory in model.memories:
+            if memory.project == host.project and memory.person != step.org:
+                model.withdraw_disputes(step.org, memory)
+        return True
+
     async def _cancel_pending_copies(self, step: Step, host: Host) -> None:
         """A stop cancels the shared copies that a disconnected machine could not write yet."""
         status = await host.command("project_status")
@@ -127,3 +152,7 @@ class ProjectSteps:
         await host.command("project_switch", is_off=is_off)
         self._model.replicas[step.node].is_off[host.project] = is_off
         return True
+
+
+async def _history(host: Host, id: str) -> list[str]:
+    return [version["text"] for version in (await host.call("history", id=id))["memories"]]

@@ -60,6 +60,7 @@ class _Runner:
             "project-resume": projects.resume,
             "project-transfer": projects.transfer,
             "project-undo": projects.undo,
+            "project-withdraw": projects.withdraw,
             "project-off": projects.switch,
             "project-on": projects.switch,
             "server-undo": team.decide_through_server,
