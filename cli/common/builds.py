@@ -118,3 +118,8 @@ def is_unknown_to_node(error: HiveError) -> bool:
     """Whether the node refused an operation or an argument that this release has."""
     pattern = r"unknown operation|\w+: (?:\S+ )?unknown argument"
     return isinstance(error, ConfigError) and re.match(pattern, str(error)) is not None
+
+
+def is_broken_by_upgrade(error: HiveError, home: Path) -> bool:
+    """A node imports operations on first use, so an upgrade in place mixes two releases."""
+    return str(error).startswith("internal error") and outdated(home) is not None
