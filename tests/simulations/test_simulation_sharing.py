@@ -68,12 +68,12 @@ STOPPED_AND_RESTORED = f"""{SHARED}
     bell-1 new-disk
     bell-1 host-store project=shop"""
 WITHDRAWN = f"""{SHARED}
-    bell-1 host-update of=1
-    bell-1 host-update of=1
     acme-1 host-dispute of=1
     acme-1 project-withdraw project=shop
     acme-1 project-offer project=shop to=bell
     bell-1 project-accept project=shop
+    bell-1 host-update of=1
+    bell-1 host-update of=1
     bell-1 project-withdraw project=shop"""
 MUTANTS = {
     "versions after a withdrawal": (
