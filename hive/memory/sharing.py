@@ -273,8 +273,8 @@ class Sharing(NamedTuple):
 
     def was_bound_to(self, other: Sharing, personal: str) -> bool:
         """Whether it was ever bound to a namespace of another project."""
-        namespaces = {other.chosen(personal), *other.left, *other.former}
-        return not namespaces.isdisjoint((*self.bindings, *self.former))
+        theirs = {other.chosen(personal), *other.left, *other.former}
+        return not theirs.isdisjoint((*self.bindings, *self.former))
 
 
 class Facts(NamedTuple):
