@@ -8,8 +8,8 @@ from typing import Any, Final
 import numpy as np
 
 from hive.errors import ConfigError
+from hive.protocol.dissemination.announcer import DIGEST_BURST_US, DIGEST_SPACING_US
 from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push
-from hive.protocol.dissemination.plumtree import DIGEST_BURST_US, DIGEST_SPACING_US
 from hive.protocol.dissemination.ranked_trees import LIFE_FACTOR
 from hive.wire.randomness import Stream
 

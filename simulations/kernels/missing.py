@@ -1,6 +1,6 @@
 """Tracks deltas that were announced but not received, and requests them with grafts.
 
-Mirrors `hive.protocol.dissemination.missing`, and the handling of grafts in `plumtree`.
+Mirrors `missing`, `grafts` and the handling of digests in `hive.protocol.dissemination`.
 """
 
 from __future__ import annotations

@@ -15,9 +15,8 @@ from typing import Final
 
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
-from hive.protocol.dissemination.flow import QUEUE_COUNT_MAX, REPORT_LIFE_US, SlowestLine
+from hive.protocol.dissemination.flow import QUEUE_COUNT_MAX, REPORT_LIFE_US, FlowPorts, SlowestLine
 from hive.protocol.dissemination.load import TRUSTED_SPACING_US
-from hive.protocol.dissemination.pacing import FlowPorts
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.wire.clock import SECOND_US

@@ -8,16 +8,18 @@ receiver writes the difference off once the link has fallen silent.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import field
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.load import SPACING_US_MAX
+from hive.protocol.dissemination.load import SPACING_US_MAX, LoadMeter
 from hive.protocol.dissemination.messages import Credit, Sent
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import MESSAGE_BYTES, SLOWEST_BYTES_PER_S
 from hive.wire.clock import MILLISECOND_US, SECOND_US
+from hive.wire.ids import PeerId
 
 WINDOW_BYTES_MIN: Final = 2 * MESSAGE_BYTES
 """The window is this, plus what the receiver took in the last one to two `RATE_SAMPLE_US`."""
@@ -41,6 +43,19 @@ SILENCE_US: Final = SECOND_US
 """How long a link may be silent before what it owes counts as lost."""
 QUEUE_COUNT_MAX: Final = 16_384
 """The ids that a link queues for one organisation, and the cancelled ids that it remembers."""
+
+
+@dataclass(slots=True)
+class FlowPorts:
+    """What flow control needs to know from the rest of the peer."""
+
+    is_paced: Callable[[PeerId], bool] = lambda peer: False
+    """Whether the peer's release has flow control."""
+    has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
+    """Whether pushes of the peer wait in this node's inbox."""
+    is_refusing: Callable[[], bool] = lambda: False
+    """Whether further pushes would only be deferred, so that no credit should be given."""
+    load: LoadMeter = field(default_factory=LoadMeter)
 
 
 @dataclass(slots=True)

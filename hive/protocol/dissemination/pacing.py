@@ -18,75 +18,57 @@ A peer of an older release sends no credit. It has no window, and only the sende
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from dataclasses import field
+from collections.abc import Callable, Iterable, Sequence
 from itertools import takewhile
-from typing import Final, Protocol
+from typing import Final
 
-from hive.lazy_dataclass import dataclass
+from hive.protocol.dissemination.announcer import Announcer
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
-from hive.protocol.dissemination.flow import BATCH_BYTES, BURST_SPACING_US, REPORT_US, RESERVE_BYTES
-from hive.protocol.dissemination.load import SPACING_US_MIN, LoadMeter
+from hive.protocol.dissemination.flow import (
+    BATCH_BYTES,
+    BURST_SPACING_US,
+    REPORT_US,
+    RESERVE_BYTES,
+    FlowPorts,
+)
+from hive.protocol.dissemination.load import SPACING_US_MIN
 from hive.protocol.dissemination.messages import HOPS_MAX, CancelPushes, Credit, Sent, ids_in
-from hive.protocol.dissemination.payloads import Payload, Payloads
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.dissemination.parcels import parcels
+from hive.protocol.dissemination.payloads import Payload
+from hive.protocol.dissemination.sender import Sender
+from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.machine import Send
+from hive.protocol.messages import DELTA_COUNT_MAX, Records, portions
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
-from hive.wire.schema import Record
 
 SENDER_DIVISOR: Final = 8
 """A busy sender uses this fraction of its own spacing, since sending is cheaper than receiving."""
+PUSHED_MAX: Final = 1_024
+"""Local writes whose receivers are remembered, so that a receipt request need not repeat them."""
 COMMIT_WAIT_US_MIN: Final = 1_000
 """The first wait for the commit of a local write. Later waits are half the write's age."""
-
-
-@dataclass(slots=True)
-class FlowPorts:
-    """What flow control needs to know from the rest of the peer."""
-
-    is_paced: Callable[[PeerId], bool] = lambda peer: False
-    """Whether the peer's release has flow control."""
-    has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
-    """Whether pushes of the peer wait in this node's inbox."""
-    is_refusing: Callable[[], bool] = lambda: False
-    """Whether further pushes would only be deferred, so that no credit should be given."""
-    load: LoadMeter = field(default_factory=LoadMeter)
-
-
-class Sender(Protocol):
-    """The part of `PlumTree` that `Pacer` and `Pulls` use."""
-
-    payloads: Payloads
-
-    @property
-    def links(self) -> Mapping[PeerId, Link]:
-        """The open links."""
-
-    @property
-    def is_durable(self) -> Callable[[Payload], bool]:
-        """Tells whether a local write is committed."""
-
-    def may_send(self, link: Link, payload: Payload) -> bool:
-        """Whether the peer may hold the payload now."""
-
-    def push(self, link: Link, batch: Sequence[Payload], now_us: MonotonicUs) -> bool:
-        """Sends one frame after its records. False if the link's byte budget is used up."""
-
-    def announce(self, link: Link, payloads: Sequence[Payload], now_us: MonotonicUs) -> None:
-        """Queues ids of one namespace for the link's next digest."""
-
-    def send(self, link: Link, message: Record) -> None:
-        """Sends a message that names no namespace."""
 
 
 class Pacer:
     """The queues of all links. Times are on the `TimeoutClock`."""
 
-    def __init__(self, config: TreeConfig, own: PeerId, sender: Sender, ports: FlowPorts) -> None:
+    def __init__(
+        self,
+        config: TreeConfig,
+        own: PeerId,
+        sender: Sender,
+        announcer: Announcer,
+        ports: FlowPorts,
+        is_durable: Callable[[Payload], bool],
+    ) -> None:
         self._config = config
         self._sender = sender
+        self._announcer = announcer
         self._ports = ports
+        self._is_durable = is_durable
+        self._pushed_on: BoundedMap[bytes, tuple[Link, ...]] = BoundedMap(PUSHED_MAX)
         self._phase_us = int.from_bytes(own[:3], "big")
         self._due: dict[PeerId, int] = {}
 
@@ -98,12 +80,61 @@ class Pacer:
         """Whether a new payload may be sent at once."""
         outflow = link.outflow
         is_waiting = outflow.queues or now_us < outflow.next_batch_us
-        return not is_waiting and not self.is_blocked(link, now_us)
+        return not is_waiting and not self._is_blocked(link, now_us)
 
-    def is_blocked(self, link: Link, now_us: int) -> bool:
+    def _is_blocked(self, link: Link, now_us: int) -> bool:
         return link.outflow.is_window_full(now_us) and self._ports.is_paced(link.peer)
 
-    def sending(self, link: Link, size: int, now_us: int) -> None:
+    def send_now(
+        self,
+        link: Link,
+        bodies: list[tuple[int, int, bytes]],
+        payloads: list[Payload],
+        now_us: MonotonicUs,
+    ) -> None:
+        """Sends the messages that fit the link's window and budget. The remaining payloads are
+        queued, or announced to a peer without flow control."""
+        sent = 0
+        for count, _, body in bodies:
+            batch = payloads[sent : sent + count]
+            if self._is_blocked(link, now_us) or not self._push(link, batch, now_us, body):
+                self._sender.counts.deferred += len(payloads) - sent
+                defer = self.queue if self._ports.is_paced(link.peer) else self._announcer.announce
+                defer(link, payloads[sent:], now_us)
+                return
+            sent += count
+
+    def _push(
+        self, link: Link, batch: Sequence[Payload], now_us: MonotonicUs, body: bytes = b""
+    ) -> bool:
+        """Sends one frame after its records. False if the link's byte budget is used up.
+
+        `body` is the frame, if it is encoded already.
+        """
+        records = [record for payload in batch for record in payload.records]
+        size = sum(len(payload.envelope) for payload in batch)
+        if not link.try_spend(size + sum(map(len, records)), self._config, now_us, batch[0].org):
+            return False
+        for payload in batch:
+            if payload.origin.source is None:
+                earlier = self._pushed_on.get(payload.last_delta) or ()
+                others = [other for other in earlier if other.peer != link.peer]
+                self._pushed_on.put(payload.last_delta, (*others, link))
+        self._count_frame(link, size, now_us)
+        for portion in portions(records, self._config.message_bytes_max):
+            self._sender.send(link, Records(portion))
+        self._sender.counts.pushed += len(batch)
+        if not body:
+            ((_, _, body),) = parcels(batch, False, self._config)
+        self._sender.emit(Send(link.peer, body))
+        return True
+
+    def has_pushed(self, peer: PeerId, last_delta: bytes) -> bool:
+        """Whether the local write that ends with this delta was sent on the peer's current link."""
+        link = self._sender.links.get(peer)
+        return any(used is link for used in self._pushed_on.get(last_delta) or ())
+
+    def _count_frame(self, link: Link, size: int, now_us: int) -> None:
         """Counts a frame just before it is sent, and starts the spacing.
 
         Spacings end on a common grid, so that one wake-up serves all links. A large frame is
@@ -126,8 +157,8 @@ class Pacer:
         outflow = link.outflow
         for payload in payloads:
             if not outflow.put(payload.org, payload.id, payload.size):
-                self._sender.announce(link, [payload], now_us)
-        is_full = outflow.queued_bytes >= BATCH_BYTES and not self.is_blocked(link, now_us)
+                self._announcer.announce(link, [payload], now_us)
+        is_full = outflow.queued_bytes >= BATCH_BYTES and not self._is_blocked(link, now_us)
         self._wake(link, now_us if is_full else max(now_us, outflow.next_batch_us))
 
     def _wake(self, link: Link, at_us: int) -> None:
@@ -147,7 +178,7 @@ class Pacer:
         turns = list(outflow.queues)
         while turns:
             turns = [org for org in turns if self._take_turn(link, org, now_us)]
-        if outflow.queues and self.is_blocked(link, now_us):
+        if outflow.queues and self._is_blocked(link, now_us):
             if now_us >= outflow.next_report_us or not outflow.reported_count:
                 self._report(link, now_us)
             outflow.next_batch_us = max(outflow.next_batch_us, now_us + SPACING_US_MIN)
@@ -164,14 +195,14 @@ class Pacer:
         if org not in outflow.queues:
             return False
         reserve_used = outflow.reserve_used.get(org, 0)
-        if self.is_blocked(link, now_us):
+        if self._is_blocked(link, now_us):
             reserve_used += sum(outflow.queues[org].values())
             if reserve_used > RESERVE_BYTES:
                 return False
         batch = self._next_batch(link, org, now_us)
         if not batch:
             return False
-        if not self._sender.push(link, batch, now_us):
+        if not self._push(link, batch, now_us):
             self._wake(link, now_us + SPACING_US_MIN)
             return False
         outflow.reserve_used[org] = reserve_used
@@ -196,7 +227,7 @@ class Pacer:
                 dropped.append(id)
             elif batch and (size > room or len(batch) == DELTA_COUNT_MAX):
                 break
-            elif payload.origin.source is None and not sender.is_durable(payload):
+            elif payload.origin.source is None and not self._is_durable(payload):
                 wait_us = max(COMMIT_WAIT_US_MIN, (now_us - payload.kept_at) // 2)
                 self._wake(
                     link, now_us + max(wait_us, self._ports.load.spacing_us // SENDER_DIVISOR)
@@ -212,7 +243,7 @@ class Pacer:
         if not self._ports.is_paced(link.peer):
             return
         outflow = link.outflow
-        is_blocked = self.is_blocked(link, now_us)
+        is_blocked = self._is_blocked(link, now_us)
         outflow.reported_count = sum(map(len, outflow.queues.values())) if is_blocked else 0
         outflow.next_report_us = now_us + REPORT_US // self._ports.load.stretch
         report = Sent(outflow.cancel_number, outflow.sent_bytes, outflow.reported_count)
@@ -231,7 +262,7 @@ class Pacer:
             payload = self._sender.payloads.get(id)
             link.outflow.cancelled.put(id, None)
             if payload is not None and link.outflow.remove(payload.org, id):
-                self._sender.announce(link, [payload], now_us)
+                self._announcer.announce(link, [payload], now_us)
         link.outflow.cancel_number = cancel.number
         self._report(link, now_us)
 

@@ -26,7 +26,7 @@ from typing import Final
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.congestion import Congestion
 from hive.protocol.dissemination.edges import Link
-from hive.protocol.dissemination.flow import SILENCE_US
+from hive.protocol.dissemination.flow import SILENCE_US, FlowPorts
 from hive.protocol.dissemination.messages import (
     DIGEST_COUNT_MAX,
     HOPS_MAX,
@@ -34,8 +34,8 @@ from hive.protocol.dissemination.messages import (
     WantPushes,
 )
 from hive.protocol.dissemination.missing import Missing, MissingId
-from hive.protocol.dissemination.pacing import FlowPorts, Sender
 from hive.protocol.dissemination.payloads import Arriving
+from hive.protocol.dissemination.sender import Sender
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -193,7 +193,7 @@ class ReceiptCollector(Component):
                     effects += self._flush(peer, now)
                     effects += self.send(peer, page)
                     is_first = wait.attempts == 1 and wait.command.is_new
-                    is_sent = is_first and self._gossip.tree.has_pushed(peer, page.ids[-1])
+                    is_sent = is_first and self._gossip.tree.pacer.has_pushed(peer, page.ids[-1])
                     if not is_sent and self.shares(peer, name):
                         lacking.append(peer)
             if lacking and (len(page.ids) <= DIRECT_COUNT_MAX or wait.attempts > 1):

@@ -3,7 +3,7 @@
 from hive.protocol.dissemination import events
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.dissemination.disseminator import Disseminator
-from hive.protocol.dissemination.flow import REPORT_US, WINDOW_BYTES_MIN, Inflow
+from hive.protocol.dissemination.flow import REPORT_US, WINDOW_BYTES_MIN, FlowPorts, Inflow
 from hive.protocol.dissemination.load import JOBS_PER_BATCH, SPACING_US_MAX, LoadMeter
 from hive.protocol.dissemination.messages import (
     CELL,
@@ -15,7 +15,6 @@ from hive.protocol.dissemination.messages import (
     Sent,
     WantPushes,
 )
-from hive.protocol.dissemination.pacing import FlowPorts
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Records
 from hive.protocol.reconciliation.holds import OFFER_WAIT_US, Holds, Pushes
