@@ -5,18 +5,20 @@ from collections import Counter
 import pytest
 
 from hive.errors import ConfigError
+from hive.memory.deltas.log import State
 from hive.protocol import events as ev
 from hive.protocol.dissemination.messages import FLOW_LABELS, Credit, Push, Sent
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
 from hive.wire.version import OWN, PACED_LINKS, Versions
 from simulations.peers.world.traffic import delta_ids_in
-from simulations.peers.world.workload import Remember, RememberAsNewAgent, Revoke
+from simulations.peers.world.workload import ForgetOwn, Remember, RememberAsNewAgent, Revoke
 from simulations.peers.world.wrapped import Wrapped
 from simulations.sweeps.scenario import parse
 from simulations.sweeps.trial import Trial, case_of
 
 CELLS = 'level = "fleet"\nnodes = 10\nregions = ["eu-west"]\nclusters = 3'
+REGIONS = 'level = "fleet"\nnodes = 12\nregions = ["eu-west", "us-east", "ap-south"]\nclusters = 3'
 MESH = 'nodes = 3\nnetwork = "lan"\nregions = ["eu-west"]\nclusters = 1'
 
 
@@ -92,6 +94,20 @@ def test_a_burst_above_every_nodes_capacity_arrives_once_and_in_batches():
     assert sum(network.frames[number, Push.LABEL] for number in range(10)) < 0.8 * 120 * 9
     assert not network.refusals["chain_unknown"]
     assert not {"stream broken", "stream closed"} & set(network.world.sometimes)
+
+
+@pytest.mark.integration
+def test_busy_nodes_in_three_regions_keep_up_with_steady_writes_and_then_a_forget():
+    network = Network(f"{REGIONS}\nframe_cost_us = 15000\ndelta_cost_us = 20000")
+    network.write(network.nodes, 144, 12)
+    ForgetOwn(at_us=0, node=6, number=0).do(network.world, network.nodes[6])
+    network.write_count += 1
+    network.run(5)
+    assert network.longest_delay_s(network.nodes) < 5
+    assert network.copies.total() <= 1.1 * 145 * 11
+    for node in network.nodes:
+        states = Counter(node.store.delta(id).state for id in network.admitted_us)
+        assert states[State.FORGOTTEN] == 1
 
 
 @pytest.mark.integration

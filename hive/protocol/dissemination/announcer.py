@@ -72,8 +72,8 @@ class Announcer:
                 link.digest_count += 1
                 link.digests_of[payload.org] = link.digests_of.get(payload.org, 0) + 1
         gather_us = self._config.gather_us(link.is_far or self._views.is_in_mesh(link.peer))
-        load = self._flow.load
-        gather_us = max(gather_us, BATCHES_PER_DIGEST * load.spacing_us // load.stretch)
+        meter = self._flow.meter
+        gather_us = max(gather_us, BATCHES_PER_DIGEST * meter.spacing_us // meter.stretch)
         paced_us = (self._paced_until.get(payloads[0].namespace) or 0) - self._burst_us
         is_pulled = payloads[0].origin.is_aside and self._flow.is_paced(link.peer)
         if is_pulled and self._trees.is_eager(payloads[0].namespace, link):
@@ -111,7 +111,9 @@ class Announcer:
         """Sends the link's digests, unless a busy neighbour has had some recently."""
         if not link.digests:
             return
-        spacing_us = BATCHES_PER_DIGEST * link.outflow.spacing_us(now_us) // self._flow.load.stretch
+        spacing_us = (
+            BATCHES_PER_DIGEST * link.outflow.spacing_us(now_us) // self._flow.meter.stretch
+        )
         if now_us < link.announced_at_us + spacing_us:
             self.deadline = earliest(self.deadline, link.announced_at_us + spacing_us)
         else:

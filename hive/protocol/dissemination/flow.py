@@ -55,7 +55,7 @@ class FlowPorts:
     """Whether pushes of the peer wait in this node's inbox."""
     is_refusing: Callable[[], bool] = lambda: False
     """Whether further pushes would only be deferred, so that no credit should be given."""
-    load: LoadMeter = field(default_factory=LoadMeter)
+    meter: LoadMeter = field(default_factory=LoadMeter)
 
 
 @dataclass(slots=True)

@@ -141,13 +141,13 @@ class Pacer:
         reported first, because on a slow line the receiver would see only silence.
         """
         outflow = link.outflow
-        load = self._ports.load
+        meter = self._ports.meter
         outflow.sent_bytes += size
-        spacing_us = max(outflow.spacing_us(now_us), load.spacing_us // SENDER_DIVISOR)
+        spacing_us = max(outflow.spacing_us(now_us), meter.spacing_us // SENDER_DIVISOR)
         outflow.frames.take(now_us)
         if not outflow.frames.has(1) and self._ports.is_paced(link.peer):
             spacing_us = max(spacing_us, BURST_SPACING_US)
-        if spacing_us := spacing_us // load.stretch:
+        if spacing_us := spacing_us // meter.stretch:
             outflow.next_batch_us = now_us + spacing_us - (now_us + self._phase_us) % spacing_us
         if size >= BATCH_BYTES and now_us >= outflow.next_report_us:
             self._report(link, now_us)
@@ -230,7 +230,7 @@ class Pacer:
             elif payload.origin.source is None and not self._is_durable(payload):
                 wait_us = max(COMMIT_WAIT_US_MIN, (now_us - payload.kept_at) // 2)
                 self._wake(
-                    link, now_us + max(wait_us, self._ports.load.spacing_us // SENDER_DIVISOR)
+                    link, now_us + max(wait_us, self._ports.meter.spacing_us // SENDER_DIVISOR)
                 )
             elif not batch or _route(payload) == _route(batch[0]):
                 batch.append(payload)
@@ -245,7 +245,7 @@ class Pacer:
         outflow = link.outflow
         is_blocked = self._is_blocked(link, now_us)
         outflow.reported_count = sum(map(len, outflow.queues.values())) if is_blocked else 0
-        outflow.next_report_us = now_us + REPORT_US // self._ports.load.stretch
+        outflow.next_report_us = now_us + REPORT_US // self._ports.meter.stretch
         report = Sent(outflow.cancel_number, outflow.sent_bytes, outflow.reported_count)
         self._sender.send(link, report)
 

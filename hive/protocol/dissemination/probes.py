@@ -26,6 +26,7 @@ from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.events import Pushed
 from hive.protocol.dissemination.messages import ECHO_HOPS, GATEWAY_BYTES, PROBE_HOPS, Push
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.load_state import Load
 from hive.protocol.machine import Send, earliest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
@@ -59,9 +60,9 @@ class RelayProbes:
         config: TreeConfig,
         links: Mapping[PeerId, Link],
         send: Callable[[Send], None],
-        is_busy: Callable[[], bool] = lambda: False,
+        load: Callable[[int], Load] = lambda now_us: Load.QUIET,
     ) -> None:
-        self._is_busy = is_busy
+        self._load = load
         self._config = config
         self._links = links
         self._send = send
@@ -190,7 +191,7 @@ class RelayProbes:
     def _is_excused(self, link: Link, now_us: int) -> bool:
         """Load delays echoes, so a busy node demotes nobody. A backlog delays them if either end
         has a slow line. If replacing one relay has not helped, the slow line is this node's."""
-        if self._is_busy():
+        if self._load(now_us).is_busy:
             return True
         has_backlog = now_us < link.inflow.line.busy_until_us or bool(link.outflow.reported_count)
         return has_backlog and any(peer in self.demoted for peer in self._links)

@@ -36,6 +36,7 @@ from hive.protocol.dissemination.messages import (
 from hive.protocol.dissemination.missing import Missing, MissingId
 from hive.protocol.dissemination.payloads import Arriving
 from hive.protocol.dissemination.sender import Sender
+from hive.protocol.limits.load_state import Load
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 
@@ -94,7 +95,7 @@ class Pulls:
 
     @property
     def _patience_us(self) -> int:
-        return SILENCE_US + 2 * self._ports.load.spacing_us
+        return SILENCE_US + 2 * self._ports.meter.spacing_us
 
     def ticked(self, now_us: MonotonicUs) -> None:
         if not self._overdue and now_us >= self._next_us:
@@ -116,7 +117,7 @@ class Pulls:
             is_coming = lack.last_asked in backlogged
             # Under load, ingress has most likely deferred the copy until its predecessor arrives.
             if is_expired or (
-                is_refused and self._congestion.is_delivering(lack.namespace, now_us)
+                is_refused and self._congestion.load_in(lack.namespace, now_us) is not Load.QUIET
             ):
                 self._missing.give_up(id)
             elif self._is_in_ingress(id) or is_bottleneck or is_coming:
@@ -223,9 +224,8 @@ class Pulls:
 
     def _repair_if_due(self, link: Link, lack: MissingId, now_us: MonotonicUs) -> None:
         repair_us = self._config.repair_us
-        congestion = self._congestion
-        is_busy = congestion.backlog_count(now_us) or congestion.spacing_nearby_us(now_us)
-        if is_busy or now_us > self._pulled_at_us + repair_us:
+        is_congested = self._congestion.load(now_us) not in (Load.QUIET, Load.FLOWING)
+        if is_congested or now_us > self._pulled_at_us + repair_us:
             self._pulling_since_us = now_us
         self._pulled_at_us = now_us
         is_on_tree = lack.asked[link.peer] < HOPS_MAX

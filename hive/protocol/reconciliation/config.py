@@ -1,16 +1,23 @@
-"""Intervals and limits of reconciliation."""
+"""What a reconciler is built with: its intervals and limits, and its ports."""
 
 from __future__ import annotations
 
+from collections.abc import Callable, Hashable, Iterable, Sequence
+from dataclasses import field
+
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.delta import Delta, Header
+from hive.protocol.limits.load_state import Load
 from hive.protocol.messages import DELTA_COUNT_MAX, MESSAGE_BYTES
 from hive.protocol.reconciliation.messages import (
     BUCKET_COUNT_MAX,
     HEAD_COUNT_MAX,
     SYMBOL_COUNT_MAX,
 )
+from hive.protocol.state.stalls import Stalls
 from hive.wire.clock import MILLISECOND_US, SECOND_US
+from hive.wire.ids import Digest, PeerId
 
 MEBIBYTE = 1_024 * 1_024
 _MAY_BE_ZERO = ("round_jitter_us", "ask_rest_permille", "slice_pause_us")
@@ -182,3 +189,26 @@ class ReconciliationConfig:
     def for_simulation(cls) -> ReconciliationConfig:
         """The LAN settings."""
         return cls.for_lan()
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class ReconcilerPorts:
+    """What reconciliation needs to know from the rest of the peer. The defaults need no peer."""
+
+    is_standing: Callable[[Digest], bool] = lambda proof: True
+    """Whether a stored fork proof still applies."""
+    prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",)
+    """Prefixes that cover every namespace which the peer may hold."""
+    view_key: Callable[[PeerId], Hashable] = lambda peer: None
+    """Equal for peers with which the same namespaces are compared; see `replica.ViewKey`."""
+    org_of: Callable[[PeerId], bytes] = bytes
+    """A peer's organisation, for fairness. By default, each peer counts as its own."""
+    owner_of: Callable[[Header], bytes] | None = None
+    """The organisation of a delta's author."""
+    notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: []
+    """Extra frames to send to a peer along with the forgotten deltas served to it."""
+    gives_way: Callable[[], bool] = lambda: False
+    """Whether long comparisons should slow down for the node's other work."""
+    load_in: Callable[[str | None], Load] = lambda namespace: Load.QUIET
+    """The load of the pushes in one namespace, or in all for None."""
+    stalls: Stalls = field(default_factory=Stalls)

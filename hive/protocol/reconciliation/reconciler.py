@@ -28,16 +28,15 @@ exchange (different interests, a quarantine) are skipped for `settled_us` unless
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
-from hive.memory.deltas.delta import Delta, Header
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.ports import StoreReader
 from hive.protocol.reconciliation.bodies import Bodies
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.reconciliation.config import ReconcilerPorts, ReconciliationConfig
 from hive.protocol.reconciliation.dialogue import Dialogue, Outgoing
 from hive.protocol.reconciliation.digests import Digests
 from hive.protocol.reconciliation.elements import ChargeWork
@@ -54,7 +53,7 @@ from hive.protocol.reconciliation.events import (
     Taken,
 )
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
-from hive.protocol.reconciliation.holds import REVIEW_US, Holds, Pushes
+from hive.protocol.reconciliation.holds import REVIEW_US, Holds
 from hive.protocol.reconciliation.messages import (
     SESSION_BYTES,
     Done,
@@ -67,12 +66,11 @@ from hive.protocol.reconciliation.messages import (
     parse_untrusted,
 )
 from hive.protocol.reconciliation.offers import Offers
-from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Admissible, Replica, ViewKey
+from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Admissible, Replica
 from hive.protocol.reconciliation.server import Answer, Server
 from hive.protocol.reconciliation.session import Session, session_key
 from hive.protocol.reconciliation.settled import Settled
 from hive.protocol.reconciliation.slices import Jobs, Work
-from hive.protocol.state.stalls import Stalls
 from hive.protocol.state.stalls import Work as StalledWork
 from hive.trust.records import chain_digest
 from hive.wire.clock import MonotonicUs, Now
@@ -100,41 +98,30 @@ class Reconciler:
         admissible: Admissible,
         stream: Stream,
         charge: Charge = lambda peer, checks, now_us: True,
-        is_standing: Callable[[Digest], bool] = lambda proof: True,
-        prefixes_for: Callable[[PeerId], Iterable[str]] = lambda peer: ("",),
-        *,
-        org_of: Callable[[PeerId], bytes] = bytes,
-        owner_of: Callable[[Header], bytes] | None = None,
-        notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: [],
-        view_key: ViewKey = lambda peer: None,
-        gives_way: Callable[[], bool] = lambda: False,
-        stalls: Stalls | None = None,
-        pushes: Callable[[str], Pushes] = lambda namespace: Pushes.IDLE,
-        session_spacing_us: Callable[[], int] = lambda: 0,
+        ports: ReconcilerPorts | None = None,
     ) -> None:
-        self._stalls = stalls or Stalls()
+        ports = ports or ReconcilerPorts()
+        self._stalls = ports.stalls
         self._config = config
         self._charge = charge
-        self.org_of = org_of
-        """A peer's organisation, for fairness. By default, each peer counts as its own."""
-        self.notices = notices
-        """Returns extra frames to send to a peer along with the forgotten deltas served to it."""
+        self.org_of = ports.org_of
+        self.notices = ports.notices
         self._stream = stream
         self._digests = Digests(reader, config.namespaces_cached_max, config.leaves_cached_max)
-        self._jobs = Jobs(self._digests.slice, config.slice_lines, config.slice_pause_us, gives_way)
-        self._replica = Replica(
-            reader, admissible, self._digests, is_standing, prefixes_for, view_key
+        self._jobs = Jobs(
+            self._digests.slice, config.slice_lines, config.slice_pause_us, ports.gives_way
         )
-        self._session_spacing_us = session_spacing_us
-        """The least time between two routine sessions."""
+        self._replica = Replica(
+            reader, admissible, self._digests, ports.is_standing, ports.prefixes_for, ports.view_key
+        )
         self._opened_at_us = 0
         self.uncompared: dict[PeerId, None] = {}
         """Peers with which no session has ended since they connected."""
-        self._holds = Holds(pushes, self.uncompared)
+        self._holds = Holds(ports.load_in, self.uncompared)
         self._fetcher = Fetcher(config, reader, self._stalls, self._holds)
-        party_of = owner_of or (lambda header: header.author)
+        party_of = ports.owner_of or (lambda header: header.author)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream, party_of)
-        self._server = Server(config, self._replica, owner_of or (lambda header: b""))
+        self._server = Server(config, self._replica, ports.owner_of or (lambda header: b""))
         self._offers = Offers(config, self._org_of)
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)
         self._peers: dict[PeerId, int] = {}
@@ -157,7 +144,8 @@ class Reconciler:
         self._now_us = MonotonicUs(0)
         self._out: list[Effect] = []
         self.first_met_us: MonotonicUs | None = None
-        self.is_fetching, self.reconsider = self._fetcher.is_fetching, self._fetcher.reconsider
+        self.is_fetching = self._fetcher.is_fetching
+        self.reconsider = self._fetcher.reconsider
         self.reconsider_all = self._fetcher.reconsider_all
         self.is_claimed = self._fetcher.is_claimed
         self.malformed_count = 0
@@ -333,7 +321,7 @@ class Reconciler:
                 self._open_in_turn(peer, now_us)
 
     def _open_in_turn(self, peer: PeerId, now_us: MonotonicUs) -> None:
-        is_early = now_us < self._opened_at_us + self._session_spacing_us()
+        is_early = now_us < self._opened_at_us + self._holds.session_spacing_us()
         if is_early and peer not in self.uncompared:
             self._due[peer] = MonotonicUs(now_us + REVIEW_US - now_us % REVIEW_US)
         else:

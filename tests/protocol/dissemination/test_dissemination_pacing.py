@@ -1,5 +1,7 @@
 """One link's window and spacing, and the load that sets the spacing."""
 
+import pytest
+
 from hive.protocol.dissemination import events
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.dissemination.disseminator import Disseminator
@@ -15,9 +17,10 @@ from hive.protocol.dissemination.messages import (
     Sent,
     WantPushes,
 )
+from hive.protocol.limits.load_state import Load
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Records
-from hive.protocol.reconciliation.holds import OFFER_WAIT_US, Holds, Pushes
+from hive.protocol.reconciliation.holds import WAITS, Holds
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.schema import label_of_untrusted
 
@@ -35,6 +38,7 @@ class Writer:
         self.forbidden = set()
         self.uncommitted = set()
         self.count = 0
+        self.meter = LoadMeter()
         place = events.Place(b"acme", "eu", CELL)
         self.machine = Disseminator(
             DisseminationConfig(),
@@ -44,7 +48,7 @@ class Writer:
             lambda peer, namespace, regions: namespace not in self.forbidden,
             b"seed",
             is_durable=lambda payload: payload.id not in self.uncommitted,
-            flow=FlowPorts(is_paced=lambda peer: True),
+            flow=FlowPorts(is_paced=lambda peer: True, meter=self.meter),
         )
         self.tell(events.MemberKnown(PEER, place))
         self.tell(events.LinkOpened(PEER, place))
@@ -64,6 +68,20 @@ class Writer:
             delta = events.StoredDelta(id, namespace, (), 0, id.ljust(SIZE), id, org, (id,))
             self.tell(events.DeltasStored((delta,), None))
         return ids
+
+    def receive(self, count, size):
+        for _ in range(count):
+            self.count += 1
+            id = self.count.to_bytes(ID_BYTES)
+            delta = events.StoredDelta(id, "commons", (), 0, bytes(size))
+            self.tell(events.Pushed(PEER, 1, False, b"", (id,), size))
+            self.tell(events.DeltasStored((delta,), PEER))
+
+    @property
+    def loads(self):
+        """The node's load, and the one that reconciliation reads for `commons`."""
+        congestion = self.machine.tree.congestion
+        return congestion.load(self.now_us), congestion.load_in("commons", self.now_us)
 
     def wait(self):
         self.now_us += SPACING_US_MAX
@@ -187,6 +205,47 @@ def test_dropped_frames_and_credits_do_not_close_the_window_for_ever():
     assert credits == [None, None, Credit(WINDOW_BYTES_MIN, 0), Credit(WINDOW_BYTES_MIN, 0)]
 
 
+@pytest.mark.parametrize(
+    ("count", "size", "spacing_us", "load"),
+    [
+        (8, 100, 0, Load.QUIET),
+        (9, 100, 0, Load.FLOWING),
+        (1, 16 * SIZE, 0, Load.FLOWING),
+        (1, 64 * SIZE, 0, Load.BEHIND),
+        (1, 100, SPACING_US_MAX, Load.BUSY),
+        (1, 64 * SIZE, SPACING_US_MAX, Load.OVERLOADED),
+    ],
+)
+def test_the_load_follows_the_pushes_and_the_meter_and_ends_with_them(
+    count, size, spacing_us, load
+):
+    node = Writer()
+    node.meter.spacing_us = spacing_us
+    node.receive(count, size)
+    assert node.loads == (load, load)
+    node.meter.spacing_us = 0
+    node.now_us += 10 * SECOND_US
+    assert node.loads == (Load.QUIET, Load.QUIET)
+
+
+def test_a_neighbours_claims_do_not_make_reconciliation_wait():
+    node = Writer()
+    node.hear(Credit(0, 60_000))
+    node.hear(Sent(0, 10**9, 10**9))
+    node.receive(1, 100)
+    assert node.loads == (Load.BUSY_NEARBY, Load.QUIET)
+    assert node.machine.tree.congestion.load_in(None, node.now_us) is Load.QUIET
+
+
+def test_an_old_missing_id_makes_reconciliation_wait_longer_at_a_busy_node():
+    node = Writer()
+    node.meter.spacing_us = SPACING_US_MAX
+    node.hear(IHave("commons", b"w" * ID_BYTES, b"\1"))
+    node.now_us += DisseminationConfig().tree.graft_longest_us + 1
+    node.receive(1, 100)
+    assert node.loads == (Load.BUSY, Load.OVERLOADED)
+
+
 def spacings_after(*phases):
     """Each phase has its seconds, the per cent of them that are busy, and the size of a batch."""
     meter = LoadMeter()
@@ -217,15 +276,15 @@ def test_the_spacing_lasts_only_while_single_writes_would_overload_the_node():
 
 
 def test_a_node_that_returns_to_a_busy_namespace_catches_up_at_once():
-    assert not Holds(lambda namespace: Pushes.FLOWING, [PEER]).skips_offer(PEER, "busy", 1)
-    assert Holds(lambda namespace: Pushes.BEHIND, [PEER]).skips_offer(PEER, "busy", 1)
+    assert not Holds(lambda namespace: Load.FLOWING, [PEER]).skips_offer(PEER, "busy", 1)
+    assert Holds(lambda namespace: Load.BEHIND, [PEER]).skips_offer(PEER, "busy", 1)
 
 
 def test_steady_load_postpones_an_offer_only_for_a_while():
-    holds = Holds(lambda namespace: Pushes.FLOWING if namespace == "busy" else Pushes.IDLE)
+    holds = Holds(lambda namespace: Load.FLOWING if namespace == "busy" else Load.QUIET)
     assert not holds.skips_offer(PEER, "quiet", 1)
     assert holds.skips_offer(PEER, "busy", 1)
     assert holds.take_due(5 * SECOND_US) is None
-    due_us = 1 + OFFER_WAIT_US[Pushes.FLOWING]
+    due_us = 1 + WAITS[Load.FLOWING].offer_s * SECOND_US
     assert holds.take_due(due_us) == PEER
     assert not holds.skips_offer(PEER, "busy", due_us)

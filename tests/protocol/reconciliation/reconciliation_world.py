@@ -14,7 +14,7 @@ from hive.memory.proofs.fork import fork_proof, parse_fork_untrusted
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, Forks
 from hive.protocol.ports import Forget, PutBody, PutDelta, PutForget, PutFork, Truncate
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.reconciliation.config import ReconcilerPorts, ReconciliationConfig
 from hive.protocol.reconciliation.digests import replica_digest
 from hive.protocol.reconciliation.events import (
     Agreed,
@@ -92,7 +92,7 @@ class Replica:
             self.store,
             self.admissible,
             Stream(b"seed", "reconcile", self.id),
-            view_key=self.view_key,
+            ports=ReconcilerPorts(view_key=self.view_key),
         )
         self.news: list[Effect] = []
         self.fork_proofs = 0
