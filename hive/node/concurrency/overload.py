@@ -6,8 +6,8 @@ earlier ones were answered, so the *unmet demand* keeps rising: the calls in the
 that were lost because their callers gave up or had too many in progress.
 
 A pool or a burst raises that demand once or twice. Overload is `RISE_COUNT` rises in a row, during
-which the queue is never empty. Until then, the load is `RISING` for as long as the demand keeps
-reaching new peaks.
+which the queue is never empty. If callers also give up, the third rise decides at once.
+Until then, the load is `RISING` for as long as the demand keeps reaching new peaks.
 
 Shedding then hides the evidence, because it keeps the queue short.
 So it continues while calls are being shed, but for at most `EVIDENCE_S` after the last rise.
@@ -53,6 +53,7 @@ class OverloadDetector:
     def restart(self, now: float, queued_count: int) -> None:
         """Forgets the rises so far. Call it when the queue was empty."""
         self._lost_count = 0
+        self._has_abandoned = False
         self._rise_count = 0
         self._level = queued_count
         self._rose_at = now - BURST_S
@@ -73,9 +74,10 @@ class OverloadDetector:
         if demand > self._peak:
             self._peak = demand
             self._peaked_at = now
-        if demand < self._level + FEW_COUNT or now < self._rose_at + BURST_S:
+        is_certain = self._has_abandoned and self._rise_count >= 2
+        if demand < self._level + FEW_COUNT or (now < self._rose_at + BURST_S and not is_certain):
             return
-        is_last_rise = self._rise_count >= RISE_COUNT - 1
+        is_last_rise = is_certain or self._rise_count >= RISE_COUNT - 1
         if is_last_rise and demand <= POOL_COUNT:
             return
         self._rise_count += 1
@@ -85,8 +87,13 @@ class OverloadDetector:
             self._detected_at = now
             self._overloaded_until = now + OVERLOADED_S
 
+    def note_abandoned(self) -> None:
+        """A caller gave up while its call was queued."""
+        self._lost_count += 1
+        self._has_abandoned = True
+
     def note_lost(self) -> None:
-        """A caller gave up while its call was queued, or had too many calls in progress."""
+        """A call was refused for the number of calls in progress."""
         self._lost_count += 1
 
     def note_shed(self, now: float) -> None:

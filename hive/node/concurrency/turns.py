@@ -469,7 +469,7 @@ class CallQueue:
             is_late = turn.is_refusable and waited_s > LATE_MULTIPLE * wait_s_max
             if is_gone and waited_s >= SWEEP_S and is_gone():
                 self._dequeue(turn)
-                self.overload.note_lost()
+                self.overload.note_abandoned()
                 turn.lane.newest_first_until = now + NEWEST_FIRST_S
                 turn.refusal = Overloaded("the client closed its connection while the call waited")
                 turn.decided.set()

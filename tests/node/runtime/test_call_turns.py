@@ -190,6 +190,17 @@ def test_only_a_large_demand_that_keeps_rising_is_overload(queued_counts, state)
     assert detector.state(3 + overload.OVERLOADED_S) is overload.Load.STEADY
 
 
+@pytest.mark.parametrize(("queued_count", "is_overloaded"), [(150, True), (99, False)])
+def test_a_caller_that_gives_up_confirms_overload_only_if_demand_rises(queued_count, is_overloaded):
+    detector = overload.OverloadDetector()
+    detector.restart(0, 0)
+    detector.note_arrival(0, 10)
+    detector.note_arrival(1, 100)
+    detector.note_abandoned()
+    detector.note_arrival(1.1, queued_count)
+    assert (detector.state(1.1) is overload.Load.OVERLOADED) == is_overloaded
+
+
 @virtual
 async def test_choosing_the_next_call_does_not_look_at_every_waiting_agent(monkeypatch):
     service = Service()
