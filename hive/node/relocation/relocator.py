@@ -119,7 +119,9 @@ class Relocator:
             is_first = header.kind != Kind.SUPERSEDE and not first_version_elsewhere(
                 header, views.body_of(held.delta)
             )
-            return {*originals, *reissues} - {held.delta.id} if is_first else None
+            return (
+                {id for id in (*originals, *reissues) if id != held.delta.id} if is_first else None
+            )
         ids: set[bytes] = {held.delta.id, *filter(store.has, originals), *reissues}
         others = ids - {held.delta.id}
         # A review hides each unchanged copy, unless an update has replaced it in its namespace.
