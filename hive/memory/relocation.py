@@ -49,6 +49,19 @@ class Placed(NamedTuple):
     version: Version
 
 
+class Backfill(NamedTuple):
+    """Earlier versions to reissue in a namespace that already has a later one.
+
+    Each replaces the one before it. A second copy of `last` ends the chain. The life cycle treats
+    that as a duplicate, so the memory keeps its current version and id.
+    """
+
+    earlier: list[Version]
+    last: Version
+    resumes_after: Version | None
+    """The end of a chain that was interrupted."""
+
+
 class Relocated:
     """One memory at one time, given all its versions in each namespace."""
 
@@ -154,6 +167,34 @@ class Relocated:
         newest = max(there, default=None)
         earlier = self.earlier_only_in(shared)
         return [version for version in earlier if not newest or self._values[version.id] > newest]
+
+    def backfill(self, shared: Container[str]) -> Backfill | None:
+        """What a stop left only in the shared namespaces, as those of releases 0.7 and 0.8 did."""
+        if (home := self.lives.get(self.namespace)) is None:
+            return None
+        copies = {id: copy for copy in reversed(home.versions) for id in copy.origins}
+        copied = [
+            version
+            for name, version in self.versions
+            if name in shared and self.lives[name].is_readable(version)
+            if version.id in copies and home.is_readable(copies[version.id])
+            if not any(map(home.get, version.origins))
+        ]
+        if not copied:
+            return None
+        last = max(copied, key=lambda version: self._values[version.id])
+        older = {id for id, value in self._values.items() if value < self._values[last.id]}
+        earlier = [
+            version
+            for version in self.earlier_only_in(shared)
+            if version.id in older and not self.copies_in(self.namespace, version.id)
+        ]
+        ends = [
+            version
+            for version in home.unreplaced
+            if version.id in older and version > copies[last.id] and version not in self.heads
+        ]
+        return Backfill(earlier, last, max(ends, default=None)) if earlier or ends else None
 
     def with_earlier_text(self, id: bytes) -> set[bytes]:
         """The ids and origins of the versions, in any namespace, whose text this one has changed.

@@ -1,9 +1,11 @@
 """A stop, and the forget that it prints, leave a person all of their own memories."""
 
+from unittest.mock import Mock
+
 import pytest
 
 from cli.memory.forget import _forget_confirmed
-from cli.start.sharing.steps import _erasure_line
+from cli.start.sharing.steps import Sharing, _erasure_line
 from hive.errors import StateError
 from hive.node.relocation.writer import RelocationWriter
 from tests.hosts.team import Clone, come_to_rest
@@ -101,14 +103,108 @@ def test_a_stop_in_a_fresh_clone_of_a_renamed_repository_hides_nothing(team):
         assert await ann.seen() == await bob.seen() == ["before"]
 
 
-def test_a_stop_right_after_a_change_of_origin_says_how_to_keep_the_earlier_memories(team):
+@pytest.mark.parametrize("is_inviter", [True, False])
+def test_it_first_copies_the_versions_that_an_earlier_release_left_out(
+    team, monkeypatch, is_inviter
+):
     @team
-    async def scenario(_, ann, bob):
-        await ann.store("before")
+    async def scenario(world, ann, bob):
+        person, partner = (ann, bob) if is_inviter else (bob, ann)
+        ids = [await person.store("zq1"), await person.store("zq1", key="rule")]
         shared = await ann.share_with(bob)
-        ann.repository["origin"] = "1" * 16
-        (warning,) = (await ann.call("project_unshare"))["warnings"]
-        assert f"{shared}, which is still shared" in warning
+        for text in ("zq2", "zq3"):
+            await world.advance(1)
+            for id in ids:
+                await person.call("update", id=id, text=text)
+        with monkeypatch.context() as patch:
+            patch.setattr(RelocationWriter, "_missing_history", lambda *_: [])
+            await person.call("project_unshare")
+        await person.call("update", id=ids[is_inviter], text="zq4")
+        current = [(await person.read("get", id=id))["id"] for id in ids]
+        filters = {"prefix": shared, "org": person.org}
+        assert "erased too" not in str(
+            await person.call("forget_matching", dry_run=True, **filters)
+        )
+        with monkeypatch.context() as patch:
+            patch.setattr(RelocationWriter, "_may_sign", lambda *args: args[3].name == "MEMORY")
+            assert not (await person.call("forget_matching", **filters))["targets"]
+        await come_to_rest(world)
+        assert await person.seen() == ["zq3", "zq4"]
+        await person.call("forget_matching", **filters)
+        await come_to_rest(world)
+        assert not await partner.texts()
+        assert await person.seen() == ["zq3", "zq4"]
+        assert await history(person, ids[is_inviter]) == ["zq4", "zq3", "zq2", "zq1"]
+        assert await history(person, ids[not is_inviter]) == ["zq3", "zq2", "zq1"]
+        assert [(await person.read("get", id=id))["id"] for id in ids] == current
+        for id in ids:
+            await person.call("update", id=id, text="zq5")
+        assert await person.seen() == ["zq5", "zq5"]
+        await person.call("project_bind", namespace=shared)
+        await world.settle()
+        assert await person.seen() == await partner.seen() == ["zq5", "zq5"]
+        await person.call("project_unshare")
+        await person.call("forget", ids=current[:1])
+        await person.call("update", id=current[1], ttl_s=1)
+        await come_to_rest(world)
+        everything = await person.call("list", prefix="", include_superseded=True)
+        assert not [memory for memory in everything["memories"] if "zq" in memory["text"]]
+
+
+async def stop(person):
+    return await person.command(
+        lambda session: Sharing(session, Mock(), is_dry_run=False, is_confirmed=True).stop()
+    )
+
+
+def test_a_stop_right_after_a_change_of_origin_ends_the_sharing_and_keeps_ones_memories(team):
+    @team
+    async def scenario(world, ann, bob):
+        for person in (ann, bob):
+            await person.store(person.org)
+        shared = await ann.share_with(bob)
+        for person in (ann, bob):
+            person.repository["origin"] = "1" * 16
+            assert "stops the earlier sharing" in (await person.call("project"))["stall"]
+            assert f"hive forget --namespace {shared} " in await stop(person)
+            await person.call("forget_matching", prefix=shared, org=person.org)
+            assert await person.seen() == [person.org]
+        await bob.call("project_bind", namespace="commons/client")
         await ann.call("project_bind", namespace=shared)
-        await ann.call("project_unshare")
-        assert await ann.seen() == ["before"]
+        await world.settle()
+        assert not await ann.texts("commons")
+        assert await bob.texts(shared) == [ann.org]
+
+
+def test_a_stop_after_a_change_of_origin_spares_a_project_that_has_another_clone(team):
+    @team
+    async def scenario(world, ann, bob):
+        shared = await ann.share_with(bob)
+        client = Clone(world, ann.node)
+        client.repository["path"] = "client"
+        await client.namespace()
+        client.repository["origin"] = "1" * 16
+        (warning,) = (await client.call("project_unshare"))["warnings"]
+        assert f"{shared}, which is still shared" in warning
+        assert await ann.namespace() == shared
+
+
+def test_a_stop_prints_a_forget_for_each_namespace_in_which_partners_keep_something(team):
+    @team
+    async def scenario(world, ann, bob):
+        first = await ann.share_with(bob)
+        id = await bob.store("1")
+        await bob.call("update", id=id, text="2")
+        await bob.call("remember", text="item", namespace=first, key="item", indexed=False)
+        await bob.call("project_bind", namespace="commons/shop")
+        said = await stop(bob)
+        for namespace in (first, "commons/shop"):
+            assert said.count(f"hive forget --namespace {namespace} ") == 1
+            await bob.call("forget_matching", prefix=namespace, org=bob.org)
+        await world.settle()
+        assert not await ann.texts()
+        assert await history(bob, id) == ["2", "1"]
+        assert (await bob.call("get", key="item", namespace=await bob.namespace()))[
+            "text"
+        ] == "item"
+        assert "hive forget" not in await stop(bob)

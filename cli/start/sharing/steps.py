@@ -150,9 +150,15 @@ class Sharing:
             server = " or the server" if set(status["servers"]) & set(status["partners"]) else ""
             lines.append(f"Your other machines stop when they next reach this one{server}.")
         if self.is_dry_run:
-            self.agrees(lines, "")
+            self.agrees(lines or filter(None, [status["stall"]]), "")
             return
         after = self.call("project_unshare")
+        for earlier in after.get("withdrawable", ()):
+            if earlier != namespace:
+                lines += [
+                    f"Your partners keep what you shared earlier in {earlier}.",
+                    _erasure_line(after | {"other_projects": []}, earlier),
+                ]
         if can_erase and after["pending_count"]:
             lines.append(
                 f"Do not erase anything in {namespace} while `hive mcp share` reports entries on "

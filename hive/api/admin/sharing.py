@@ -37,13 +37,19 @@ from hive.memory.sharing import GENERATED_NAME, Facts, bind, state_of, stop
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
 from hive.node.hosts.bindings import facts_of
-from hive.node.hosts.continuation import continued, continued_by_binding, earlier_projects
+from hive.node.hosts.continuation import (
+    continued,
+    continued_by_binding,
+    earlier_projects,
+    stopped_with,
+)
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.hosts.project_table import Entry
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.relocation.partners import mark_move, moves_from
+from hive.node.relocation.planning import own_entries
 from hive.node.standbys.kinds.org_requests import OrgRequests
 from hive.node.standbys.kinds.projects import ProjectChoices
 from hive.policy.table import overlaps
@@ -97,6 +103,7 @@ class ProjectStatus(Binding, total=False):
     private_count: Annotated[int, "The memories in its other, private namespaces."]
     pending_count: Annotated[int, "The entries that the node has yet to relocate."]
     copied: Annotated[int, "The memories that this call relocates."]
+    withdrawable: Annotated[list[str], "After a stop: where partners keep what can be erased."]
     founder: str
     federation: str
     org: str
@@ -297,14 +304,55 @@ async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus
     if not node.access.is_private(personal):
         hint = "set `namespace` in config.toml to a private namespace, and restart the node"
         raise NotPermitted(f"all of {personal} is shared", hint=hint)
+    earlier = stopped_with(entry, node.projects.current)
+    if not earlier:
+        call.warnings += _declined_projects(call, entry)
+    withdrawable: list[str] = []
+    for old in earlier:
+        if not old.sharing.is_kept_private:
+            namespace = old.sharing.chosen(personal)
+            withdrawable += (await _stop(call, old))["withdrawable"]
+            call.warnings.append(
+                f"This also stops the sharing in {namespace}, from before the origin changed. "
+                "Your hosts here read your own memories of it."
+            )
+        # A merge could not be undone, and would offer them to this project's future partners.
+        private = filter(_facts(call).is_own, project_named(call, old.name).namespaces)
+        names = (name.removeprefix(f"{personal}/") for name in private)
+        entry = entry._replace(sharing=entry.sharing.reading(*names))
+    status = await _stop(call, entry)
+    status["withdrawable"] += withdrawable
+    return status
+
+
+async def _stop(call: Call, entry: Entry) -> ProjectStatus:
+    node = call.node
+    personal = call.default_namespace
     sharing = entry.sharing
-    call.warnings += _declined_projects(call, entry)
     for namespace in dict.fromkeys((sharing.chosen(personal), *sharing.own_namespaces(personal))):
         await cancel_offers(node, namespace)
     has_open_invites = bool(await deliver_to_standbys(call, OrgRequests.name))
     unused = node.projects.unused_namespace(personal, entry.name)
     stopped = stop(sharing, _facts(call), unused, call.now_ms, has_open_invites=has_open_invites)
-    return await _relocate(call, entry._replace(sharing=stopped), is_stop=True)
+    status = await _relocate(call, entry._replace(sharing=stopped), is_stop=True)
+    status["withdrawable"] = await _withdrawable(call, node.projects.named(entry.name))
+    return status
+
+
+async def _withdrawable(call: Call, entry: Entry) -> list[str]:
+    """The namespaces that a project has left, and where a forget would take nothing of another."""
+    node = call.node
+    if _facts(call).has_departed:
+        return []
+    shared = (other.sharing for other in node.projects.current if not other.sharing.is_kept_private)
+    in_use = [name for sharing in shared for name in sharing.bindings]
+    return [
+        namespace
+        for namespace in sorted(entry.sharing.finished_sources)
+        if _partners(node, namespace) and not _others_writing(call, entry, namespace)
+        if not any(overlaps(name, namespace) for name in in_use)
+        if await own_entries(node, node.relocator.finder(), [namespace])
+    ]
 
 
 @operation()
@@ -316,7 +364,7 @@ async def project_copied(call: Call, repository: RepositoryId) -> ProjectStatus:
 
 
 def _declined_projects(call: Call, entry: Entry) -> Iterator[str]:
-    """After a change of origin, a stop concerns only the new project, and ends the hook's offer."""
+    """A stop ends the hook's offer to continue a project that is private or has another clone."""
     projects = call.node.projects.current
     for old, *_ in () if entry.sharing.was_bound else earlier_projects(entry, projects):
         namespace = old.sharing.chosen(call.default_namespace)

@@ -15,6 +15,8 @@ from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN
 from hive.node.relocation.copies import forget_reasons
+from hive.node.relocation.planning import plan_backfill
+from hive.node.relocation.writer import RelocationWriter
 from hive.wire.ids import DeltaId, RecordId
 
 COPY_MAY_EXIST: Final = "copy_may_exist"
@@ -117,7 +119,9 @@ async def left_behind(call: Call, targets: Sequence[Held], *, by_content: bool) 
             withdrawn |= ids
             places.add(memory.namespace)
             sources = {copies.deltas[id].delta.header.namespace for id in ids}
-            lost_count += len(memory.earlier_only_in(sources))
+            backfill = None if by_content else plan_backfill(call.node, copies)
+            saved = backfill.earlier if backfill else []  # a dry run has not written these
+            lost_count += sum(version not in saved for version in memory.earlier_only_in(sources))
     if shown := sorted(filter(call.may_read, places)):
         call.warnings.append(
             f"these memories live on in {', '.join(shown[:3])}: forget them there, or by id, "
@@ -130,9 +134,24 @@ async def left_behind(call: Call, targets: Sequence[Held], *, by_content: bool) 
     return withdrawn
 
 
-def without_uncopied(call: Call, matches: list[list[Held]]) -> list[list[Held]]:
-    """A withdrawal leaves the memories whose private copy the node has yet to write."""
-    copied = [group for group in matches if not any(map(call.node.relocator.awaits_copy, group))]
+async def without_uncopied(
+    call: Call, matches: list[list[Held]], *, dry_run: bool
+) -> list[list[Held]]:
+    """A withdrawal leaves the memories whose private copy the node has yet to write.
+
+    It first copies the earlier versions that a stop has left out. The caller holds `editing`.
+    """
+    relocator = call.node.relocator
+    targets = [held for group in matches for held in group]
+    matched = {held.delta.id for held in targets}
+    waiting: set[bytes] = {held.delta.id for held in targets if relocator.awaits_copy(held)}
+    if relocator.layouts and not dry_run:
+        writer = RelocationWriter(call.node, relocator.finder())
+        for copies in await all_copies(call, targets):
+            lives_on = matched.isdisjoint(head.id for head in copies.memory.heads)
+            if lives_on and not await writer.backfill(copies):
+                waiting.update(copies.deltas)
+    copied = [group for group in matches if waiting.isdisjoint(held.delta.id for held in group)]
     if count := len(matches) - len(copied):
         call.warnings.append(
             f"entries that have no private copy yet are not erased ({count:,}): see `hive doctor` "

@@ -251,7 +251,7 @@ async def forget_matching(
             await trio.lowlevel.checkpoint()
         by_content = call.scope.has_scope_id or not selector.ignores_content
         if prefix and not by_content:
-            matches = without_uncopied(call, matches)
+            matches = await without_uncopied(call, matches, dry_run=dry_run)
         pieces = await call.memories.pieces_of([group[-1] for group in matches])
         for group in matches:
             item = item_of(call.node, group[-1].delta) if pieces else None

@@ -7,7 +7,7 @@ from typing import Annotated, Final, TypedDict
 from hive.api.calls.call import Call
 from hive.memory.projects import UNNAMED_ORG, Project
 from hive.memory.sharing import PRIVATE_SUFFIX
-from hive.node.hosts.continuation import earlier_projects
+from hive.node.hosts.continuation import earlier_projects, stopped_with
 from hive.node.node import Node
 from hive.node.relocation.partners import partners_elsewhere
 from hive.transport.addresses import format_address
@@ -134,7 +134,10 @@ def earlier_project(call: Call, project: Project, *, unless_read: bool) -> str:
             cause = "This repository was copied or moved to another disk"
         if _may_read(call, namespace):
             readable = [name for name in older if _may_read(call, name)]
-            return f"{cause}, so it is a new, private project. {_continuation(namespace, readable)}"
+            remedy = _continuation(namespace, readable)
+            if stopped_with(entry, projects.current):
+                remedy += " That also stops the earlier sharing, and keeps your own memories here."
+            return f"{cause}, so it is a new, private project. {remedy}"
     return ""
 
 

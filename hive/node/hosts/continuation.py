@@ -46,6 +46,19 @@ def earlier_projects(entry: Entry, entries: Sequence[Entry]) -> Iterator[list[En
     return (_undecided_chain(old, others) for old in predecessors(entry, others))
 
 
+def stopped_with(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
+    """The projects of earlier origins that a stop in this repository also concerns.
+
+    If one of them is shared and has no other clone here, this is the only place to stop it.
+    """
+    for chain in () if entry.sharing.was_bound else earlier_projects(entry, entries):
+        oldest = chain[-1]
+        is_orphan = oldest.identity.origin and not oldest.identity.clones
+        if is_orphan and not oldest.sharing.is_kept_private:
+            return chain
+    return []
+
+
 def continued_by_binding(
     entry: Entry, entries: Sequence[Entry], personal: str, namespace: str
 ) -> list[Entry]:

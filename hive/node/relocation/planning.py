@@ -21,6 +21,7 @@ from hive.memory.moved import with_new_ends
 from hive.memory.namespaces import is_namespace
 from hive.memory.projects import is_whole_org
 from hive.memory.reissue import first_signed_ms, is_relocated, original_id
+from hive.memory.relocation import Backfill
 from hive.memory.sharing import GENERATED_NAME
 from hive.node.concurrency.pacing import paced_map
 from hive.node.memories.screening import refuses_credentials
@@ -104,6 +105,23 @@ async def plan_relocation(
                 plan.entries.append(current)
                 arriving.update(copies.deltas)
     return plan
+
+
+def plan_backfill(node: Finding, copies: Copies) -> Backfill | None:
+    """The earlier versions that a private home needs before their shared copies are erased."""
+    memory = copies.memory
+    layout = copies.layout
+    if not (layout and layout.is_private and layout.root_of(memory.namespace) == layout.home):
+        return None
+    shared = [name for name in memory.lives if layout.root_of(name) in layout.closed]
+    if (backfill := memory.backfill(shared)) is None:
+        return None
+    earlier = [
+        version
+        for version in backfill.earlier
+        if not why_it_stays(node, layout, copies.deltas[version.id])
+    ]
+    return backfill._replace(earlier=earlier) if earlier or backfill.resumes_after else None
 
 
 def is_by_person(node: Finding, finder: CopyFinder, header: Header) -> bool:

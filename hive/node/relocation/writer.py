@@ -12,7 +12,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBody
 from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
 from hive.memory.deltas.log import Held
-from hive.memory.life_cycle import Life
+from hive.memory.life_cycle import Life, version_of
 from hive.memory.reissue import cited_parents
 from hive.memory.relocation import relocation_draft
 from hive.node import clocks
@@ -21,7 +21,7 @@ from hive.node.memories.admission import Admitting, error_of, require_admissible
 from hive.node.presentation import views
 from hive.node.relocation.copies import Copies, CopyFinder, Finding
 from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import partners_entry, subjects_of, why_it_stays
+from hive.node.relocation.planning import partners_entry, plan_backfill, subjects_of, why_it_stays
 from hive.node.reporting.logs import Log
 from hive.policy.decisions import ALLOW
 from hive.policy.model import CLIENT_CUSTODY
@@ -74,6 +74,22 @@ class RelocationWriter:
         await self._reissue_after(life, copies, original, layout)
         if history:  # until then, an earlier version is the newest in the home
             await self.flush()
+
+    async def backfill(self, copies: Copies) -> bool:
+        """Writes what `plan_backfill` selects. Returns False if a write failed."""
+        if not (copies.layout and (plan := plan_backfill(self._node, copies))):
+            return True
+        home = copies.memory.lives[copies.memory.namespace]
+        previous = plan.resumes_after
+        for version in (*plan.earlier, plan.last):
+            chain = home.having([previous]) if previous else None
+            await self._reissue_after(chain, copies, copies.deltas[version.id], copies.layout)
+            await self.flush()
+            id = self.reissued.get(version.id)
+            if id is None or (copy := self._finder.get(id)) is None:
+                return False
+            previous = version_of(copy.delta, views.body_of(copy.delta))
+        return True
 
     def _missing_history(self, copies: Copies, layout: Layout, namespace: str) -> list[Held]:
         """A shared home gets none."""
