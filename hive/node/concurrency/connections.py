@@ -9,9 +9,10 @@ An agent gets another slot only while it has fewer than are free. So one agent t
 and an agent without a connection may take the last one. With few open files, half is too little for
 one ordinary program, so the rule spares an agent's first connections until few slots are left.
 
-HTTP calls in progress each hold a body, so they share `CALL_COUNT_MAX` places by the same rule.
-Their order, and overload, are left to `hive.node.concurrency.turns`. A task token counts for its
-agent.
+HTTP calls in progress each hold a body, so they are limited too. Once half of the allowed calls are
+in progress, each agent is held to an equal share of that half, and the rest is left for agents that
+have none. Their order, and overload, are left to `hive.node.concurrency.turns`. A task token counts
+for its agent.
 """
 
 from __future__ import annotations
@@ -108,6 +109,8 @@ class ConnectionSlots:
         self._usage = defaultdict[Hashable, _Usage](_Usage)
         """Has only the agents that hold something."""
         self.call_count = 0
+        self._caller_count = 0
+        """The agents that have calls in progress."""
 
     @property
     def count(self) -> int:
@@ -154,11 +157,19 @@ class ConnectionSlots:
             raise Overloaded(
                 f"more than {AGENT_CALL_COUNT_MAX} requests at once", is_over_share=True
             )
-        if usage.call_count >= CALL_COUNT_MAX - self.call_count:
+        if self.call_count >= CALL_COUNT_MAX or self._has_used_share(usage):
             message = f"the node is overloaded: it has {self.call_count} calls in progress"
             raise Overloaded(message, is_over_share=usage.call_count > 0)
+        if not usage.call_count:
+            self._caller_count += 1
         self._usage[agent].call_count += 1
         self.call_count += 1
+
+    def _has_used_share(self, usage: _Usage) -> bool:
+        shared_count = CALL_COUNT_MAX // 2
+        if self.call_count < shared_count or not usage.call_count:
+            return False
+        return usage.call_count >= shared_count // self._caller_count
 
     def end_request(self, agent: Hashable, *, is_watch: bool) -> None:
         if is_watch:
@@ -166,6 +177,8 @@ class ConnectionSlots:
         else:
             self._usage[agent].call_count -= 1
             self.call_count -= 1
+            if not self._usage[agent].call_count:
+                self._caller_count -= 1
         self._drop_if_unused(agent)
 
     def _drop_if_unused(self, agent: Hashable) -> None:

@@ -158,7 +158,7 @@ def test_busy_agents_leave_room_for_the_call_of_another():
         with suppress(Overloaded):
             slots.begin_request(agent, is_watch=False)
     slots.begin_request("other", is_watch=False)
-    assert 0.9 * connections.CALL_COUNT_MAX < slots.call_count < connections.CALL_COUNT_MAX
+    assert slots.call_count == connections.CALL_COUNT_MAX // 2 + 1
 
 
 def test_a_call_that_starts_to_wait_counts_as_a_watch_until_it_ends(monkeypatch):

@@ -46,14 +46,14 @@ def test_the_agent_with_most_calls_is_shed_first_and_then_everybody(tmp_path, mo
         stack.enter_context(served.raw(poll))
         eventually(lambda: served.living.node.agents.waiting_count, "the long poll waits")
         assert slots.call_count == 0
-        held = [hold(served.token, 1), hold(served.token, 2)]
+        held = [hold(served.token, 1)]
         before, shed = served.rows, write(served.token)
         assert (shed.status_code, shed.headers["retry-after"]) == (429, "1")
         assert (shed.headers["connection"], served.rows) == ("close", before)
         assert write(second).is_success
-        eventually(lambda: slots.call_count == 2, "the write has ended")
+        eventually(lambda: slots.call_count == 1, "the write has ended")
 
-        held.append(hold(second, 3))
+        held += [hold(second, 2), hold(served.token_of("fourth"), 3)]
         full = write(third)
         assert (full.status_code, full.headers["retry-after"]) == (503, "1")
         with connect(served.url, token=third) as client, pytest.raises(ResourceError, match="load"):
