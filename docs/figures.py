@@ -17,8 +17,8 @@ import jinja2
 RESULTS = Path(__file__).parents[1] / "simulations" / "results"
 
 INTRODUCTION = """\
-Each table is filled from the [saved output](../../simulations/results/figures.toml) of the command above it, except for the long runs
-that are marked as transcribed. A table that names no release describes this one.
+Each table is filled from the [saved output](../../simulations/results/figures.toml) of the command above it. A table that names no release describes
+this one. The others are from the previous release, and have not been measured since.
 `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
 To size a federation, see [Plan capacity](../operate/capacity.md).
 
@@ -26,8 +26,8 @@ A figure is from one run. Unless a table says otherwise, it ran with Linux and C
 The *slow host* has two cores of a 2 GHz Intel Xeon, and the *fast host* two of an AMD EPYC. Compare times only within one run.
 Simulated latencies are in virtual time, so they do not depend on the host."""  # noqa: E501
 
-REQUIRED_KEYS = {"section", "command", "commit", "host", "columns", "rows"}
-OPTIONAL_KEYS = {"source", "transcribed", "release", "commit_is_later", "each", "remark", "readme"}
+REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
+OPTIONAL_KEYS = {"release", "each", "remark", "readme"}
 PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
 Values = Mapping[str, Any]
@@ -75,10 +75,6 @@ def _check(table: Values) -> None:
         raise ValueError(f"unknown keys: {', '.join(unknown)}")
     if not re.fullmatch("[0-9a-f]{8,40}", table["commit"]):
         raise ValueError(f"{table['commit']!r} is not a commit hash")
-    if ("source" in table) == ("transcribed" in table):
-        raise ValueError("the table needs either a source or transcribed values")
-    if "transcribed" in table and "release" not in table:
-        raise ValueError("transcribed values need the earlier release that published them")
     if any(len(row) != len(table["columns"]) for row in table["rows"]):
         raise ValueError("a row does not have one cell for each column")
     for _label, *cells in (*table["rows"], *table.get("readme", ())):
@@ -88,8 +84,6 @@ def _check(table: Values) -> None:
 
 
 def _values(table: Values, folder: Path) -> Values:
-    if "transcribed" in table:
-        return dict(table["transcribed"])
     saved: Values = json.loads((folder / table["source"]).read_text(encoding="utf-8"))
     recorded = saved.get("origin", {}).get("commit", table["commit"])
     if not recorded.startswith(table["commit"]):
@@ -124,12 +118,7 @@ def _readme_rows(table: Values, values: Values) -> list[tuple[str, ...]]:
 
 
 def _origin(table: Values) -> str:
-    commit = f"commit `{table['commit']}`"
-    if table.get("commit_is_later"):
-        commit = f"first published in {commit}; the measured commit was not recorded"
-    origin = f"`{table['command']}`; {table['host']}; {commit}."
-    if "transcribed" in table:
-        return f"{origin} **Transcribed from release {table['release']}**; no output was saved."
+    origin = f"`{table['command']}`; {table['host']}; commit `{table['commit']}`."
     if "release" in table:
         return f"{origin} **Measured for release {table['release']}.**"
     return origin

@@ -60,11 +60,6 @@ def test_a_readme_row_names_the_earlier_release_that_it_describes(fill):
     assert table.readme_rows == [("Recall, p95 (release 0.6)", "10 ms")]
 
 
-def test_a_transcribed_table_says_so(fill):
-    table = fill(source=None, transcribed=SAVED, release="0.4")
-    assert "Transcribed from release 0.4" in table.origin
-
-
 @pytest.mark.parametrize(
     ("changes", "message"),
     [
@@ -74,9 +69,8 @@ def test_a_transcribed_table_says_so(fill):
         ({"rows": []}, "lacks rows"),
         ({"commit": "unknown"}, "not a commit hash"),
         ({"commit": "ffffffff"}, "records another commit"),
-        ({"source": None}, "needs either a source"),
+        ({"source": None}, "lacks source"),
         ({"source": "absent.json"}, "No such file"),
-        ({"source": None, "transcribed": SAVED}, "need the earlier release"),
         ({"more_rows": [["Hidden", ""]]}, "unknown keys: more_rows"),
         ({"rows": [["Recall"]]}, "one cell for each column"),
         ({"rows": [["Recall", "9 ms"]]}, "typed figure"),
