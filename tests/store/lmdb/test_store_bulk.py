@@ -2,6 +2,7 @@
 
 import shutil
 import sys
+from contextlib import closing
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -9,7 +10,7 @@ import pytest
 from store_deltas import chain_of, pen, put
 
 from hive.errors import StateError
-from hive.graph.index import GraphIndex
+from hive.graph.index import VERSION, VERSION_WITH_GAPS, GraphIndex
 from hive.memory.deltas.log import Held, State, head_after
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import LINE_BYTES, Forget, PutForget, PutRun, Truncate
@@ -107,6 +108,36 @@ def test_the_graph_writes_a_bulk_once_and_keeps_its_position_with_its_rows(tmp_p
     index = GraphIndex(tmp_path)
     assert (index.last_row, index.unblinded(deltas[-1].blinded_id)) == (3_968, [])
     index.close()
+
+
+@needs_proc
+def test_the_graph_writes_only_its_newest_partition_of_blinded_ids(tmp_path, monkeypatch, deltas):
+    batch = [(Held(row, delta, State.LIVE), None) for row, delta in enumerate(deltas, 1)]
+
+    def cost(name):
+        with closing(GraphIndex(tmp_path / name)) as index:
+            index.add(batch[:-128])
+            index.commit()
+            before = written_bytes()
+            index.add(batch[-128:])
+            index.commit()
+            return written_bytes() - before
+
+    whole = cost("whole")
+    monkeypatch.setattr("hive.graph.index.PARTITION_ROW_COUNT", 256)
+    assert 2 * cost("partitioned") < whole
+    for name in ("whole", "partitioned"):
+        with closing(GraphIndex(tmp_path / name)) as index:
+            assert all(index.unblinded(delta.blinded_id) == [delta.id[:8]] for delta in deltas)
+
+
+def test_earlier_releases_do_not_accept_a_partitioned_graph(monkeypatch, deltas):
+    monkeypatch.setattr("hive.graph.index.PARTITION_ROW_COUNT", 2)
+    with closing(GraphIndex(None)) as index:
+        for row, is_ahead in [(1, False), (2, False), (3, True), (3, False)]:
+            index.add([(Held(row, deltas[row], State.LIVE), None)], is_ahead=is_ahead)
+            (version,) = index.db.execute("PRAGMA user_version").fetchone()
+            assert (version in (VERSION, VERSION_WITH_GAPS)) == (row == 1)
 
 
 def test_buffered_ids_survive_a_crash_and_a_clean_stop_restores_the_format(store, deltas, tmp_path):
