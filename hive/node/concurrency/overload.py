@@ -31,7 +31,7 @@ OVERLOADED_S: Final = 5.0
 EVIDENCE_S: Final = 30.0
 
 
-class Load(Enum):
+class CallLoad(Enum):
     """The state of the call queue. It decides what happens to a call that would wait too long."""
 
     STEADY = auto()
@@ -60,11 +60,11 @@ class OverloadDetector:
         self._peak = queued_count
         self._peaked_at = -math.inf
 
-    def state(self, now: float) -> Load:
+    def state(self, now: float) -> CallLoad:
         if now < self._overloaded_until:
-            return Load.OVERLOADED
+            return CallLoad.OVERLOADED
         is_rising = self._rise_count > 0 and now < self._peaked_at + BURST_S
-        return Load.RISING if is_rising else Load.STEADY
+        return CallLoad.RISING if is_rising else CallLoad.STEADY
 
     def note_arrival(self, now: float, queued_count: int) -> None:
         """A call is about to queue behind `queued_count` others."""

@@ -46,7 +46,7 @@ from hive.node.concurrency.overload import (
     DETECTION_S,
     FEW_COUNT,
     POOL_COUNT,
-    Load,
+    CallLoad,
     OverloadDetector,
 )
 from hive.protocol.limits.bounded import BoundedMap
@@ -429,7 +429,7 @@ class CallQueue:
         self.queued_count += 1
 
     def _require_short_wait(self, turn: Turn) -> None:
-        is_overloaded = self.overload.state(turn.arrived_at) is Load.OVERLOADED
+        is_overloaded = self.overload.state(turn.arrived_at) is CallLoad.OVERLOADED
         wait_s_max = turn.patience.wait_s_max
         ahead_count, wait_s = self._ahead_of(turn, wait_s_max if is_overloaded else 0.0)
         turn.is_refusable = ahead_count >= FEW_COUNT or bool(turn.lane.queued)
@@ -473,11 +473,11 @@ class CallQueue:
                 turn.lane.newest_first_until = now + NEWEST_FIRST_S
                 turn.refusal = Overloaded("the client closed its connection while the call waited")
                 turn.decided.set()
-            elif is_late and load is Load.OVERLOADED:
+            elif is_late and load is CallLoad.OVERLOADED:
                 self._dequeue(turn)
                 turn.refusal = _too_late(turn)
                 turn.decided.set()
-            elif not (load is Load.RISING and self._may_defer(turn, now)):
+            elif not (load is CallLoad.RISING and self._may_defer(turn, now)):
                 self._restore(turn)
             elif turn not in self._deferred:
                 self._leave_lane(turn)

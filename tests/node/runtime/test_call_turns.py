@@ -176,9 +176,9 @@ async def test_callers_that_keep_giving_up_are_overload_although_the_queue_does_
 @pytest.mark.parametrize(
     ("queued_counts", "state"),
     [
-        ([100, 100, 100, 100], overload.Load.STEADY),
-        ([10, 20, 30, 40], overload.Load.RISING),
-        ([25, 50, 75, 100], overload.Load.OVERLOADED),
+        ([100, 100, 100, 100], overload.CallLoad.STEADY),
+        ([10, 20, 30, 40], overload.CallLoad.RISING),
+        ([25, 50, 75, 100], overload.CallLoad.OVERLOADED),
     ],
 )
 def test_only_a_large_demand_that_keeps_rising_is_overload(queued_counts, state):
@@ -187,7 +187,7 @@ def test_only_a_large_demand_that_keeps_rising_is_overload(queued_counts, state)
     for second, queued_count in enumerate(queued_counts):
         detector.note_arrival(second, queued_count)
     assert detector.state(3) is state
-    assert detector.state(3 + overload.OVERLOADED_S) is overload.Load.STEADY
+    assert detector.state(3 + overload.OVERLOADED_S) is overload.CallLoad.STEADY
 
 
 @pytest.mark.parametrize(("queued_count", "is_overloaded"), [(150, True), (99, False)])
@@ -198,7 +198,7 @@ def test_a_caller_that_gives_up_confirms_overload_only_if_demand_rises(queued_co
     detector.note_arrival(1, 100)
     detector.note_abandoned()
     detector.note_arrival(1.1, queued_count)
-    assert (detector.state(1.1) is overload.Load.OVERLOADED) == is_overloaded
+    assert (detector.state(1.1) is overload.CallLoad.OVERLOADED) == is_overloaded
 
 
 @virtual

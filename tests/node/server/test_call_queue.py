@@ -16,7 +16,7 @@ from hive import ResourceError, TransportError, connect
 from hive.api import service
 from hive.client import http
 from hive.node.concurrency import turns
-from hive.node.concurrency.overload import Load
+from hive.node.concurrency.overload import CallLoad
 from hive.server.http import operations
 
 
@@ -110,7 +110,7 @@ def test_a_shed_write_can_be_repeated_and_the_python_client_waits(node, monkeypa
 
     with connect(node.url, token=token) as client, ThreadPoolExecutor() as pool:
         with blocked(node, monkeypatch) as started, monkeypatch.context() as patch:
-            patch.setattr(node.living.node.calls.overload, "state", lambda now: Load.OVERLOADED)
+            patch.setattr(node.living.node.calls.overload, "state", lambda now: CallLoad.OVERLOADED)
             patch.setattr(operations, "WAIT_S_MAX", -1)
             assert write() == (503, "1")
             burst = [pool.submit(client.remember, "burst") for _ in range(3)]
