@@ -77,7 +77,7 @@ WITHDRAWN = f"""{SHARED}
     bell-1 project-withdraw project=shop"""
 MUTANTS = {
     "versions after a withdrawal": (
-        "hive.memory.relocation.Relocated.history_missing_from",
+        "hive.memory.relocation.Relocated.earlier_only_in",
         lambda *_: [],
         WITHDRAWN,
     ),
