@@ -182,6 +182,13 @@ def _benchmark(documents: Sequence[Document]) -> tuple[str, str]:
     return result, f"goal missed in {missed} of {runs}" if missed else ""
 
 
+def _failover(documents: Sequence[Document]) -> tuple[str, str]:
+    pauses_s = [pause for run in documents for pause in (*run["killed_s"], *run["frozen_s"])]
+    lost_count = sum(run["lost_count"] for run in documents)
+    result = f"{counted(len(pauses_s), 'failover')}; writes resumed within {max(pauses_s):.1f} s."
+    return result, f"{counted(lost_count, 'write')} lost" if lost_count else ""
+
+
 def _watch_cost(documents: Sequence[Document]) -> tuple[str, str]:
     streams = counted(documents[0]["stream_count"], "stream")
     return f"The cost of {streams}. The figures are in the file.", ""
@@ -202,6 +209,7 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"stream_count", "missed_count"}, "python tests/node/api/watches/resume_cost.py", _watch_cost),
     ({"memory_count", "share_cpu_s"}, "python tests/hosts/project_cost.py", _among_memories),
     ({"memory_count", "task_count"}, "python tests/hosts/prompt_quality.py", _among_memories),
+    ({"killed_s", "frozen_s"}, "python -m tests.pool.measure_failover", _failover),
     ({"runs"}, "hive simulate run", _runs),
 )
 """The keys that identify each command's output."""
