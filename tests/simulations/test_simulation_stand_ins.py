@@ -30,8 +30,9 @@ def test_a_primary_that_does_not_wait_for_its_followers_is_caught(monkeypatch):
 def test_a_primary_that_stores_a_write_without_staging_it_is_caught(monkeypatch):
     monkeypatch.setattr("hive.protocol.ingress.local_batches._stage", lambda batch: None)
     options = {"outage": "partition", "victim": "primary", "ms": "0", "seconds": "7"}
-    report = run_pool(0, [Step(number, FOUNDER, "disrupt", options) for number in (1, 2)])
-    assert "took effect late" in str(report.violations)
+    script = [Step(number, FOUNDER, "disrupt", options) for number in (1, 2)]
+    # A seed draws whether the write reaches a follower before the partition.
+    assert any("took effect late" in str(run_pool(seed, script).violations) for seed in range(5))
 
 
 def test_a_retirement_that_drops_a_writers_agents_is_caught(monkeypatch):
