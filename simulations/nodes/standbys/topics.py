@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import json
 from abc import ABC, abstractmethod
+from pathlib import Path
 from typing import Any, Final
 
 import trio
@@ -228,10 +229,11 @@ class Imports(Captures):
         client = Client(WorldLink(self.session, node))
 
         def run() -> None:
+            (document,), _ = read_all({file: file.name})
+            # The shared history has a digest of the path, so a replay needs the same one.
+            document.path = Path("/notes", file.name)
             with Marks(marks_file(self.world.machines[node].home.path)) as marks:
-                Importer(
-                    client, marks, read_all({file: file.name})[0], namespace="acme/notes"
-                ).run()
+                Importer(client, marks, [document], namespace="acme/notes").run()
 
         await trio.to_thread.run_sync(run)
 
