@@ -34,6 +34,11 @@ def read() -> Now:
     return read_system()
 
 
+def now_ms() -> int:
+    """The wall clock, in milliseconds since the Unix epoch."""
+    return read().wall_us // 1_000
+
+
 def read_system() -> Now:
     """The machine's own clocks, also inside a simulation: for how long a user has waited."""
     monotonic_us = time.clock_gettime_ns(_SUSPEND_CLOCK) // 1_000

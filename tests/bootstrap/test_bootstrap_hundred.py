@@ -9,7 +9,7 @@ from hive.federation.cards import make_card, make_keys
 from hive.federation.ceremony import combine_ceremony, propose_enrolment, sign_ceremony
 from hive.federation.file import read_federation, write_federation
 from hive.node import clocks
-from hive.node.orgs.ledger import now_ms
+from hive.node.clocks import now_ms
 
 NAMES = [f"org{number}" for number in range(2, 101)]
 

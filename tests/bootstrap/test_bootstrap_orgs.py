@@ -12,10 +12,10 @@ import trio
 from hive.errors import NotPermitted, TransportError
 from hive.federation.cards import Card
 from hive.federation.invites import ORG, OrgInvite, read_token, write_token
+from hive.node.clocks import now_ms
 from hive.node.home import Home, first_settings
 from hive.node.issuer.client import exchange
 from hive.node.orgs.joining import OrgJoin
-from hive.node.orgs.ledger import now_ms
 from hive.trust.identity.issuing import NodePlace
 from hive.trust.records import DAY_MS
 from tests.compatibility.release import federation

@@ -135,7 +135,7 @@ def test_close_frees_the_port_and_revokes_tokens(laptop):
 
 def test_tokens_and_codes_expire(monkeypatch):
     table, now_ms = tokens.DashboardTokens(), 1
-    monkeypatch.setattr(tokens, "_now_ms", lambda: now_ms)
+    monkeypatch.setattr(tokens.clocks, "now_ms", lambda: now_ms)
     token, code, expires_at_ms = table.issue(3_600)
     now_ms += tokens.CODE_LIFETIME_MS
     with pytest.raises(Unauthenticated):

@@ -7,7 +7,7 @@ import pytest
 from node_world import living, run
 
 from hive.errors import NotPermitted, StateError
-from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer import rate_limit
 from hive.protocol.ports import PutRecord
@@ -36,10 +36,6 @@ def on_node(home, act):
             await act(one)
 
     run(main)
-
-
-def now_ms():
-    return clocks.read().wall_us // 1_000
 
 
 def newest(store, name):

@@ -47,13 +47,13 @@ from hive.federation.requests import (
 from hive.federation.rights import NODE_QUOTA_MAX, CoOwnership, Rights, read_grant
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.node.home import require_org
 from hive.node.hosts.privacy import exposure_warnings
 from hive.node.issuer.service import HOUR_MS, INVITE_HOURS_MAX
 from hive.node.monitoring.federation.membership import departure_view
 from hive.node.network.servers import server_in
 from hive.node.node import Node
-from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.survey import Located
 from hive.node.placement import CELL, ZONE, require_place
 from hive.node.presentation.views import View

@@ -102,7 +102,7 @@ class Dispatcher:
         return max(waiter.row, self._index.row) if is_indexed else waiter.row
 
     def _safe_row(self, waiter: Waiter, row: int) -> int:
-        is_checked = waiter.is_checked(rights_version(self._operator), _now_ms())
+        is_checked = waiter.is_checked(rights_version(self._operator), clocks.now_ms())
         if is_checked or waiter.recheck():
             return row
         return min(row, max(waiter.row, self._checked_row))
@@ -221,7 +221,7 @@ class Dispatcher:
     async def _check_waiters(self) -> None:
         version = rights_version(self._operator)
         records = self._node.records.local_agents
-        now_ms = _now_ms()
+        now_ms = clocks.now_ms()
         is_same_version = version == self._checked_version
         is_same = is_same_version and records == self._checked_records
         if is_same and now_ms < self._next_expiry_ms:
@@ -247,7 +247,3 @@ class Dispatcher:
         if not is_same_version:  # the full check of thousands would delay the revoked ones
             await paced_map(check_if_revoked, waiters)
         await paced_map(check, waiters)
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

@@ -128,14 +128,14 @@ class Signer:
     # The agent's record.
 
     def _is_renewal_due(self) -> bool:
-        now_ms = _now_ms()
+        now_ms = clocks.now_ms()
         return not self._record or (is_due(self._record, now_ms) and now_ms >= self._retry_at_ms)
 
     def _renew(self) -> Steps:
         """A failure is only logged: the record may be valid for hours, and reads for days."""
         record = self._adopt((yield "signing_renew", {}))
-        self._retry_at_ms = _now_ms() + RENEWAL_RETRY_MS
-        if is_due(record, _now_ms()):
+        self._retry_at_ms = clocks.now_ms() + RENEWAL_RETRY_MS
+        if is_due(record, clocks.now_ms()):
             zero = ZERO_DIGEST
             subject = renewal_subject(RENEW_AGENT, self._record_id, zero, record.key, zero)
             signature = base64.b64encode(self.key.signer.sign("renewal", subject)).decode()
@@ -192,7 +192,3 @@ def _well_formed() -> Iterator[None]:
 
 def _reset_hint(namespace: str) -> str:
     return f"if you trust the node, run `hive agent reset-position KEY_FILE {namespace}`"
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

@@ -92,7 +92,11 @@ class KeyTable:
     async def ask(self, verb: Verb, keys: Sequence[str]) -> None:
         """Reads or locks the keys' entries. Call `resolve` next."""
         kinds = ["key", f"key-of-{self._org.hex()}"][: 1 + self._is_per_org]
-        keys, self.ticket, self._asked_ms = list(dict.fromkeys(keys)), next(_TICKETS), _now_ms()
+        keys, self.ticket, self._asked_ms = (
+            list(dict.fromkeys(keys)),
+            next(_TICKETS),
+            clocks.now_ms(),
+        )
         changes = [Change(self.ordering.digest(kind, key)) for key in keys for kind in kinds]
         entries = iter((await self.ordering.ask(verb, changes)).entries)
         self._entries = {key: [next(entries) for _ in kinds] for key in keys}
@@ -204,7 +208,7 @@ class KeyTable:
         return found
 
     def _value(self, key: str, entry: Entry, inherited: Sequence[Version]) -> Value:
-        node, is_live = self._node, entry.is_live(_now_ms())
+        node, is_live = self._node, entry.is_live(clocks.now_ms())
         id = node.history.current_id(DeltaId(entry.value)) if entry.value != NO_VALUE else None
         if inherited:
             named, latest = (x and node.history.header_of(x) for x in (id, inherited[-1].id))
@@ -324,7 +328,7 @@ class KeyTable:
                 x.id != value.id
                 and (x[:2] > last or x.id in earlier or not origins.isdisjoint(x.replaces))
             )
-        return partial(self._is_after_last_swap, value.entry, earlier, _now_ms())
+        return partial(self._is_after_last_swap, value.entry, earlier, clocks.now_ms())
 
     def _is_after_last_swap(
         self, entry: Entry, earlier: frozenset[bytes], now_ms: int, version: Version
@@ -349,7 +353,7 @@ class KeyTable:
             self._entries |= parts._entries
             self.values |= parts.values
         inherited = await self._inherited(ending)
-        changes, now_ms = [], _now_ms()
+        changes, now_ms = [], clocks.now_ms()
         for key, (id, end_ms) in values.items():
             old, is_kept = self.values[key].entry, any(x.has_body for x in inherited.get(key, ()))
             is_long_over = not old.is_live(now_ms - HLC_AHEAD_MS_MAX)  # it may be dropped
@@ -376,7 +380,3 @@ def key_of(node: Coordinating, held: Held | None) -> str | None:
 
 def _signed(header: Header) -> tuple[int, int]:
     return first_signed_ms(header), header.hlc
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

@@ -16,11 +16,12 @@ from hive.custody.signer import Signer
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.federation.file import what_rests_under
 from hive.federation.requests import APPROVED, CLOCK_SKEW_MS_MAX, Request, Vote
+from hive.node.clocks import now_ms
 from hive.node.concurrency.waiting import until
 from hive.node.facades.all import Facades
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.addresses import MemberAddresses
-from hive.node.orgs.ledger import RequestLedger, now_ms
+from hive.node.orgs.ledger import RequestLedger
 from hive.node.orgs.messages import (
     OPEN_COUNT_MAX,
     Departed,

@@ -22,13 +22,13 @@ from hive.federation.file import founded_of, issuer_for
 from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
 from hive.federation.requests import APPROVED, PENDING, org_fingerprint
 from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.node.config import NodeConfig
 from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
 from hive.node.issuer.enrolment import joining_keyring, joining_proxy
 from hive.node.issuer.inviter import ask_inviter
 from hive.node.network.servers import server_in
-from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import await_inviter
 from hive.node.placement import require_place, require_region

@@ -63,11 +63,6 @@ _CANCELLED_MS: Final = 0
 _STORED: Final = Array(Fields((Octets(0, REQUEST_BYTES_MAX),) * 2), ENTRY_COUNT_MAX)
 
 
-def now_ms() -> int:
-    """The wall clock."""
-    return clocks.read().wall_us // 1_000
-
-
 @dataclass(slots=True)
 class Entry:
     """An unused invite, a request, or both."""
@@ -116,7 +111,7 @@ class Entry:
         """Whether it can still be used or voted on."""
         if self.request:
             return self.request.state == PENDING
-        return self.invite is not None and now_ms() <= self.invite.not_after_ms
+        return self.invite is not None and clocks.now_ms() <= self.invite.not_after_ms
 
 
 class Makers(Protocol):
@@ -164,7 +159,7 @@ class RequestLedger:
             yield entries
             changed = [entry for entry in entries if entry != before.get(entry.id)]
             for entry in changed:
-                entry.changed_ms = max(now_ms(), entry.changed_ms + 1)
+                entry.changed_ms = max(clocks.now_ms(), entry.changed_ms + 1)
             if changed:
                 await self._save(entries)
 
@@ -203,10 +198,12 @@ class RequestLedger:
             if self.is_in_force(request):
                 return replace(request, state=APPROVED)
             is_new_root = request.root != root.id
-            if now_ms() > request.expires_ms or (request.kind in (ROOT, VOTERS) and is_new_root):
+            if clocks.now_ms() > request.expires_ms or (
+                request.kind in (ROOT, VOTERS) and is_new_root
+            ):
                 return replace(request, state=EXPIRED)
             if is_new_root or self._is_overtaken(request):
-                request = replace(request, root=root.id, at_ms=now_ms(), signatures=())
+                request = replace(request, root=root.id, at_ms=clocks.now_ms(), signatures=())
             self._tally(request)
         except ConfigError as error:  # its name was taken, or its organisation revoked
             return replace(request, state=REJECTED, reason=str(error)[:REASON_BYTES_MAX])
@@ -247,11 +244,11 @@ class RequestLedger:
         return (root.previous, root.not_before_ms) == (request.root, request.at_ms)
 
     def _tally(self, request: Request) -> Tally:
-        return Tally(request, self.founded, self.org_name, now_ms())
+        return Tally(request, self.founded, self.org_name, clocks.now_ms())
 
     def draft(self, kind: str, name: str) -> Request:
         """A request dated now."""
-        at_ms, root = now_ms(), self.founded.root.id
+        at_ms, root = clocks.now_ms(), self.founded.root.id
         ends_ms = at_ms + REQUEST_LIFE_MS
         return Request(kind=kind, name=name, root=root, at_ms=at_ms, expires_ms=ends_ms)
 
@@ -295,7 +292,7 @@ class RequestLedger:
         raise NotFound("the request is unknown", hint="see `hive org requests`")
 
     async def _approve(self, request: Request, vote: Vote, entries: Sequence[Entry]) -> Request:
-        tally = self._tally(self._tally(request).with_vote(vote, now_ms()))
+        tally = self._tally(self._tally(request).with_vote(vote, clocks.now_ms()))
         if not tally.is_approved:
             return tally.request
         # An admitted record stays in force here even if its commit fails, and is then not gossiped.
@@ -310,12 +307,12 @@ class RequestLedger:
         request = tally.request
         is_member = request.kind in (RENEW, GRANT)
         org = member(self.founded, request.name).record.inception if is_member else b""
-        known = replace(self.founded, envelopes=lineage(self._core.trust, org, now_ms()))
-        file = combine_ceremony(tally.proposal, tally.request.signatures, now_ms(), known)
+        known = replace(self.founded, envelopes=lineage(self._core.trust, org, clocks.now_ms()))
+        file = combine_ceremony(tally.proposal, tally.request.signatures, clocks.now_ms(), known)
         if request.kind == EXPEL:
-            made = read_revocation(file, now_ms(), needs_pages=False)[0].envelopes
+            made = read_revocation(file, clocks.now_ms(), needs_pages=False)[0].envelopes
         else:
-            made = read_federation(file, now_ms()).envelopes
+            made = read_federation(file, clocks.now_ms()).envelopes
         for outcome in await self.admit([each for each in made if each not in known.envelopes]):
             if outcome != "admitted":
                 raise StateError(f"the record was refused: {outcome}", hint="see `hive doctor`")
@@ -341,7 +338,7 @@ class RequestLedger:
         opened = open_message(secret, TO_INVITER, untrusted, len(untrusted))
         if (answer := await self._answer(known, opened)) is None:
             return b""
-        body = replace(answer, at_ms=now_ms()).to_body()
+        body = replace(answer, at_ms=clocks.now_ms()).to_body()
         return seal_message(secret, TO_JOINER, body, clocks.entropy(NONCE_BYTES))
 
     async def _answer(self, known: Entry, untrusted: bytes) -> JoinAnswer | None:
@@ -380,7 +377,7 @@ class RequestLedger:
             raise NotPermitted("the invite was already used with other keys")
         if request.state == APPROVED:
             member(self.founded, card.name)  # raises if it was revoked since
-            return JoinAnswer(APPROVED, "", lineage(self._core.trust, card.org, now_ms()))
+            return JoinAnswer(APPROVED, "", lineage(self._core.trust, card.org, clocks.now_ms()))
         if request.state == PENDING:
             tally, needed = self._tally(request), self.founded.root.record.threshold
             count, others = len(tally.approved_by), ", ".join(tally.waiting_for)

@@ -16,8 +16,8 @@ import trio
 from hive.errors import HiveError
 from hive.federation.file import newest, orgs_of, what_rests_under
 from hive.lazy_dataclass import dataclass
+from hive.node.clocks import now_ms
 from hive.node.facades.all import Facades
-from hive.node.orgs.ledger import now_ms
 from hive.node.relay import messages
 from hive.node.relay.dialling import Exchange
 from hive.node.relay.messages import LISTED_COUNT_MAX, RelayAnswer, RelayQuery, Target

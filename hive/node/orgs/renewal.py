@@ -27,10 +27,10 @@ from hive.federation.file import newest, orgs_of, what_rests_under
 from hive.federation.requests import RENEW, ROOT, Request, Tally, Vote
 from hive.federation.unattended import due_orgs, holders_of, is_root_due, root_quorum
 from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.node.facades.all import Facades
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.orgs.exchange import RequestExchange
-from hive.node.orgs.ledger import now_ms
 from hive.node.orgs.messages import RENEWAL_BATCH_MAX, RenewalAnswer, RenewalQuery
 from hive.node.orgs.root_signer import RootSigner
 from hive.node.reporting.logs import Log

@@ -14,10 +14,11 @@ from hive.errors import HiveError
 from hive.federation.invites import OrgInvite
 from hive.federation.requests import APPROVED
 from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.network.servers import Servers, server_in
-from hive.node.orgs.ledger import Entry, RequestLedger, now_ms
+from hive.node.orgs.ledger import Entry, RequestLedger
 from hive.node.orgs.messages import JoinMessage
 from hive.node.orgs.server_joining import POLL
 from hive.node.relay.dialling import exchange

@@ -11,9 +11,10 @@ from hive.errors import HiveError
 from hive.federation.file import newest
 from hive.federation.requests import Request
 from hive.lazy_dataclass import dataclass
+from hive.node.clocks import now_ms
 from hive.node.facades.all import Facades
 from hive.node.orgs.addresses import MemberAddresses
-from hive.node.orgs.ledger import RequestLedger, now_ms
+from hive.node.orgs.ledger import RequestLedger
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
 from hive.protocol.connections.handshake import KnownPeer

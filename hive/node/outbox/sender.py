@@ -164,7 +164,7 @@ class OutboxSender:
     async def _follow_approval(self, batch: Sequence[Queued]) -> None:
         node, id = self._node, batch[0].write.action
         action = node.approvals.action(id)
-        if id in node.approvals.drafts.held or (action and action.is_open(_now_ms())):
+        if id in node.approvals.drafts.held or (action and action.is_open(clocks.now_ms())):
             return
         await self._outbox.remove_sent(batch)
         is_rejected = action and action.state in ("rejected", "withdrawn")
@@ -320,7 +320,3 @@ def _is_temporary(refusal: Refusal) -> bool:
 
 def _changed(current: DeltaId) -> str:
     return f"conflict: the memory has changed, and is at version {current.hex()[:12]}"
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

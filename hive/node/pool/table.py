@@ -89,12 +89,15 @@ class PoolTable:
 
     def get(self, key: bytes) -> bytes:
         entry = self._entry(key)
-        return entry.value if entry and entry.kept_until_ms > _now_ms() else b""
+        return entry.value if entry and entry.kept_until_ms > clocks.now_ms() else b""
 
     def entries_under(self, prefix: bytes) -> list[TableEntry]:
         """The saved entries whose keys start with the prefix."""
         query = f"SELECT {_FIELDS} FROM entries WHERE substr(key, 1, ?) = ? AND kept_until_ms > ?"
-        return [TableEntry(*row) for row in self._file.query(query, len(prefix), prefix, _now_ms())]
+        return [
+            TableEntry(*row)
+            for row in self._file.query(query, len(prefix), prefix, clocks.now_ms())
+        ]
 
     def put(self, term: Term, key: bytes, value: bytes, until_ms: int, owner: bytes = b"") -> None:
         """An entry is kept at least as long as the one that it replaces, or that could return."""
@@ -159,16 +162,16 @@ class PoolTable:
     async def drop_old(self) -> None:
         owners = [(owner, OWNED_COUNT_MAX) for owner in self._grown_owners if owner]
         self._grown_owners = {}
-        expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(_now_ms(),)]
+        expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(clocks.now_ms(),)]
         await self._file.write(expired, (_TRIM, owners))
 
     def stage(self, term: Term, chain: Digest, batch: StagedBatch) -> None:
-        self.put(term, _STAGED + chain, batch.to_body(), _now_ms() + STAGED_KEPT_MS)
+        self.put(term, _STAGED + chain, batch.to_body(), clocks.now_ms() + STAGED_KEPT_MS)
 
     def unstage(self, term: Term, chain: Digest) -> None:
         """Has no effect on a batch that was staged in a later term."""
         if chain in self.staged:
-            self.put(term, _STAGED + chain, b"", _now_ms() + STAGED_KEPT_MS)
+            self.put(term, _STAGED + chain, b"", clocks.now_ms() + STAGED_KEPT_MS)
 
     def adopt_staged(self, term: Term) -> dict[Digest, StagedBatch]:
         """Moves the batches since the last takeover to this term, and outdates all others."""
@@ -221,7 +224,7 @@ class PoolTable:
 
     def _merge(self, entry: TableEntry) -> None:
         old = self._entry(entry.key)
-        if entry.version > old.version if old else entry.kept_until_ms > _now_ms():
+        if entry.version > old.version if old else entry.kept_until_ms > clocks.now_ms():
             self._unsaved.pop(entry.key, None)  # changes are saved in their order
             self._unsaved[entry.key] = entry
             self._grown_owners[entry.owner] = None
@@ -247,7 +250,3 @@ async def scrub_unused(home: Path, store: StoreReader, *, has_left: bool) -> Non
             for chain, (term, _) in list(table.staged.items()):
                 table.unstage(term, chain)
         await table.scrub(store)
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

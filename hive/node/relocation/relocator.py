@@ -285,7 +285,10 @@ class Relocator:
             ids += [*state.hidden, *state.approved]
             for layout in self.layouts:
                 if state.learnt_ms.get(layout.sharing.name, (0, 0))[0] != layout.sharing.changed_ms:
-                    state.learnt_ms[layout.sharing.name] = layout.sharing.changed_ms, _now_ms()
+                    state.learnt_ms[layout.sharing.name] = (
+                        layout.sharing.changed_ms,
+                        clocks.now_ms(),
+                    )
                 ids += await self._connect_unlinked(layout)
         for head in () if is_whole else heads:
             for first in range(
@@ -337,7 +340,7 @@ class Relocator:
 
     async def _review_due(self, retries_now: bool) -> bool:
         state = self._state
-        now_ms = _now_ms()
+        now_ms = clocks.now_ms()
         if now_ms < self._retry_at_ms <= now_ms + RETRY_MS and not retries_now:
             return False
         ids = [*state.approved, *(id for id, at_ms in state.due_ms.items() if at_ms <= now_ms)]
@@ -421,7 +424,7 @@ class Relocator:
 
     def _is_past_end(self, copies: Copies) -> bool:
         """An erasure cannot be undone, so it does not rely on a clock that has jumped."""
-        now_ms = _now_ms()
+        now_ms = clocks.now_ms()
         ended = (copies.deltas[id] for id, end_ms in copies.ends_ms.items() if end_ms <= now_ms)
         return all(self._node.retention.may_erase(held.delta.header) for held in ended)
 
@@ -455,7 +458,7 @@ class Relocator:
         left_behind = memory.left_behind()
         ends = [end_ms for id, end_ms in copies.ends_ms.items() if memory.is_current(id)]
         if (memory.has_expired or copies.has_queued_forget) and left_behind:
-            ends = [_now_ms() + RETRY_MS]
+            ends = [clocks.now_ms() + RETRY_MS]
         if ends:
             state.due_ms.setdefault(next(iter(copies.deltas)), min(ends))
         if (layout := copies.layout) is None:
@@ -539,13 +542,9 @@ class Relocator:
         if str(error) != str(self.failure):
             self._node.log.write("warning", "relocation_delayed", reason=str(error))
         self.failure = error
-        self._retry_at_ms = _now_ms() + RETRY_MS
+        self._retry_at_ms = clocks.now_ms() + RETRY_MS
 
 
 def _approval(layout: Layout) -> tuple[str, int]:
     """An approval holds for one binding, so a later stop or pause cancels it."""
     return layout.home, layout.sharing.changed_ms
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

@@ -113,7 +113,7 @@ class KeySet:
         try:
             with trio.fail_after(FETCH_S):
                 document = await self._document()
-            self._keys, self._read_at_ms, self.failure = parse_keys(document), _now_ms(), ""
+            self._keys, self._read_at_ms, self.failure = parse_keys(document), clocks.now_ms(), ""
             copy = PutMeta(self._meta, self._read_at_ms.to_bytes(8) + document)
             self._store.submit([copy], lambda error: None)  # the next refresh stores it again
         except (
@@ -129,7 +129,7 @@ class KeySet:
                 "warning", "workload_keys_failed", rule=self._rule.name, reason=self.failure
             )
         finally:
-            self._reading, self._tried_at_ms = None, _now_ms()
+            self._reading, self._tried_at_ms = None, clocks.now_ms()
             done.set()
 
     async def _document(self) -> bytes:
@@ -225,11 +225,7 @@ def _signing_key(jwk: dict[str, Any]) -> Key | None:
     return None if is_weak else Key(jwk.get("kid"), jwk.get("alg"), public)
 
 
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000
-
-
 def _age_ms(since_ms: int) -> int:
     """The time since `since_ms`, never negative, so that a clock set back does not stop
     refreshes."""
-    return abs(_now_ms() - since_ms)
+    return abs(clocks.now_ms() - since_ms)

@@ -25,9 +25,9 @@ class DashboardTokens:
     def issue(self, lifetime_s: int) -> tuple[str, str, int]:
         """A token, its code and its expiry in ms. Beyond `COUNT_MAX`, the oldest is revoked."""
         token, code = f"hive_dashboard_{clocks.entropy(24).hex()}", clocks.entropy(24).hex()
-        expires_at_ms = _now_ms() + 1_000 * lifetime_s
+        expires_at_ms = clocks.now_ms() + 1_000 * lifetime_s
         self._expiries[token_hash(token)] = expires_at_ms
-        self._codes[token_hash(code)] = token, _now_ms() + CODE_LIFETIME_MS
+        self._codes[token_hash(code)] = token, clocks.now_ms() + CODE_LIFETIME_MS
         for table in (self._expiries, self._codes):
             if len(table) > COUNT_MAX:
                 del table[next(iter(table))]
@@ -50,9 +50,5 @@ class DashboardTokens:
 
 
 def _require_before(expires_at_ms: int, message: str) -> None:
-    if _now_ms() >= expires_at_ms:
+    if clocks.now_ms() >= expires_at_ms:
         raise Unauthenticated(message, hint="run `hive dashboard` for a new link")
-
-
-def _now_ms() -> int:
-    return clocks.read().wall_us // 1_000

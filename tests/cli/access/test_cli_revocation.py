@@ -18,10 +18,9 @@ from hive.federation.ceremony import (
     read_evidence,
 )
 from hive.federation.file import read_federation, read_revocation
-from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.trust.crypto.armour import armour
 from hive.trust.records import OrgRecord, RevocationRecord
-from hive.wire.clock import MILLISECOND_US
 from tests.cli.shell import done, typed
 
 PLACE = "--region eu-west --listen 127.0.0.1:0"
@@ -30,10 +29,6 @@ PLACE = "--region eu-west --listen 127.0.0.1:0"
 def refused(line: str, said: str, code: int = 1) -> None:
     result = typed(line)
     assert (result.exit_code, said in result.stderr) == (code, True), result.stderr
-
-
-def now_ms() -> int:
-    return clocks.read().wall_us // MILLISECOND_US
 
 
 @pytest.fixture

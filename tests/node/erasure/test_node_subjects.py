@@ -14,6 +14,7 @@ from hive.federation.governance_files import CharterFile
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.erasure.subject_requests import Reply
 from hive.node import clocks
+from hive.node.clocks import now_ms
 from hive.node.facades import retention
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
@@ -27,10 +28,6 @@ NAME = "Zoë Quandt"
 
 def traces(home):
     return re.findall(rb"(?i).{0,12}quandt", bytes_under(home.path))
-
-
-def now_ms():
-    return clocks.read().wall_us // 1_000
 
 
 @pytest.fixture
