@@ -118,6 +118,26 @@ def _refuse_real_socket(socket: trio.socket.SocketType, address: object) -> NoRe
 
 
 _CALL_LOOP: Final = ContextVar[Callable[[Callable[[], Awaitable[Any]]], Any]]("call_loop")
+_RESULT_DELAYS: Final = ContextVar[list[trio.Event]]("result_delays")
+
+
+def block_thread(event: trio.Event) -> None:
+    """Makes a worker thread wait, as in a system call. Does nothing on the event loop.
+
+    The thread must hold no lock, since another thread that needs it would stop the run.
+    """
+    if call_loop := _CALL_LOOP.get(None):
+        call_loop(partial(_wait_shielded, event))
+
+
+def delay_thread_result(event: trio.Event) -> None:
+    """Lets a worker thread finish, but makes its caller wait. Does nothing on the event loop."""
+    _RESULT_DELAYS.get([]).append(event)
+
+
+async def _wait_shielded(event: trio.Event) -> None:
+    with trio.CancelScope(shield=True):
+        await event.wait()
 
 
 def _run_on_loop(function: Callable[..., Awaitable[Any]], *args: object) -> Any:
@@ -141,6 +161,8 @@ async def _run_in_thread(
 
     context = copy_context()
     context.run(_CALL_LOOP.set, call_loop)
+    delays: list[trio.Event] = []
+    context.run(_RESULT_DELAYS.set, delays)
     limiter = limiter or trio.to_thread.current_default_thread_limiter()
     await limiter.acquire_on_behalf_of(requests)
     try:
@@ -150,6 +172,8 @@ async def _run_in_thread(
                 replies.put((await message(), None))
             except BaseException as error:  # noqa: BLE001 (the thread raises it)
                 replies.put((None, error))
+        for event in delays:
+            await _wait_shielded(event)
         await trio.lowlevel.cancel_shielded_checkpoint()
     finally:
         limiter.release_on_behalf_of(requests)

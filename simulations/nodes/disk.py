@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import errno
 import shutil
 from collections import deque
 from collections.abc import Callable, Mapping, Sequence
@@ -19,23 +18,15 @@ from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, VolumeSpace
 from hive.store.memory_store import Done
 
 from .determinism import Environment
+from .volumes import AMPLE_BYTES, Volume, no_space
 
 TICK_US: Final = 50
 """A commit takes one to three of these, far less than a delivery."""
-AMPLE_BYTES: Final = 1 << 40
 
 Image: TypeAlias = Mapping[str, bytes | None]
 """The contents of a home by relative path, parents first. A folder has None."""
 Watcher: TypeAlias = Callable[[StoreReader, Sequence[Write]], None]
 """Called before each commit."""
-
-
-@dataclass(slots=True)
-class Volume:
-    """A simulated volume that holds only the home. A run never reads the real volume's space."""
-
-    size_bytes: int | None = None
-    """None for a volume that always has `AMPLE_BYTES` free."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,12 +35,11 @@ class SimulatedHome(Home):
     watchers: list[Watcher] = field(default_factory=list, compare=False)
     volume: Volume = field(default_factory=Volume, compare=False)
 
+    def __post_init__(self) -> None:
+        self.volume.path = self.path
+
     def free_bytes(self) -> int:
-        """Negative if the files do not fit. Only the store's commits fail then."""
-        if self.volume.size_bytes is None:
-            return AMPLE_BYTES
-        files = (path for path in self.path.rglob("*") if path.is_file())
-        return self.volume.size_bytes - sum(path.stat().st_size for path in files)
+        return self.volume.free_bytes()
 
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
         config = LmdbStoreConfig(map_bytes_max=settings.map_bytes_max)
@@ -108,10 +98,11 @@ class _Store(LmdbStore):
             self._delayed.append((writes, done))
             return
         if not self._queued:
-            self._environment.schedule(self._commit_queued, TICK_US)
+            self._environment.schedule(self._commit_unless_hung, TICK_US)
         self._queued.append((writes, done))
 
     def apply(self, writes: Sequence[Write]) -> None:
+        self._home.volume.wait_while_hung(self.directory)
         self._commit_all()
         self._commit([writes])
 
@@ -120,8 +111,8 @@ class _Store(LmdbStore):
         super().close()
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
-        if self._home.free_bytes() <= 0:
-            raise fault_of(OSError(errno.ENOSPC, "No space left on device"))
+        if self._home.volume.is_full_for(self.directory):
+            raise fault_of(no_space())
         for watch in self._watchers:
             watch(self, [write for batch in batches for write in batch])
         super()._commit(batches)
@@ -130,6 +121,12 @@ class _Store(LmdbStore):
         self._queued += self._delayed or ()
         self._delayed = None
         self._commit_queued()
+
+    def _commit_unless_hung(self) -> None:
+        if self._home.volume.is_hung_for(self.directory):
+            self._home.volume.on_resume.append(self._commit_queued)
+        else:
+            self._commit_queued()
 
     def _commit_queued(self) -> None:
         """One sync. Each batch has its own transaction, so that watchers see every state."""

@@ -126,7 +126,8 @@ class Machine:
         await self.start()
 
     async def stop(self) -> None:
-        """Shuts the node down cleanly."""
+        """Shuts the node down cleanly. A hung disk resumes first."""
+        self.home.volume.resume()
         if self.is_running:
             node: Node = self.api.node
             if node.pool:
@@ -140,6 +141,10 @@ class Machine:
         if self.is_running:
             image = self.home.image()
             self._host.kill()
+            watchers = self.home.watchers[:]
+            self.home.watchers.clear()  # the image lacks the commits that hung
+            self.home.volume.resume()
+            self.home.watchers.extend(watchers)
             await self._end_calls()
             self._process.cancel()
             await self._exited.wait()
@@ -148,6 +153,7 @@ class Machine:
     def power_off(self) -> None:
         """Starts to end the node, at the end of a run."""
         self._host.kill()
+        self.home.volume.repair()
         self._process.cancel()
 
     async def _end_calls(self) -> None:

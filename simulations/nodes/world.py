@@ -37,6 +37,7 @@ from .disk import Image, SimulatedHome
 from .machine import Machine
 from .network import Host, Line, Network
 from .templates import load_or_build
+from .volumes import ALL_FILES, Volume, mounted
 
 NAMES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
 """`ORG-1` is its organisation's issuer. The first node also holds the root and is the voter."""
@@ -72,6 +73,7 @@ class World:
         self.on_add: list[Callable[[Machine], None]] = []
         self.last_settle_us: int | None = None
         """How long the scenario's latest `settle` took."""
+        self.volumes: list[Volume] = []
         self._jumped_s = 0.0
         self._folder, self._nursery = folder, nursery
         self._environment, self._network = environment, network
@@ -82,6 +84,7 @@ class World:
     def add(self, name: str) -> Machine:
         """A new machine, to enrol with `operators`."""
         home = SimulatedHome(self._folder / name, self._environment)
+        self.volumes.append(home.volume)
         ip = f"127.{len(self.machines) + 1}.0.1"
         self.machines[name] = Machine(home, self._network, ip, self._nursery)
         self.names += (name,)
@@ -220,6 +223,24 @@ class World:
     def heal(self) -> None:
         self._network.heal()
 
+    def fill_disk(self, node: str, files: str = ALL_FILES) -> None:
+        """Fails every write to the home, until `repair_disk` or `settle`.
+
+        With a pattern such as `*.sqlite` or `store`, the other files still have room, and the
+        volume still reports free space.
+        """
+        self.machines[node].home.volume.full_files = files
+
+    def hang_disk(self, node: str, files: str = ALL_FILES) -> None:
+        """Makes writes wait until `repair_disk`, `settle`, `stop` or `crash`.
+
+        As on a real disk, a call that waits for such a write in a thread cannot be cancelled.
+        """
+        self.machines[node].home.volume.hung_files = files
+
+    def repair_disk(self, node: str) -> None:
+        self.machines[node].home.volume.repair()
+
     async def snapshot(self, node: str) -> None:
         """Takes an image of the node's disk for `revert`. The node keeps running."""
         self._snapshots[node] = self.machines[node].home.image()
@@ -257,6 +278,7 @@ class World:
         replicas. Raises `NotSettled`."""
         self.heal()
         for name in self.names:
+            self.repair_disk(name)
             await self.restart(name)
         began_s = trio.current_time()
         while True:
@@ -341,7 +363,8 @@ def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]
         async with trio.open_nursery() as nursery:
             world = World(names, Path(folder), environment, network, nursery)
             try:
-                return await scenario(world)
+                with mounted(world.volumes):
+                    return await scenario(world)
             finally:
                 for machine in world.machines.values():
                     machine.power_off()

@@ -343,7 +343,7 @@ def test_a_stall_names_a_full_server_and_outlasts_a_restart_and_an_expulsion(wit
         ann, _, hub, _ = await remote_team(world)
         await world.restart(ann.node)
         await world.advance(4)
-        world.machines[hub.node].home.volume.size_bytes = 1
+        world.fill_disk(hub.node, "store")
         await ann.store("Unsent")
         await world.jump(4)
         await world.advance(45)
