@@ -36,6 +36,7 @@ def routes(api: Api) -> list[Route]:
             await health.retry_disk(node)
         if outages := health.outages(node, for_reads=for_reads):
             # The route needs no token, so it leaves out the details, which name hosts and nodes.
+            # The example's haproxy.cfg looks for `stopping:` in this text.
             causes = " ".join(f"{finding['code']}: {finding['cause']}" for finding in outages)
             raise ResourceError(f"the node is not ready. {causes}", hint="run `hive doctor`")
         return JSONResponse({"status": "ok"})
