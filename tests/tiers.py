@@ -19,6 +19,7 @@ RELEASE_CASES = {
         "10863273",
         "40568a65",
         "a83ebb2f",
+        "ce3a4c55",
     ],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
@@ -35,6 +36,7 @@ RELEASE_CASES = {
         "10863273",
         "40568a65",
         "a83ebb2f",
+        "ce3a4c55",
     ],
     "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
         "eu-commons-",
@@ -62,6 +64,7 @@ RELEASE_CASES = {
         "10863273",
         "40568a65",
         "a83ebb2f",
+        "ce3a4c55",
     ],
     "test_released_example_runs_unchanged": [
         "dcc2cc0-share_over_mcp",
@@ -75,6 +78,7 @@ RELEASE_CASES = {
         "10863273",
         "40568a65",
         "a83ebb2f",
+        "ce3a4c55",
     ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
@@ -84,6 +88,7 @@ RELEASE_CASES = {
         "10863273",
         "40568a65",
         "a83ebb2f",
+        "ce3a4c55",
     ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }

@@ -3,7 +3,7 @@
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
 The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects,
-team and standbys.
+team, standbys, pool, sources and in_place.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -27,10 +27,13 @@ from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
 from tests.compatibility import (
     host_states,
+    in_place_states,
     key_states,
     life_cycle_states,
     outbox_states,
+    pool_states,
     project_states,
+    source_states,
     standby_states,
     surface,
     table_states,
@@ -186,6 +189,9 @@ PARTS = {
     "projects": lambda commit, code: project_states.store(),
     "team": lambda commit, code: team_states.store(),
     "standbys": lambda commit, code: standby_states.store(),
+    "pool": lambda commit, code: pool_states.store(),
+    "sources": lambda commit, code: source_states.store(),
+    "in_place": lambda commit, code: in_place_states.store(),
 }
 
 

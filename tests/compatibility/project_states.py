@@ -202,7 +202,7 @@ def _is_readable(client, id):
         return False
 
 
-def _have_converged():
+def have_converged():
     statuses = [walkthrough.hive(f"status --home {person}") for person in PEOPLE]
     return statuses[0]["shared_digest"] == statuses[1]["shared_digest"]
 
@@ -219,7 +219,7 @@ def store():
         _import_and_erase(colleagues)
         made = {project: run_steps(colleagues, project) for project in STEPS}
         walkthrough.hive("invite web --writer --uses 3 -o web.invite --home ann")
-        eventually(_have_converged)
+        eventually(have_converged)
         for person, address in colleagues.addresses.items():
             made[person] = {"address": address, "memories": texts(person)}
     subprocess.check_call(

@@ -30,6 +30,7 @@ PROTOCOL_9 = "10863273"
 PROTOCOL_10 = "40568a65"
 PROTOCOL_11 = "a83ebb2f"
 PROTOCOL_12 = "ce3a4c55"
+PROTOCOL_13 = "e6d2c3bb"
 RELEASES = {
     PROTOCOL_4: 4,
     PROTOCOL_6: 6,
@@ -39,6 +40,7 @@ RELEASES = {
     PROTOCOL_10: 10,
     PROTOCOL_11: 11,
     PROTOCOL_12: 12,
+    PROTOCOL_13: 13,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]

@@ -92,11 +92,9 @@ class KeyTable:
     async def ask(self, verb: Verb, keys: Sequence[str]) -> None:
         """Reads or locks the keys' entries. Call `resolve` next."""
         kinds = ["key", f"key-of-{self._org.hex()}"][: 1 + self._is_per_org]
-        keys, self.ticket, self._asked_ms = (
-            list(dict.fromkeys(keys)),
-            next(_TICKETS),
-            clocks.now_ms(),
-        )
+        keys = list(dict.fromkeys(keys))
+        self.ticket = next(_TICKETS)
+        self._asked_ms = clocks.now_ms()
         changes = [Change(self.ordering.digest(kind, key)) for key in keys for kind in kinds]
         entries = iter((await self.ordering.ask(verb, changes)).entries)
         self._entries = {key: [next(entries) for _ in kinds] for key in keys}

@@ -1,0 +1,49 @@
+"""The import histories and index segments of release 0.9 work. `source_states.py` made them."""
+
+from pathlib import Path
+
+import pytest
+
+from hive import connect
+from tests.compatibility.project_states import texts
+from tests.compatibility.release import PROTOCOL_13, keep_places, recorded, shift_clock, unpack
+from tests.compatibility.source_states import ERASED, FILES, IMPORTS, hits
+from tests.compatibility.walkthrough import hive
+
+pytestmark = pytest.mark.integration
+MADE = recorded(PROTOCOL_13, "sources")
+
+
+@pytest.fixture(autouse=True)
+def _released_home(tmp_path, monkeypatch):
+    unpack(PROTOCOL_13, "sources", tmp_path)
+    monkeypatch.chdir(tmp_path)
+    shift_clock(monkeypatch.setattr, MADE["made_at"] + 1)
+    keep_places(monkeypatch.setattr, MADE)
+
+
+def test_the_segments_give_the_same_hits_without_a_rebuild():
+    def segments():
+        return {file: file.stat().st_mtime_ns for file in Path("ann").rglob("*.segment")}
+
+    released = segments()
+    with connect("ann") as client:
+        assert hits(client) == MADE["hits"]
+        assert segments().items() & released.items()
+
+
+def test_both_kinds_of_history_continue_and_keep_erased_records_out():
+    for line in IMPORTS:
+        hive(f"{line} --home ann")
+    assert texts("ann") == MADE["memories"]
+
+    def edit(text):
+        return text.replace("at nine", "at ten").replace("is blue", "is green")
+
+    for name, content in FILES.items():
+        Path(name).write_text(edit(content))
+    for line in IMPORTS:
+        hive(f"{line} --sync --home ann")
+    assert sorted(texts("ann").values()) == sorted(map(edit, MADE["memories"].values()))
+    with connect("ann") as client:
+        assert ERASED not in str(client.call("kg_links")["links"])
