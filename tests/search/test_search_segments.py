@@ -272,6 +272,42 @@ def test_a_purge_deletes_a_damaged_segment_and_no_query_uses_it(tmp_path):
     assert SearchIndex(tmp_path, EMBEDDER).feed(entries(2, 128)) == 63
 
 
+def damage_in_place(folder, row):
+    """Changes a row's id in the file, so that a process that has mapped it sees the change."""
+    [(path, content)] = [item for item in files(folder).items() if id_of(row) in item[1]]
+    with path.open("r+b") as file:
+        file.seek(content.index(id_of(row)))
+        file.write(bytes(32))
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+@pytest.mark.parametrize("rewrite", ["merge", "erasure", "compaction", "vector", "under way"])
+def test_a_rewrite_does_not_copy_damage(tmp_path, monkeypatch, rewrite, restarts):
+    monkeypatch.setattr(vectors, "FORGOTTEN_MIN", 0)
+    last_row = 64 if rewrite == "merge" else 34
+    forgotten = {"merge": [], "vector": [], "compaction": range(2, 30)}.get(rewrite, [2])
+    kept = [row for row in entries(1, last_row) if row.row_id not in forgotten]
+    index = SearchIndex(tmp_path, EMBEDDER)
+    index.feed(entries(1, 32))
+    index.snapshot()
+    index.feed(kept[:-1])
+    index.forget(forgotten)
+    if rewrite == "vector":
+        index.set_vectors({20: EMBEDDER.embed([entry(20).text])[0].tobytes()})
+    if rewrite == "under way":
+        during(segment.Segment, "source", index.purge, lambda: damage_in_place(tmp_path, 1))
+    else:
+        damage_in_place(tmp_path, 1)
+        index.purge()
+    index.feed(kept[-1:])
+    if restarts:
+        index.close()
+        index = SearchIndex(tmp_path, EMBEDDER)
+    assert len(index.notices or index.repair()) == 1
+    assert index.feed(kept) == 32 - len(forgotten)
+    assert index.select(["n"], NO_FILTER, 99) == [row.delta_id for row in reversed(kept)]
+
+
 def during(owner, name, slow, meanwhile):
     """Runs `meanwhile` while `slow` is stopped in its first call of a function."""
     original = getattr(owner, name)

@@ -143,6 +143,7 @@ class Code(Enum):
     ROOT_KEY_OUTDATED = Row("root_key_outdated")
     SEAL_UNKNOWN = Row("seal_unknown", step=refusals.SEAL_UNKNOWN.step)
     SEARCH_FAILING = Row("search_failing")
+    SEARCH_INDEX_DAMAGED = Row("search_index_damaged", is_scraped=False)
     SEARCH_INDEX_FILLING = Row("search_index_filling")
     SEARCH_INDEX_OVER_LIMIT = Row("search_index_over_limit")
     SHARING_PAUSED = Row("sharing_paused", step=0)

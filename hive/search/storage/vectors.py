@@ -356,6 +356,7 @@ class VectorIndex:
         losses = []
         for held, columns in self.segmented():
             if columns.is_damaged:
+                columns.seal()
                 losses += [Loss(x.first_row, x.damage) for x in columns.segments if x.damage]
                 intact = [part for part in columns.parts() if not part[0].damage]
                 self._renumber(held, SegmentedColumns(self._dimensions, intact))
@@ -464,6 +465,8 @@ class VectorIndex:
                     columns.seal()
                     planned = merging.plan_compaction(columns)
                 built = [rewrite for rewrite in planned if writer.build(held.name, rewrite)]
+                if columns.is_damaged:
+                    continue  # renumbering would read row ids from the damaged file
                 with lock:
                     self._renumber(held, merging.compacted(columns, built))
                     self._reindex()

@@ -80,11 +80,15 @@ class Writer:
                 columns.replace_segments(rewrite.old, rewrite.new)
 
     def build(self, name: str, rewrite: merging.Rewrite) -> bool:
-        """Returns False if one of the old segments is damaged."""
+        """Returns False if one of the old segments is damaged.
+
+        A mapped file can be damaged at any time, and its copy gets a fresh checksum. So the old
+        segments are verified before they are read, and again afterwards.
+        """
         if not all(segment.verify() for segment in rewrite.old):
             return False
         rewrite.build(self._new_path(name, SEGMENT_SUFFIX) if self._directory else None)
-        return True
+        return all(segment.verify() for segment in rewrite.old)
 
     def _save_pack(self, namespaces: Sequence[Namespace]) -> list[Namespace]:
         """Returns those that it saved, which are all that are still small."""
@@ -136,7 +140,7 @@ class Writer:
     def _listing(self, columns: SegmentedColumns) -> bytes:
         """Leaves out the segments that were sealed during this save."""
         parts = [(segment, live) for segment, live in columns.parts() if segment.file]
-        self.last_row = max([self.last_row, *(int(segment.rows.max()) for segment, _ in parts)])
+        self.last_row = max([self.last_row, *(segment.last_row for segment, _ in parts)])
         return encode_listing(parts)
 
     def _save_graph(self, held: Namespace, path: Path) -> bool:

@@ -20,10 +20,11 @@ TRIAL_S_MAX: Final = 3
 
 
 async def try_search(node: Node) -> None:
-    """Searches the index and records the outcome, unless Postgres is known to be down."""
+    """Verifies and searches the index and records the outcome, unless Postgres is down."""
     if postgres.stops_reads(node):
         return
     try:
+        await node.indexer.verify()
         with trio.move_on_after(TRIAL_S_MAX):
             if node.indexer.is_local:
                 await node.indexer.search("trial", (node.settings.namespace,), 1, is_exact=False)
@@ -49,6 +50,10 @@ def outage_findings(node: Node) -> list[Finding]:
 
 def findings(node: Node) -> list[Finding]:
     found = [] if node.indexer.pass_failure else _size_findings(node) + _past_findings(node)
+    if reason := node.indexer.last_repair:
+        cause = "A file of the search index was damaged. Its memories are indexed again."
+        remedy = "No memory is lost. If it happens again, check the disk."
+        found.append(Code.SEARCH_INDEX_DAMAGED.finding(cause, remedy, reason, severity="info"))
     if failure := node.graph.pass_failure:
         cause = "The graph index cannot be updated, so reads of links, keys and versions may fail."
         found.append(_failure_finding(Code.GRAPH_INDEX_FAILING, cause, failure, node.home.graph))

@@ -113,7 +113,7 @@ class SegmentedColumns(BaseColumns):
 
     @property
     def is_damaged(self) -> bool:
-        return not self.is_loaded and any(segment.damage for segment in self.segments)
+        return any(segment.damage for segment in self.segments)
 
     def parts(self) -> list[tuple[Segment, Mask]]:
         """Each segment with a view of its `live` flags."""

@@ -56,6 +56,7 @@ class MappedFile:
 
     def __init__(self, directory: Path, file: SegmentFile) -> None:
         """Checks the size and the front. Raises `SnapshotBroken`, or `OSError` for resources."""
+        self.directory = directory
         self.file = file
         try:
             with (directory / file.name).open("rb") as opened:

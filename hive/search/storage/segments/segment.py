@@ -6,7 +6,6 @@ changing any other segment. Only its vectors ever change, when a slow model deli
 
 from __future__ import annotations
 
-import threading
 from collections.abc import Sequence
 from functools import cached_property
 from hashlib import blake2b
@@ -49,8 +48,7 @@ class Segment(Contents):
         self._adopt(ContentArrays(*(arrays[name] for name in ContentArrays._fields)))
         self.planes: Bits = arrays["planes"]
         self._arrays = arrays
-        self._checking = threading.Lock()
-        self._unchecked = mapped
+        self._mapped = mapped
         self._without_vectors: Integers | None = None
         self.file = mapped.file if mapped else None
         self.damage = ""
@@ -58,7 +56,10 @@ class Segment(Contents):
         """The slots that got a vector after the segment was built."""
         self.orgs = orgs
         self.rows: Integers = arrays["rows"]
-        self.live: Mask = arrays["live"]
+        # Saves and repairs rely on these three, so later damage must not reach them.
+        self.first_row = int(self.rows.min())
+        self.last_row = int(self.rows.max())
+        self.live: Mask = arrays["live"].copy()
         """The rows that were live when it was built. Of the others, it has nothing of the body."""
         self.owners: NDArray[np.uint16] = arrays["owners"]
         self.table: Integers = arrays["table"]
@@ -110,10 +111,6 @@ class Segment(Contents):
         return sum(array.nbytes for array in self.dictionary.arrays)
 
     @cached_property
-    def first_row(self) -> int:
-        return int(self.rows.min())
-
-    @cached_property
     def stamp_range(self) -> tuple[int, int]:
         return int(self.table[0].min()), int(self.table[0].max())
 
@@ -130,14 +127,13 @@ class Segment(Contents):
         return self._without_vectors
 
     def verify(self) -> bool:
-        """Whether the file is intact. Only the first call reads it, and may set `damage`."""
-        with self._checking:
-            if self._unchecked:
-                try:
-                    self._unchecked.check_rest()
-                except SnapshotBroken as error:
-                    self.damage = str(error)
-                self._unchecked = None
+        """Reads the whole file, and returns whether it is intact. If not, it sets `damage`."""
+        if self._mapped and not self.damage:
+            try:
+                # A new mapping lacks the late vectors, which the checksum does not cover.
+                MappedFile(self._mapped.directory, self._mapped.file).check_rest()
+            except SnapshotBroken as error:
+                self.damage = str(error)
         return not self.damage
 
     def source(self, live: Mask, kept: Mask) -> SourceRows:
@@ -159,9 +155,7 @@ class Segment(Contents):
         # Copied, because a vector that arrived during the write would spoil the checksum.
         changing: Arrays = {"vectors": self._vectors.copy(), "planes": self.planes.copy()}
         mapped = MappedFile(path.parent, write_arrays(path, self.orgs, self._arrays | changing))
-        made = Segment(mapped.orgs, mapped.arrays, mapped)
-        made._unchecked = None
-        return made
+        return Segment(mapped.orgs, mapped.arrays, mapped)
 
 
 def hash_of_key(order: bytes) -> int:

@@ -51,6 +51,26 @@ def test_the_first_read_of_a_damaged_namespace_is_complete(store, tmp_path, monk
     assert len(fed) < COUNT / 2
 
 
+def test_doctor_finds_and_repairs_damage_to_a_segment_in_use(in_world, monkeypatch):
+    monkeypatch.setattr(columns, "TAIL_ROWS_MAX", 8)
+
+    @in_world
+    async def _(world):
+        node = world.node("acme-1")
+        items = [{"text": f"pump {number}"} for number in range(20)]
+        await world.call("acme-1", "remember_many", items=items, namespace="acme/notes")
+        [hit] = (await world.call("acme-1", "search", text="pump 3"))["hits"]
+        node.indexer.projection.snapshot()
+        for path in node.home.recall.rglob("*.segment"):
+            damaged = path.read_bytes().replace(bytes.fromhex(hit["id"]), bytes(32))
+            with path.open("r+b") as file:
+                file.write(damaged)
+        assert not (await world.call("acme-1", "search", text="pump 3"))["hits"]
+        report = await world.call("acme-1", "doctor")
+        assert "search_index_damaged" in [finding["code"] for finding in report["findings"]]
+        assert (await world.call("acme-1", "search", text="pump 3"))["hits"] == [hit]
+
+
 @pytest.mark.parametrize("slow", ["load", "scrub"])
 def test_a_private_write_is_found_during_slow_work(store, tmp_path, monkeypatch, slow):
     indexer = indexer_of(store, tmp_path)
