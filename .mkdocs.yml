@@ -117,6 +117,7 @@ nav:
           - reference/recovery.md
           - reference/revocation.md
           - reference/compatibility.md
+          - reference/upgrade-notes.md
       - Compliance:
           - reference/access.md
           - reference/policies.md
