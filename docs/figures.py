@@ -1,4 +1,4 @@
-"""Fills the tables of simulations/results/figures.toml from saved output, and checks their goals.
+"""Fills the tables of simulations/results/figures.toml from saved output.
 
 That file describes its own format.
 """
@@ -17,17 +17,16 @@ import jinja2
 RESULTS = Path(__file__).parents[1] / "simulations" / "results"
 
 INTRODUCTION = """\
-Each table is filled from the [saved output](../../simulations/results/figures.toml) of the command above it. A table that names no release describes
-this one. The others are from the previous release, and have not been measured since.
-`hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
-To size a federation, see [Plan capacity](../operate/capacity.md).
+Each table below is filled from the [saved output](../../simulations/results/figures.toml) of the command above it, and describes this release unless it
+names another. `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
+To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
 A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
 The *slow host* has two cores of a 2 GHz Intel Xeon, and the *fast host* two of an AMD EPYC. Compare times only within one run.
 Simulated latencies are in virtual time, so they do not depend on the host."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
-OPTIONAL_KEYS = {"release", "each", "remark", "readme"}
+OPTIONAL_KEYS = {"release", "each", "remark", "headline"}
 PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
 Values = Mapping[str, Any]
@@ -41,22 +40,19 @@ class Table(NamedTuple):
     columns: tuple[str, ...]
     rows: list[tuple[str, ...]]
     remark: str
-    missed: list[str]
-    """The first cell of each row that misses a goal."""
-    readme_rows: list[tuple[str, ...]]
+    headline_rows: list[tuple[str, ...]]
 
 
-def load(folder: Path = RESULTS) -> tuple[list[Table], list[str]]:
-    """The tables, and the missed goals that have no table. Exits if a table is invalid."""
+def load(folder: Path = RESULTS) -> list[Table]:
+    """Exits if a table is invalid."""
     declared = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))
-    return [fill(each, folder) for each in declared["table"]], declared["missed_without_figure"]
+    return [fill(table, folder) for table in declared["table"]]
 
 
 def other_benchmarks(folder: Path = RESULTS) -> list[tuple[str, ...]]:
     """A row for each benchmark that has no table."""
     declared = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))
-    rows = declared["other_benchmarks"]
-    return [(subject, f"`{command}`", remark) for subject, command, remark in rows]
+    return [(subject, f"`{command}`") for subject, command in declared["other_benchmarks"]]
 
 
 def fill(table: Values, folder: Path) -> Table:
@@ -77,10 +73,12 @@ def _check(table: Values) -> None:
         raise ValueError(f"{table['commit']!r} is not a commit hash")
     if any(len(row) != len(table["columns"]) for row in table["rows"]):
         raise ValueError("a row does not have one cell for each column")
-    for _label, *cells in (*table["rows"], *table.get("readme", ())):
+    if any(len(row) != 3 or not all(row) for row in table.get("headline", ())):
+        raise ValueError("a headline needs a peer or a floor beside hive's figure")
+    for _label, *cells in (*table["rows"], *table.get("headline", ())):
         for cell in cells:
-            if isinstance(cell, str) and re.search(r"(?i)\d|missed", PLACEHOLDER.sub("", cell)):
-                raise ValueError(f"{cell!r} has a typed figure or verdict")
+            if re.search(r"\d", PLACEHOLDER.sub("", cell)):
+                raise ValueError(f"{cell!r} has a typed figure")
 
 
 def _values(table: Values, folder: Path) -> Values:
@@ -92,28 +90,23 @@ def _values(table: Values, folder: Path) -> Values:
 
 
 def _fill(table: Values, values: Values) -> Table:
-    rows, missed = list[tuple[str, ...]](), list[str]()
-    for scope in _evaluate(table["each"], values) if "each" in table else [values]:
-        for row in table["rows"]:
-            rows.append(tuple(_cell(cell, scope) for cell in row))
-            if not all(_is_met(cell, scope) for cell in row if isinstance(cell, dict)):
-                missed.append(rows[-1][0])
+    scopes = _evaluate(table["each"], values) if "each" in table else [values]
+    rows = [tuple(_text(cell, scope) for cell in row) for scope in scopes for row in table["rows"]]
     return Table(
         table["section"],
         _origin(table),
         tuple(_text(each, values) for each in table["columns"]),
         rows,
         _text(table.get("remark", ""), values),
-        missed,
-        _readme_rows(table, values),
+        _headline_rows(table, values),
     )
 
 
-def _readme_rows(table: Values, values: Values) -> list[tuple[str, ...]]:
+def _headline_rows(table: Values, values: Values) -> list[tuple[str, ...]]:
     release = f" (release {table['release']})" if "release" in table else ""
     return [
-        (_text(label, values) + release, _text(result, values))
-        for label, result in table.get("readme", ())
+        (_text(label, values) + release, _text(result, values), _text(peer, values))
+        for label, result, peer in table.get("headline", ())
     ]
 
 
@@ -122,26 +115,6 @@ def _origin(table: Values) -> str:
     if "release" in table:
         return f"{origin} **Measured for release {table['release']}.**"
     return origin
-
-
-def _cell(cell: str | Values, values: Values) -> str:
-    if isinstance(cell, str):
-        return _text(cell, values)
-    sign, bound = _bound(cell)
-    goal = cell.get("text", "{} {:,}").format(sign, bound)
-    return goal if _is_met(cell, values) else f"{goal}, **missed**"
-
-
-def _bound(goal: Values) -> tuple[str, float]:
-    if set(goal) - {"text"} not in ({"of", "at_most"}, {"of", "at_least"}):
-        raise ValueError(f"a goal needs `of`, and either `at_most` or `at_least`: {goal}")
-    return ("≤", goal["at_most"]) if "at_most" in goal else ("≥", goal["at_least"])
-
-
-def _is_met(goal: Values, values: Values) -> bool:
-    sign, bound = _bound(goal)
-    value: float = _evaluate(goal["of"], values)
-    return value <= bound if sign == "≤" else value >= bound
 
 
 def _text(template: str, values: Values) -> str:

@@ -216,13 +216,8 @@ def attacks_page() -> Iterator[str]:
 def benchmarks_page() -> Iterator[str]:
     """The paragraphs of benchmarks.md, from the saved results."""
     figures = _sibling("figures.py")
-    yield from ("# Benchmarks", NOTICE, figures["INTRODUCTION"])
-    tables, missed_without_figure = figures["load"]()
-    yield "## Missed goals"
-    missed = [(_section_link(table.section), row) for table in tables for row in table.missed]
-    yield _table(("Section", "Figure"), missed)
-    yield "These goals were also missed when last measured, and have no current saved output:"
-    yield "\n".join(f"- {goal}" for goal in missed_without_figure)
+    tables = figures["load"]()
+    yield from ("# Benchmarks", NOTICE, _headline_table(), figures["INTRODUCTION"])
     for section, group in itertools.groupby(tables, lambda table: table.section):
         yield f"## {section}"
         previous = ""
@@ -231,19 +226,18 @@ def benchmarks_page() -> Iterator[str]:
             previous = table.origin
             yield from (_table(table.columns, table.rows), table.remark)
     yield "## Other benchmarks"
-    yield "These were last run for an earlier release. Run the command for current figures."
-    yield _table(("Subject", "Command", "What the last run showed"), figures["other_benchmarks"]())
+    yield "These have no published figures for this release."
+    yield _table(("Subject", "Command"), figures["other_benchmarks"]())
 
 
-def _section_link(title: str) -> str:
-    return f"[{title}](#{title.lower().replace(' ', '-')})"
+def _headline_table() -> str:
+    rows = [row for table in _sibling("figures.py")["load"]() for row in table.headline_rows]
+    return _table(("Measurement", "hive", "Compared with"), rows)
 
 
 def with_figures(readme: str) -> str:
     """README.md with the current table of figures."""
-    tables, _ = _sibling("figures.py")["load"]()
-    rows = [row for table in tables for row in table.readme_rows]
-    return _with_table(readme, _table(("Measurement", "Result"), rows))
+    return _with_table(readme, _headline_table())
 
 
 def verification_page() -> Iterator[str]:

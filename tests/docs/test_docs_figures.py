@@ -1,4 +1,4 @@
-"""Published figures come from saved output, and their verdicts are computed."""
+"""Published figures come from saved output."""
 
 import json
 import runpy
@@ -41,23 +41,9 @@ def test_a_table_shows_the_saved_values_and_their_origin(fill):
     assert table.origin == "`hive bench latency`; slow host; commit `0123abcd`."
 
 
-@pytest.mark.parametrize(
-    ("bound", "cell", "missed"),
-    [
-        ({"at_most": 10}, "≤ 10, **missed**", ["Recall"]),
-        ({"at_most": 10.4}, "≤ 10.4", []),
-        ({"at_least": 10.4}, "≥ 10.4", []),
-        ({"at_least": 11}, "≥ 11, **missed**", ["Recall"]),
-    ],
-)
-def test_a_goal_is_compared_with_the_unrounded_value(fill, bound, cell, missed):
-    table = fill(rows=[["Recall", {"of": P95_MS, **bound}]])
-    assert (table.rows, table.missed) == ([("Recall", cell)], missed)
-
-
-def test_a_readme_row_names_the_earlier_release_that_it_describes(fill):
-    table = fill(readme=TABLE["rows"], release="0.6")
-    assert table.readme_rows == [("Recall, p95 (release 0.6)", "10 ms")]
+def test_a_headline_names_the_earlier_release_that_it_describes(fill):
+    table = fill(headline=[[*TABLE["rows"][0], "A peer"]], release="0.6")
+    assert table.headline_rows == [("Recall, p95 (release 0.6)", "10 ms", "A peer")]
 
 
 @pytest.mark.parametrize(
@@ -74,11 +60,10 @@ def test_a_readme_row_names_the_earlier_release_that_it_describes(fill):
         ({"more_rows": [["Hidden", ""]]}, "unknown keys: more_rows"),
         ({"rows": [["Recall"]]}, "one cell for each column"),
         ({"rows": [["Recall", "9 ms"]]}, "typed figure"),
-        ({"rows": [["Recall", "**missed**"]]}, "typed figure or verdict"),
-        ({"readme": [["Recall", "9 ms"]]}, "typed figure"),
+        ({"headline": [["Recall", "9 ms", "A peer"]]}, "typed figure"),
         ({"rows": [["Recall", "{recall.p50}"]]}, "no value for `recall.p50`"),
         ({"rows": [["Recall", "{peer}"]]}, "no value for `peer`"),
-        ({"rows": [["Recall", {"of": P95_MS}]]}, "a goal needs"),
+        ({"headline": TABLE["rows"]}, "a peer or a floor"),
     ],
 )
 def test_an_invalid_table_is_refused(fill, changes, message):
@@ -100,6 +85,6 @@ def test_the_load_curve_is_drawn_from_its_saved_output():
 
 def test_the_readme_has_the_current_figures():
     readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    tables, _ = FIGURES["load"]()
-    rows = "".join(f"| {' | '.join(row)} |\n" for table in tables for row in table.readme_rows)
+    tables = FIGURES["load"]()
+    rows = "".join(f"| {' | '.join(row)} |\n" for table in tables for row in table.headline_rows)
     assert f"|---|---|\n{rows}\n" in readme, "run: python docs/generate.py"
