@@ -1,7 +1,12 @@
-"""Runs a write at most once for each `Idempotency-Key`, also across a crash.
+"""Stores a write once for each `Idempotency-Key`, also across a crash or a pool's failover.
 
-The key is claimed on disk before the write starts, and the response is stored afterwards. A claim
-without a response means that the node stopped in between, and the retry is refused.
+A key's entry in the node's table has one of two forms:
+
+1. The *journal*: the ids of the request's deltas. Ingress holds each batch until those are durable.
+   In a pool they are staged in the batch's own transaction, so they cost no round of messages.
+2. The *response*. It replaces the journal only once the request's effects can no longer be lost.
+
+A repeat that finds a journal runs the operation again, which skips what is stored (`Call.earlier`).
 
 Nothing here may outlive a forget. Responses are stored without a memory's text or key, and a
 request only as an HMAC under its key, which is itself stored only as a hash.
@@ -12,23 +17,36 @@ from __future__ import annotations
 import hashlib
 import hmac
 import json
-from abc import ABC, abstractmethod
-from collections.abc import Awaitable, Callable
-from typing import Final, NamedTuple
+import math
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
+from pathlib import Path
+from typing import Any, Final, NamedTuple, Protocol
 from weakref import WeakValueDictionary
 
 import trio
 
-from hive.api.calls.pacing import encode_result
+from hive.api.calls.call import Caller
+from hive.api.calls.journal import EarlierWrites, Intent, WriteJournal
+from hive.api.calls.operation import Operation
+from hive.api.calls.pacing import encode_json, encode_result
 from hive.api.errors import to_problem
-from hive.errors import HiveError, LocalError, Refused, StoreError
+from hive.errors import HiveError, LocalError, NotYetDurable, Refused, ResourceError
+from hive.memory.deltas.run import Run
+from hive.node import clocks
 from hive.node.concurrency.turns import Overloaded
-from hive.node.pool.stored import KEY_LIFETIME_US
+from hive.node.node import Node
+from hive.node.pool.request_keys import KEY_LIFETIME_US, KEY_PREFIX, SAVED, import_released_keys
+from hive.node.pool.table import PoolTable, Term
 from hive.node.presentation.views import View
-from hive.node.reporting.logs import Log
-from hive.protocol.refusals import APPROVAL_REQUIRED
+from hive.protocol.commands import ReleaseBatch
+from hive.protocol.machine import Token
+from hive.protocol.refusals import APPROVAL_REQUIRED, STORE_FAILED, Refusal
+from hive.wire.ids import DeltaId
 
-LIFETIME_US: Final = KEY_LIFETIME_US
+TRIM_S: Final = 30
+"""How often a lone node drops old keys, while it gets new ones."""
 
 
 class Attempt(NamedTuple):
@@ -43,6 +61,23 @@ class Attempt(NamedTuple):
         digest = hmac.digest(key.encode(), json.dumps(request, sort_keys=True).encode(), "sha256")
         return cls(agent, hashlib.sha256(agent + key.encode()).digest(), digest)
 
+    @property
+    def table_key(self) -> bytes:
+        return KEY_PREFIX + self.id
+
+    def value(self, status: int, body: bytes) -> bytes:
+        return SAVED.pack(self.digest, status) + body
+
+    def parse(self, value: bytes) -> Saved | None:
+        if not value:
+            return None
+        digest, status = SAVED.unpack_from(value)
+        return Saved(digest == self.digest, status, value[SAVED.size :])
+
+    def put(self, table: PoolTable, term: Term, value: bytes) -> None:
+        until_ms = clocks.now_ms() + KEY_LIFETIME_US // 1_000
+        table.put(term, self.table_key, value, until_ms, self.agent)
+
 
 class Saved(NamedTuple):
     """The response to the first request with a key."""
@@ -53,62 +88,213 @@ class Saved(NamedTuple):
     """0 if it was interrupted."""
     body: bytes
 
+    @property
+    def is_journal(self) -> bool:
+        return not self.status and bool(self.body)
 
-class KeyStore(ABC):
-    """A subclass stores the keys: those of a lone node in a file, those of a pool in its table."""
 
-    def __init__(self, log: Log) -> None:
-        self._log = log
+class KeyTable(Protocol):
+    """The node's table, as a lone node or a pool's primary uses it."""
+
+    @property
+    def commits_soon(self) -> bool:
+        """Whether a `put` after a write becomes durable without a `commit`."""
+
+    async def get(self, attempt: Attempt) -> bytes: ...
+
+    def put(self, attempt: Attempt, value: bytes) -> None: ...
+
+    async def commit(self) -> None: ...
+
+
+class LoneKeyTable:
+    """The table of a node outside any pool. It is opened on first use."""
+
+    commits_soon = False
+
+    def __init__(self, home: Path) -> None:
+        self._home = home
+        self._opened: PoolTable | None = None
+        self._has_imported = False
+        self._trimmed_at_s = -math.inf
+
+    @property
+    def _table(self) -> PoolTable:
+        self._opened = self._opened or PoolTable(self._home)
+        return self._opened
+
+    def close(self) -> None:
+        if self._opened:
+            self._opened.close()
+
+    async def get(self, attempt: Attempt) -> bytes:
+        if not self._has_imported:
+            await import_released_keys(self._home, self._table)
+            self._has_imported = True
+        if trio.current_time() - self._trimmed_at_s >= TRIM_S:
+            self._trimmed_at_s = trio.current_time()
+            await self._table.drop_old()
+        return self._table.get(attempt.table_key)
+
+    def put(self, attempt: Attempt, value: bytes) -> None:
+        attempt.put(self._table, self._table.term_of(attempt.table_key), value)
+
+    async def commit(self) -> None:
+        await self._table.save()
+
+
+class Replaying(Protocol):
+    node: Node
+
+    async def replay(
+        self, operation: Operation, arguments: Mapping[str, Any], caller: Caller, result: View
+    ) -> View: ...
+
+
+class IdempotentCalls:
+    def __init__(self, api: Replaying) -> None:
+        self._api = api
+        self._node = api.node
         self._locks: WeakValueDictionary[bytes, trio.Lock] = WeakValueDictionary()
-
-    @abstractmethod
-    async def find(self, attempt: Attempt) -> Saved | None: ...
-
-    @abstractmethod
-    async def claim(self, attempt: Attempt) -> None: ...
-
-    @abstractmethod
-    async def save(self, attempt: Attempt, status: int, body: bytes) -> None: ...
-
-    @abstractmethod
-    async def release(self, attempt: Attempt) -> None: ...
+        self._running: dict[Attempt, tuple[KeyTable, WriteJournal]] = {}
 
     async def respond(
         self,
-        attempt: Attempt,
-        run: Callable[[], Awaitable[View]],
-        replay: Callable[[View], Awaitable[View]] | None,
+        table: KeyTable,
+        key: str,
+        operation: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        run: Callable[[Caller], Awaitable[View]],
     ) -> View | Saved:
-        """The result of `run`, or the stored response. A concurrent retry waits for the first.
+        """The result of `run`, or the response to a repeat. That waits for a running attempt."""
+        assert caller.agent is not None
+        attempt = Attempt.of(caller.agent, key, [operation.name, arguments])
 
-        `replay` checks a stored result again before it is returned.
-        """
-        async with self._locks.setdefault(attempt.id, trio.Lock()):
-            if saved := await self.find(attempt):
-                if replay and saved.is_same and saved.status == 200:
-                    checked = await replay(json.loads(saved.body))
-                    return saved._replace(body=await encode_result(checked))
-                return saved
-            await self.claim(attempt)
-            try:
-                result = await run()
-            except HiveError as error:
-                body = to_problem(error)
-                kept = body if may_have_effect(error) else None
-                await self._finish(attempt, body["status"], kept)
-                raise
-            await self._finish(attempt, 200, _without_text(result))
-        return result
+        async def respond_in_turn() -> View | Saved:
+            async with self._locks.setdefault(attempt.id, trio.Lock()):
+                saved = attempt.parse(await table.get(attempt))
+                if saved and not saved.is_journal:
+                    return await self._replay(saved, operation, arguments, caller)
+                journal = await self._open_journal(table, attempt, saved)
+                if saved and not saved.is_same and journal.earlier:
+                    return saved
+                self._running[attempt] = table, journal
+                try:
+                    call = partial(run, replace(caller, journal=journal))
+                    return await self._run(attempt, operation, call)
+                finally:
+                    del self._running[attempt]
 
-    async def _finish(self, attempt: Attempt, status: int, body: View | None) -> None:
-        """Stores the response, or frees the key. A failure here does not fail the write."""
+        return await _run_detached(self._node.nursery, respond_in_turn)
+
+    async def _replay(
+        self, saved: Saved, operation: Operation, arguments: Mapping[str, Any], caller: Caller
+    ) -> Saved:
+        if not (saved.is_same and saved.status == 200):
+            return saved
+        checked = await self._api.replay(operation, arguments, caller, json.loads(saved.body))
+        return saved._replace(body=await encode_result(checked))
+
+    async def _open_journal(
+        self, table: KeyTable, attempt: Attempt, unfinished: Saved | None
+    ) -> WriteJournal:
+        intents = []
+        if unfinished:
+            pairs = json.loads(unfinished.body)
+            intents = [Intent(item, DeltaId(bytes.fromhex(id))) for item, id in pairs]
+            await self._node.driver.wait_for_writes()
+        return WriteJournal(
+            intents,
+            EarlierWrites(self._node, intents),
+            nonce=int.from_bytes(hashlib.sha256(attempt.id + attempt.digest).digest()[:8]) >> 1,
+            commit=partial(self._commit_journals, table),
+            stage=partial(self._stage, table),
+        )
+
+    async def _run(
+        self, attempt: Attempt, operation: Operation, call: Callable[[], Awaitable[View]]
+    ) -> View | Saved:
+        table, journal = self._running[attempt]
+        is_repeat = bool(journal.earlier)
         try:
-            if body is None:
-                await self.release(attempt)
-            else:
-                await self.save(attempt, status, await encode_result(body))
-        except StoreError as error:
-            self._log.write("error", "idempotency_failed", reason=str(error))
+            result = await call()
+        except NotYetDurable as error:
+            if not is_repeat:
+                raise
+            return await _saved_error(error)
+        except Refused as error:
+            if error.reason == APPROVAL_REQUIRED.code:
+                await self._finish(attempt, await _saved_error(error), must_commit=True)
+            raise
+        response = Saved(True, 200, await encode_result(without_text(result)))
+        # The journal yields this response again, except for the report of a forget.
+        is_reproducible = journal.recorded_count and not operation.destructive
+        may_wait = is_reproducible and table.commits_soon and not is_repeat
+        await self._finish(attempt, response, must_commit=not may_wait)
+        return response if is_repeat else result
+
+    async def _finish(self, attempt: Attempt, response: Saved, *, must_commit: bool) -> None:
+        """A failure here does not fail the write."""
+        table, journal = self._running[attempt]
+        journal.recorded_count = len(journal.intents)  # so that it never replaces the response
+        try:
+            table.put(attempt, attempt.value(response.status, response.body))
+            if must_commit:
+                await table.commit()
+        except HiveError as error:
+            self._node.log.write("error", "idempotency_failed", reason=str(error))
+
+    def record_journals(self) -> None:
+        """Puts the journals that have grown into the table. Call it before a batch is staged."""
+        for attempt, (table, journal) in self._running.items():
+            if journal.recorded_count < len(journal.intents):
+                body = encode_json([(item, id.hex()) for item, id in journal.intents])
+                table.put(attempt, attempt.value(0, body))
+                journal.recorded_count = len(journal.intents)
+
+    async def _commit_journals(self, table: KeyTable) -> None:
+        self.record_journals()
+        await table.commit()
+
+    def _stage(self, table: KeyTable, token: Token, runs: Sequence[Run]) -> None:
+        self._node.nursery.start_soon(self._release_batch, table, token)
+
+    async def _release_batch(self, table: KeyTable, token: Token) -> None:
+        refusal = None
+        try:
+            await self._commit_journals(table)
+        except HiveError as error:
+            refusal = Refusal(STORE_FAILED, str(error))
+        self._node.driver.tell(ReleaseBatch(token, refusal))
+
+
+async def _run_detached(
+    nursery: trio.Nursery, respond: Callable[[], Awaitable[View | Saved]]
+) -> View | Saved:
+    """Goes on if the caller is cancelled, because a submitted write still needs its journal."""
+    outcome: View | Saved | Exception = ResourceError("the node stopped during the call")
+    has_ended = trio.Event()
+
+    async def run() -> None:
+        nonlocal outcome
+        try:
+            outcome = await respond()
+        except Exception as error:  # noqa: BLE001 (raised in the caller)
+            outcome = error
+        finally:
+            has_ended.set()
+
+    nursery.start_soon(run)
+    await has_ended.wait()
+    if isinstance(outcome, Exception):
+        raise outcome
+    return outcome
+
+
+async def _saved_error(error: HiveError) -> Saved:
+    problem = to_problem(error)
+    return Saved(True, problem["status"], await encode_result(problem))
 
 
 def may_have_effect(error: HiveError) -> bool:
@@ -117,7 +303,7 @@ def may_have_effect(error: HiveError) -> bool:
     return not isinstance(error, LocalError | Overloaded)
 
 
-def _without_text(result: View) -> View:
+def without_text(result: View) -> View:
     result = {name: value for name, value in result.items() if name not in ("key", "memory")}
     if "forgets" not in result:
         return result

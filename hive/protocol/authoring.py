@@ -103,6 +103,7 @@ class _Request:
     presigned: tuple[Unsigned, bytes] | None = None
     fence: Callable[[int], bool] | None = None
     stage: Stage | None = None
+    on_composed: Callable[[Draft, DeltaId], None] | None = None
     done: Callable[[Answer], None] | None = None
     """Takes the answer in place of a `Reply`."""
 
@@ -236,6 +237,7 @@ class Authoring(Component):
             presigned=command.presigned,
             fence=command.fence,
             stage=command.stage,
+            on_composed=command.on_composed,
         )
         return self._enqueue(command, queued, now)
 
@@ -412,6 +414,7 @@ class Authoring(Component):
         if provided and job.unsigned.run.previous != (head.delta if head else ZERO_DIGEST):
             job.unsigned = None  # ingress would take it for a fork, and quarantine the agent
             return self._fail(job, Refusal(refusals.BROKEN_CHAIN, "the log has moved on"))
+        _report_composed(job.requests, job.unsigned)
         token = self.core.tokens.fresh()
         self._signing[token] = job
         outer = self.core.tokens.route_delta(self, token)
@@ -598,6 +601,13 @@ def log_ahead(head: Head) -> Refusal:
     return Refusal(
         refusals.LOG_AHEAD, f"{head.namespace} is blocked until {iso_time(head.hlc >> 16)}"
     )
+
+
+def _report_composed(requests: Sequence[_Request], batch: Unsigned) -> None:
+    queued = ((request, draft) for request in requests for draft in request.drafts)
+    for id, (request, draft) in zip(batch.ids, queued, strict=False):
+        if request.on_composed:
+            request.on_composed(draft, id)
 
 
 def _no_lease(namespace: str) -> Refusal:

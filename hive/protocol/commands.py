@@ -49,6 +49,8 @@ class Author(Command):
     """Must hold at the monotonic time at which each batch is dated. A pool's primary that wakes
     from a freeze would otherwise date an old write after those of its successor."""
     stage: Stage | None = None
+    on_composed: Callable[[Draft, DeltaId], None] | None = None
+    """Gets each draft's id before `stage` gets its batch. A retried draft has several ids."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,15 +1,11 @@
 """What clients keep when a node founds a pool or leaves it."""
 
-from contextlib import closing
-
 import pytest
 
-from hive.api.idempotency_keys import Attempt, Saved
 from hive.errors import Conflict
-from hive.server.http.idempotency import IdempotencyKeys
 from simulations.nodes import operators
 from simulations.nodes.pools.templates import await_ready, reconfigure
-from tests.pool.test_pool_calls import with_key
+from tests.pool.test_idempotency_keys import post
 
 pytestmark = pytest.mark.integration
 
@@ -73,19 +69,11 @@ def test_a_node_that_has_left_continues_the_pools_cursors(in_pool):
 
 def test_idempotency_keys_follow_a_node_into_its_pool_and_out_of_it(in_world):
     async def scenario(world):
-        node = world.node("acme-1")
-        request = ["remember", {"text": "Shipped"}]
-        before, during = (Attempt.of(node.agents.find("me"), key, request) for key in "ab")
-        with closing(IdempotencyKeys(node.home.path, node.log)) as keys:
-            await keys.claim(before)
-            await keys.save(before, 504, b"{}")
+        before = await post(world, "acme-1", "a", "remember", text="Shipped")
         await reconfigure(world, "acme-1", http_pool="web")
-        assert await with_key(world, "acme-1", "a", text="Shipped") == Saved(True, 504, b"{}")
-        stored = await with_key(world, "acme-1", "b", text="Shipped")
+        assert await post(world, "acme-1", "a", "remember", text="Shipped") == before
+        during = await post(world, "acme-1", "b", "remember", text="Shipped")
         await reconfigure(world, "acme-1", http_pool="")
-        with closing(keys):
-            saved = await keys.find(during)
-        assert saved.is_same
-        assert stored["id"].encode() in saved.body
+        assert await post(world, "acme-1", "b", "remember", text="Shipped") == during != before
 
     in_world(scenario, names=("acme-1",))

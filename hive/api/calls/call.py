@@ -18,6 +18,7 @@ from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_na
 from hive.api.calls.cursors import Cursors
 from hive.api.calls.drafts import refused, written
 from hive.api.calls.idempotency import LogLocks
+from hive.api.calls.journal import EarlierWrites, WriteJournal
 from hive.api.calls.queueing import (
     NO_OUTBOX,
     OutboxUse,
@@ -101,6 +102,8 @@ class Caller:
     """Receives the `Feed` that `changes` opens, so that a stream can go on reading it."""
     pool_term: Term | None = None
     """Set while a pool's primary runs the call: the term in which it may write."""
+    journal: WriteJournal | None = None
+    """Set for a request with an `Idempotency-Key`."""
 
     @property
     def is_operator(self) -> bool:
@@ -271,6 +274,12 @@ class Call:
             raise NotPermitted(
                 f"agent {chain.name!r} may not act as another agent", hint="leave `agent` out"
             )
+
+    @cached_property
+    def earlier(self) -> EarlierWrites:
+        """What earlier requests with this call's `Idempotency-Key` have written."""
+        journal = self.caller.journal
+        return journal.earlier if journal else EarlierWrites(self.node)
 
     @cached_property
     def agent(self) -> Inception:
@@ -560,7 +569,9 @@ class Call:
             return await self._write(namespace, drafts)
         self.require_key_on_node("sign this write")
         write = partial(self._write, namespace, drafts)
-        ids, queued = await write_or_queue(self, namespace, drafts, write)
+        journal = self.caller.journal
+        before_queueing = partial(journal.commit_queued, drafts) if journal else None
+        ids, queued = await write_or_queue(self, namespace, drafts, write, before_queueing)
         self.queued |= {each.id: each for each in queued}
         return ids
 
@@ -616,15 +627,18 @@ class Call:
             self._destinations.add(namespace)
             return preparation.add(batches)
         self.require_key_on_node("sign this write")
+        if journal := self.caller.journal:
+            command = replace(command, stage=journal.stage, on_composed=journal.add)
         answer = await self._author(command)
         if isinstance(answer, Declined) and answer.refusal.reason is APPROVAL_REQUIRED:
-            action = await request_approval(
+            action = self.earlier.take_action(namespace) or await request_approval(
                 self.node,
                 self.chain,
                 namespace,
                 drafts[len(answer.already) :],
                 self.durability,
                 requested_at_ms=self.now_ms,
+                before_proposing=journal.commit_action if journal else None,
             )
             detail = f"pending action {action.hex()[:16]}; {answer.refusal.detail}"
             answer = Declined(Refusal(APPROVAL_REQUIRED, detail))

@@ -88,6 +88,7 @@ async def write_or_queue(
     namespace: str,
     drafts: Sequence[Draft],
     write: Callable[[], Awaitable[tuple[DeltaId, ...]]],
+    before_queueing: Callable[[Sequence[DeltaId]], Awaitable[None]] | None = None,
 ) -> tuple[tuple[DeltaId, ...], tuple[Queued, ...]]:
     """Returns the ids of the drafts, and their entries in the outbox if they were queued."""
     node, agent = call.node, call.chain
@@ -107,7 +108,7 @@ async def write_or_queue(
     if any(len(each.parents) + _ORIGIN_PARENT_COUNT > PARENT_COUNT_MAX for each in drafts):
         hint = f"a queued write has room for {PARENT_COUNT_MAX - _ORIGIN_PARENT_COUNT}"
         raise ConfigError("too many parents", hint=hint)
-    queued = await node.outbox.add(agent, namespace, drafts)
+    queued = await node.outbox.add(agent, namespace, drafts, before_queueing)
     return tuple(each.id for each in queued), queued
 
 

@@ -22,6 +22,7 @@ from hive.node.monitoring.writes import with_nodes
 from hive.policy.approvals import policy_of
 from hive.protocol.commands import Declined
 from hive.protocol.coordination.messages import ANY_REVISION, Change, Status, Verb
+from hive.protocol.coordination.service import Ordered
 from hive.protocol.coordination.table import Entry
 from hive.protocol.refusals import NO_LEASE, NOT_FRESH, Refusal
 from hive.trust.capability import REMEMBER, covers_namespace
@@ -83,6 +84,8 @@ async def claim_end(call: Call, name: _Name, namespace: Namespace = None) -> Cla
     _require_one_orderer(call, namespace)
     for holder, held in await _held(call, namespace, [name]):
         return await _change(call, name, namespace, held["fence"], 0, holder)
+    if ended := await _ended_earlier(call, namespace, name):
+        return ended
     whose = (
         "this agent" if call.acts_as_agent else "an agent of this organisation, or a revoked one,"
     )
@@ -171,7 +174,7 @@ async def _change(
     change = Change(key, fence, holder or call.agent, ttl_s * 1_000)
     if ttl_s:
         call.node.claim_names.add(namespace, name, call.now_ms, change.ttl_ms)
-    answer = await ordering.ask(Verb.EXTEND if fence else Verb.SWAP, [change])
+    answer = await _order(call, ordering, change)
     (entry,) = answer.entries
     call.node.claim_names.ends_at(namespace, name, entry.until_ms)
     if call.node.pool:
@@ -197,6 +200,30 @@ async def _change(
         hint="if the namespace and number are right, the claim has expired or was released: "
         "stop the work, or claim the name again",
     )
+
+
+async def _order(call: Call, ordering: Ordering, change: Change) -> Ordered:
+    """With an `Idempotency-Key`, a repeat gets the first request's claim while that lasts."""
+    verb = Verb.EXTEND if change.expected else Verb.SWAP
+    if journal := call.caller.journal:
+        answer = await ordering.ask(verb, [change], journal.nonce)
+        has_expired = change.ttl_ms and not answer.entries[0].is_live(call.now_ms)
+        if (answer.status is Status.OK or answer.is_uncertain) and not has_expired:
+            return answer
+    # An orderer also repeats a conflict to the same nonce, although the name may be free by now.
+    return await ordering.ask(verb, [change])
+
+
+async def _ended_earlier(call: Call, namespace: str, name: str) -> Claim | None:
+    """The claim that an earlier request with this call's `Idempotency-Key` has ended."""
+    if (journal := call.caller.journal) is None:
+        return None
+    ordering = _ordering(call, namespace)
+    key = ordering.digest("claim", checked_key(name))
+    (entry,) = (await ordering.ask(Verb.READ, [Change(key)])).entries
+    if entry.nonce != journal.nonce:
+        return None
+    return Claim(name=name, namespace=namespace, fence=entry.revision, expires_at_ms=entry.until_ms)
 
 
 async def _require_may_write(call: Call, namespace: str) -> None:

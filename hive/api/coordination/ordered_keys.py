@@ -59,6 +59,10 @@ class OrderedKeys:
     def current(self, key: str) -> Held | None:
         return self._table.values[key].held
 
+    def was_committed(self, id: DeltaId) -> bool:
+        """Whether a stored version of one of these keys has ever been its value."""
+        return id not in self._node.graph.uncommitted
+
     async def await_values(self, overwritten: Sequence[str] = (), *, forgets: bool = False) -> None:
         """Waits for the keys' versions; raises `NotYetReplicated` unless `overwritten`.
 

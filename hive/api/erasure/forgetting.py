@@ -67,6 +67,7 @@ from hive.api.watches.entries import entry
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, OnConflict
+from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.parts import item_key
@@ -164,7 +165,7 @@ async def _forget_key(
         await call.node.driver.wait_for_writes()
         (life,) = await lives_by_key(call, namespace, [key], whole=True)
         current = ordered.current(key) if ordered else current_in(call, life)
-        if if_version is not None:
+        if if_version is not None and not call.earlier.ids:
             newest = current if ordered else await follow_key(call, namespace, key, current)
             await require_value(call, key, newest, if_version)
         memory = live_memory(call, current)
@@ -186,7 +187,8 @@ async def _forget_key(
         plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
         if not (ordered or targets) and is_offline(call, namespace):
             call.warnings.append(STALE_WARNING)
-        if ordered and not dry_run:
+        is_newer_value = call.earlier.ids and current is not None
+        if ordered and not (dry_run or is_newer_value):
             _plan_removal(call, ordered, namespace, key, plan)
         done = await _erase(call, plan, reason, dry_run)
     return {**done, "memory": memory} if memory else done
@@ -367,6 +369,14 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     targets = await with_cut_off_relatives(call, await with_copies(call, whole))
     targets += [held for held in plan.targets if held.delta.id in plan.withdrawn]
     targets += await _queued_writes(call, plan, targets)
+    erased_before = await _targets_of_earlier_forgets(call)
+    if call.earlier.ids:  # a repeat spares what was written after the first request
+        first_hlc = call.require_stored(call.earlier.ids[0]).delta.header.hlc
+        targets = [
+            held
+            for held in targets
+            if held.delta.header.hlc < first_hlc and held.delta.id not in erased_before
+        ]
     for each in targets:
         _require_task_may_forget(call, each)
     writes = _droppable(call, [*plan.pending_writes, *await _pending_puts(call, plan)])
@@ -378,6 +388,7 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     drafts = forgetting([*erased, *writes], reason)
     if withdrawn:
         drafts += forgetting(withdrawn, f"{WITHDRAWN}: {reason}" if reason else WITHDRAWN)
+    targets = [*erased_before.values(), *targets]
     entries = await paced_map(lambda held: entry(call, held), targets)
     for held, shown in zip(targets, entries, strict=True):
         if (id := held.delta.id) in queued:
@@ -403,6 +414,12 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     return done
 
 
+async def _targets_of_earlier_forgets(call: Call) -> dict[DeltaId, Held]:
+    bodies = (views.body_of(call.require_stored(id).delta) for id in call.earlier.ids)
+    ids = [id for body in bodies if isinstance(body, ForgetBody) for id in body.targets]
+    return {held.delta.id: held for held in await paced_map(call.get, ids) if held}
+
+
 def _is_writable(call: Call, namespace: str) -> bool:
     refusal = call.node.writes.refusal(call.agent, namespace)
     is_offline = refusal and refusal.reason.code in OFFLINE_REFUSALS
@@ -417,7 +434,8 @@ async def _write(
     The namespaces that an outage affects go first, so that its refusal precedes every effect.
     If they are queued instead, all of them must fit.
     """
-    made, waiting = list[Written](), list[Refused]()
+    made = [call.written(id) for id in call.earlier.ids]
+    waiting = list[Refused]()
     if len(drafts) > 1:
         writable = await paced_map(lambda each: _is_writable(call, each[0]), drafts)
         queued = [x.body.to_body() for (_, x), ok in zip(drafts, writable, strict=True) if not ok]

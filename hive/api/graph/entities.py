@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Annotated, NotRequired, TypedDict, TypeVar
 
 import trio
@@ -20,7 +20,7 @@ from hive.graph.model import Scope, checked_name
 from hive.graph.paging import suggestions
 from hive.graph.queries import Graph
 from hive.graph.view import View, WorkLimitReached
-from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.authoring import NO_ITEM, Draft
 from hive.memory.deltas.bodies import ALIAS_COUNT_MAX, EntityBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.node import clocks
@@ -88,15 +88,19 @@ async def _register(call: Call, namespace: str, items: Sequence[EntityItem]) -> 
             for alias in (name, *aliases):
                 if claimed.setdefault(alias, name) != name:
                     raise _alias_taken(alias, claimed[alias])
-        return [(entity, _registration(graph, org, *entity)) for entity in entities]
+        return [
+            (entity, call.earlier.id_of(at) or _registration(graph, org, *entity))
+            for at, entity in enumerate(entities)
+        ]
 
     async with write_lock(call, namespace):
         checked = await _read(call, scope_of(call, [namespace]), check)
         known = {entity: id for entity, id in checked if id}
-        new = list(dict.fromkeys(entity for entity, id in checked if not id))
+        new = {entity: at for at, (entity, _) in enumerate(checked) if entity not in known}
         known.update(zip(new, await _write(call, namespace, "define", new), strict=True))
     ids = [known[entity].hex() for entity, _ in checked]
-    return {"ids": ids, "written": len(new), "skipped": len(ids) - len(new)}
+    written_count = len(new) + len(call.earlier.ids)
+    return {"ids": ids, "written": written_count, "skipped": len(ids) - written_count}
 
 
 def _registration(graph: Graph, org: str, name: str, aliases: Sequence[str]) -> bytes | None:
@@ -128,6 +132,8 @@ async def entity_merge(
     namespace: Namespace | None = None,
 ) -> Written:
     """Merge two entities, for your organisation's links only. A split undoes it."""
+    if earlier := call.earlier.id_of():
+        return call.written(earlier)
     where, org = call.namespace(namespace), call.chain.org.hex()
     names = checked_name(name), checked_name(into, "into")
     async with write_lock(call, where):
@@ -141,13 +147,15 @@ async def entity_merge(
                 f"{name!r} and {into!r} are already one entity, so a merge would form a cycle",
                 hint="to reverse a merge, split the merged name off first",
             )
-        (id,) = await _write(call, where, "merge", [(kept, (merged,))])
+        (id,) = await _write(call, where, "merge", {(kept, (merged,)): NO_ITEM})
     return call.written(id)
 
 
 @operation(agents=True, tool="memory_entity_split", needs=ENTITY)
 async def entity_split(call: Call, name: str, namespace: Namespace | None = None) -> Written:
     """Make an alias or merged name a separate entity again."""
+    if earlier := call.earlier.id_of():
+        return call.written(earlier)
     where, org, alias = call.namespace(namespace), call.chain.org.hex(), checked_name(name)
     entity = await _read(
         call, scope_of(call, [where]), lambda graph: graph.entities.references(alias).get(org)
@@ -157,7 +165,7 @@ async def entity_split(call: Call, name: str, namespace: Namespace | None = None
             f"{alias!r} is not one of this organisation's aliases in {where}",
             hint="use the namespace in which the alias or merge was written",
         )
-    (id,) = await _write(call, where, "split", [(entity, (alias,))])
+    (id,) = await _write(call, where, "split", {(entity, (alias,)): NO_ITEM})
     return call.written(id)
 
 
@@ -207,12 +215,12 @@ async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:
 
 
 async def _write(
-    call: Call, namespace: str, action: str, entities: Sequence[_Entity]
+    call: Call, namespace: str, action: str, positions: Mapping[_Entity, int]
 ) -> Sequence[DeltaId]:
     drafts = []
-    for name, aliases in entities:
+    for (name, aliases), position in positions.items():
         require_citable(call, namespace, (name, *aliases))
         body = EntityBody(clocks.entropy(SALT_BYTES), action, name, aliases)
-        drafts.append(Draft(Kind.ENTITY, body))
+        drafts.append(Draft(Kind.ENTITY, body, item=position))
         await trio.lowlevel.checkpoint()
     return await call.write(namespace, tuple(drafts)) if drafts else ()

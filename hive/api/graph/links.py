@@ -37,6 +37,7 @@ from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.store.import_log import tagged_salt
 from hive.trust.capability import INVALIDATE, LINK
+from hive.wire.ids import DeltaId
 
 
 class LinkItem(TypedDict):
@@ -72,6 +73,8 @@ async def link(
     namespace: Namespace | None = None,
 ) -> Written:
     """Add a signed link between two entities or memories to the knowledge graph."""
+    if earlier := call.earlier.id_of():
+        return call.written(earlier)
     fact = checked_fact(
         node_name(call, subject, "subject"),
         relation,
@@ -113,17 +116,20 @@ async def link_many(
         size = sum(await paced_map(lambda each: len(each.body.to_body()), drafts))
         skipped = len(facts) - len(new)
         return {"ids": [], "written": len(new), "skipped": skipped, "body_bytes": size}
+    earlier = {at: id for at in range(len(facts)) if (id := call.earlier.id_of(at))}
     if not once:
-        ids = await _write(call, where, facts, import_source)
-        return {"ids": [id.hex() for id in ids], "written": len(ids), "skipped": 0}
+        due = [at for at in range(len(facts)) if at not in earlier]
+        ids = earlier | await _write(call, where, facts, due, import_source)
+        return {"ids": [ids[at].hex() for at in sorted(ids)], "written": len(ids), "skipped": 0}
     async with write_lock(call, where):
-        known = await written()
-        new = [fact for fact in dict.fromkeys(facts) if fact not in known]
-        known.update(zip(new, await _write(call, where, new, import_source), strict=True))
+        known = await written() | {facts[at]: id for at, id in earlier.items()}
+        positions = {fact: at for at, fact in enumerate(facts) if fact not in known}
+        ids = earlier | await _write(call, where, facts, [*positions.values()], import_source)
+        known |= {facts[at]: id for at, id in ids.items()}
     return {
         "ids": [known[fact].hex() for fact in facts],
-        "written": len(new),
-        "skipped": len(facts) - len(new),
+        "written": len(ids),
+        "skipped": len(facts) - len(ids),
     }
 
 
@@ -152,8 +158,14 @@ def _checked_facts(links: Sequence[LinkItem], agent: str) -> list[Fact]:
     return facts
 
 
-async def _write(call: Call, namespace: str, facts: Sequence[Fact], source: str) -> Sequence[bytes]:
-    return await call.write(namespace, _drafts(facts, source)) if facts else ()
+async def _write(
+    call: Call, namespace: str, facts: Sequence[Fact], positions: Sequence[int], source: str
+) -> dict[int, DeltaId]:
+    """Writes the facts at these positions, and returns their ids by position."""
+    drafts = _drafts([facts[at] for at in positions], source)
+    numbered = [replace(draft, item=at) for at, draft in zip(positions, drafts, strict=True)]
+    ids = await call.write(namespace, numbered) if numbered else ()
+    return dict(zip(positions, ids, strict=True))
 
 
 def _drafts(facts: Sequence[Fact], source: str = "") -> Sequence[Draft]:
@@ -189,6 +201,8 @@ async def kg_invalidate(
     reason: str = "",
 ) -> Written:
     """Record that a link or memory of your organisation is no longer true. Nothing is erased."""
+    if earlier := call.earlier.id_of():
+        return call.written(earlier)
     named = await to_change(call, await find_relocated(call, id))
     target = (await _to_invalidate(call, named)).delta
     namespace, body = target.header.namespace, views.body_of(target)

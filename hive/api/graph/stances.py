@@ -42,6 +42,8 @@ async def dispute(
     timeout_s: Timeout = TIMEOUT_S,
 ) -> Written:
     """Say that a memory of any organisation is wrong. It keeps its rank and shows `disputed_by`."""
+    if earlier := call.earlier.id_of():
+        return call.written(earlier)
     reason = checked_name(because, "because")
     target = await find_anywhere(call, id, reach, timeout_s)
     return await _write(call, target, CONTRADICTS, reason, parents, namespace)
@@ -58,6 +60,8 @@ async def confirm(
     timeout_s: Timeout = TIMEOUT_S,
 ) -> Written:
     """Say that a memory of any organisation is right. It then shows `confirmed_by`."""
+    if earlier := call.earlier.id_of():
+        return call.written(earlier)
     reason = checked_name(because, "because") if because.strip() else ""
     target = await find_anywhere(call, id, reach, timeout_s)
     return await _write(call, target, CONFIRMS, reason, parents, namespace)

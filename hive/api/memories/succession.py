@@ -12,7 +12,7 @@ from hive.api.lookup import current_in
 from hive.errors import NotPermitted, StateError
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import Content
-from hive.memory.deltas.delta import PARENT_COUNT_MAX
+from hive.memory.deltas.delta import PARENT_COUNT_MAX, Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import hints_in, with_hints
@@ -144,3 +144,9 @@ async def _require_may_erase(call: Call, current: Held, at_ms: int) -> None:
                 hint="it needs `forget_own`, or `forget_any` for another agent's version, and a "
                 "policy that allows forgets without approval; or leave the expiry out",
             )
+
+
+def replaced_by(call: Call, id: DeltaId) -> DeltaId | None:
+    """The version that a write of this call has replaced."""
+    header = call.require_stored(id).delta.header
+    return DeltaId(header.parents[0]) if header.kind == Kind.SUPERSEDE else None

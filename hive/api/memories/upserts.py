@@ -27,7 +27,13 @@ from hive.api.calls.schema import ECHO_MAX
 from hive.api.coordination.ordered_keys import OrderedKeys, ordered_write
 from hive.api.lookup import current_in, life_of, lives_by_key, require_value
 from hive.api.memories.part_expiry import expire_parts
-from hive.api.memories.succession import is_unchanged, next_ordered_version, next_version, successor
+from hive.api.memories.succession import (
+    is_unchanged,
+    next_ordered_version,
+    next_version,
+    replaced_by,
+    successor,
+)
 from hive.api.relocated import follow_key
 from hive.errors import ConfigError, Conflict, HiveError, NotPermitted
 from hive.lazy_dataclass import dataclass
@@ -57,6 +63,9 @@ class Put:
     id: DeltaId = _UNWRITTEN
     repeats: Put | None = None
     replaces: DeltaId | None = None
+    position: int = 0
+    was_written: bool = False
+    """By an earlier request with the same `Idempotency-Key`."""
 
 
 class Batch:
@@ -97,9 +106,12 @@ class Batch:
                 await locks.enter_async_context(call.shared.locks.of(log))
             if has_keys or self._once:
                 await call.node.driver.wait_for_writes()
+            if call.earlier:
+                await paced_map(self._skip_if_written, puts)
             if has_keys:
                 await self._apply_keys(puts)
-            if self._once and (unkeyed := [put for put in puts if put.content.key is None]):
+            unkeyed = [put for put in puts if put.draft and put.content.key is None]
+            if self._once and unkeyed:
                 stored = await self._recent(look_back_count)
                 await self._drop_repeats(unkeyed, stored | self._queued())
             if self._ordered:
@@ -107,13 +119,25 @@ class Batch:
                 if left := [put for put in puts if put.draft and put.content.key is None]:
                     await call.check(self._namespace, [put.draft for put in puts if put.draft])
             due = [put for put in puts if put.draft and not (left and put.content.key is None)]
-            drafts = [self._with_condition(put.draft, put.item) for put in due if put.draft]
+            drafts = [self._for_write(put.draft, put) for put in due if put.draft]
             made = await call.write(self._namespace, drafts) if drafts or not puts else ()
             for put, id in zip(due, made, strict=True):
                 put.id = id
             if expiring := [put.id for put in puts if put.replaces and put.content.expires_at_ms]:
                 await expire_parts(call, expiring)
         return left
+
+    def _skip_if_written(self, put: Put) -> None:
+        id = self._call.earlier.id_of(put.position)
+        if id and (self._ordered is None or self._ordered.was_committed(id)):
+            put.id = id
+            put.draft = None
+            put.replaces = replaced_by(self._call, id)
+            put.was_written = True
+
+    def _for_write(self, draft: Draft, put: Put) -> Draft:
+        draft = self._with_condition(draft, put.item)
+        return replace(draft, item=put.position) if self._call.caller.journal else draft
 
     def _editing(self, puts: Sequence[Put]) -> AbstractAsyncContextManager[None]:
         pool = self._call.node.pool
@@ -178,7 +202,7 @@ class Batch:
                     hint="give `key` and one of them",
                 )
             parents = [self._call.find(id).delta.id for id in item.get("parents", ())]
-            return Put(item, content, parents, memory_draft(content, parents))
+            return Put(item, content, parents, memory_draft(content, parents), position=position)
 
     async def _apply_keys(self, puts: Sequence[Put]) -> None:
         call, positions = self._call, dict[str, int]()
@@ -196,6 +220,8 @@ class Batch:
         found = await lives_by_key(call, self._namespace, list(positions))
         for (key, at), life in zip(positions.items(), found, strict=True):
             await trio.lowlevel.checkpoint()
+            if puts[at].was_written:
+                continue
             with self._item(at):
                 await self._apply_key(puts[at], key, life)
                 if not (puts[at].draft or self._ordered) and self._is_offline:

@@ -4,28 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import replace
-from functools import partial
 from typing import Any, Final, Protocol
 
 import trio
 
 from hive.api.calls.call import Caller
 from hive.api.calls.operation import Operation
-from hive.api.idempotency_keys import LIFETIME_US, Attempt, KeyStore, Saved, may_have_effect
+from hive.api.idempotency_keys import Attempt, IdempotentCalls, Saved, may_have_effect
 from hive.api.pool.requests import Request, encode_response
 from hive.api.registry import find_operation
 from hive.errors import HiveError, Refused, Unauthenticated
-from hive.node import clocks
 from hive.node.concurrency.turns import Overloaded, Patience
 from hive.node.memories.admission import error_of
 from hive.node.node import Node
-from hive.node.pool.primary import unknown_outcome
-from hive.node.pool.request_keys import KEY_PREFIX, SAVED
+from hive.node.pool.primary import UNFINISHED, unknown_outcome
 from hive.node.pool.service import Pool
 from hive.node.pool.table import Term
 from hive.node.pool.voting import now_us
 from hive.node.presentation.views import View
-from hive.node.reporting.logs import Log
 from hive.protocol.authoring import FENCED
 from hive.protocol.pool.messages import CallResult, ForwardedCall, Outcome
 from hive.wire.ids import Inception, PeerId
@@ -65,7 +61,8 @@ class Executor:
         self._api = api
         self._node = api.node
         self._pool = pool
-        self._keys: _PoolKeys | None = None
+        self._idempotent_calls = IdempotentCalls(api)
+        pool.primary.staging.before_staging = self._idempotent_calls.record_journals
 
     async def answer(self, peer: PeerId, call: ForwardedCall) -> CallResult | None:
         """The sender has authenticated the caller. Its credential is checked again here."""
@@ -149,46 +146,41 @@ class Executor:
         return result
 
     async def _run_once(self, operation: Operation, request: Request, term: Term) -> View | Saved:
-        if self._keys is None or self._keys.term != term:
-            self._keys = _PoolKeys(self._pool, term, self._node.log)
-        assert request.caller.agent is not None
+        async def run_as(caller: Caller) -> View:
+            return await self._run(operation, request._replace(caller=caller), term)
+
         await self._api.prepare(request.caller)
         self._api.authorise(request.caller)
-        return await self._keys.respond(
-            Attempt.of(
-                request.caller.agent, request.idempotency_key, [operation.name, request.arguments]
-            ),
-            partial(self._run, operation, request, term),
-            partial(self._api.replay, operation, request.arguments, request.caller),
+        return await self._idempotent_calls.respond(
+            _PoolKeyTable(self._pool, term),
+            request.idempotency_key,
+            operation,
+            request.arguments,
+            request.caller,
+            run_as,
         )
 
 
-class _PoolKeys(KeyStore):
+class _PoolKeyTable:
     """Idempotency keys in the pool's table, during one term."""
 
-    def __init__(self, pool: Pool, term: Term, log: Log) -> None:
-        super().__init__(log)
+    commits_soon = True
+    """With the next staging, or when the write's staged copy is cleared."""
+
+    def __init__(self, pool: Pool, term: Term) -> None:
         self._pool = pool
-        self.term = term
+        self._term = term
 
-    async def find(self, attempt: Attempt) -> Saved | None:
-        if not (value := self._pool.table.get(KEY_PREFIX + attempt.id)):
-            return None
-        digest, status = SAVED.unpack_from(value)
-        return Saved(digest == attempt.digest, status, value[SAVED.size :])
+    async def get(self, attempt: Attempt) -> bytes:
+        value = self._pool.table.get(attempt.table_key)
+        saved = attempt.parse(value)
+        if saved and saved.is_journal and self._pool.primary.staging.has_deferred:
+            raise error_of(UNFINISHED)  # the first attempt's batch may still be stored
+        return value
 
-    async def claim(self, attempt: Attempt) -> None:
-        if not await self._put(attempt, SAVED.pack(attempt.digest, 0)):
-            await self.release(attempt)
-            raise NotPrimary
+    def put(self, attempt: Attempt, value: bytes) -> None:
+        attempt.put(self._pool.table, self._term, value)
 
-    async def save(self, attempt: Attempt, status: int, body: bytes) -> None:
-        await self._put(attempt, SAVED.pack(attempt.digest, status) + body)
-
-    async def release(self, attempt: Attempt) -> None:
-        await self._put(attempt, b"")
-
-    async def _put(self, attempt: Attempt, value: bytes) -> bool:
-        until_ms = (clocks.read().wall_us + LIFETIME_US) // 1_000
-        self._pool.table.put(self.term, KEY_PREFIX + attempt.id, value, until_ms, attempt.agent)
-        return await self._pool.primary.replicate(self.term)
+    async def commit(self) -> None:
+        if not await self._pool.primary.replicate(self._term):
+            raise unknown_outcome(self._pool.name)

@@ -19,6 +19,8 @@ from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest, FederationId, Inception,
 _RECEIPT_ROOM: Final = 512
 """Bytes that a receipt will add to a run."""
 
+NO_ITEM: Final = -1
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Pen:
@@ -54,6 +56,8 @@ class Draft:
     body: Body
     parents: tuple[DeltaId, ...] = ()
     on_conflict: OnConflict = OnConflict.DEFAULT
+    item: int = NO_ITEM
+    """The position of the request's item that it stores. It is not signed."""
 
 
 @dataclass(frozen=True, slots=True)

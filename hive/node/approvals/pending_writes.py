@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -46,6 +46,7 @@ async def request_approval(
     durability: str,
     orgs: tuple[OrgBinding, ...] = (),
     requested_at_ms: int = 0,
+    before_proposing: Callable[[bytes], Awaitable[None]] | None = None,
 ) -> bytes:
     """Stores and proposes the write; returns the action's id. A retry gets the same action.
 
@@ -87,6 +88,8 @@ async def request_approval(
             f"{node.governance.describe_voters()}",
             hint=hint,
         )
+    if before_proposing:
+        await before_proposing(proposal.id)
     head = node.store.head(chain_digest(agent.identity, facades.own.inception, namespace))
     rules = tuple(int(each.on_conflict) for each in drafts)
     stored = await node.driver.ask(

@@ -10,7 +10,7 @@ import os
 import sqlite3
 import weakref
 from collections.abc import Iterable, Iterator, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Any, Final, TypeAlias
 
@@ -81,7 +81,9 @@ class SqliteFile:
                 opened.append(sqlite3.connect(":memory:", check_same_thread=False))
                 self._copy_into(opened[0])
             else:
-                os.close(os.open(self._path, os.O_CREAT | os.O_RDWR | os.O_CLOEXEC, 0o600))
+                # Closing any descriptor of an existing file would drop this process's locks on it.
+                with suppress(FileExistsError):
+                    self._path.touch(0o600, exist_ok=False)
                 opened += (sqlite3.connect(self._path, check_same_thread=False) for _ in range(2))
             opened[0].executescript(f"{_PRAGMAS} BEGIN; {self._schema} COMMIT;")
         except (OSError, sqlite3.Error):

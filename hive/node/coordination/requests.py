@@ -64,11 +64,14 @@ class Ordering:
         named = f"{kind} {self.epoch} {self._namespace} {name}"
         return digest("hive/ordered", named.encode())[:KEY_BYTES]
 
-    async def ask(self, verb: Verb, changes: Iterable[Change]) -> Ordered:
-        """Returns a success or a conflict, and raises a `HiveError` for anything else."""
+    async def ask(self, verb: Verb, changes: Iterable[Change], nonce: int = 0) -> Ordered:
+        """Returns a success or a conflict, and raises a `HiveError` for anything else.
+
+        A request with the `nonce` of an earlier one counts as its repeat.
+        """
         if self.prefix not in (SOLO, self._namespace):
             self._require_same_holders()
-        answer = await self._order(Order(self.prefix, verb, self._nonce, tuple(changes)))
+        answer = await self._order(Order(self.prefix, verb, nonce or self._nonce, tuple(changes)))
         if not isinstance(answer, Ordered):  # the node is stopping, or its store has failed
             answer = Ordered(Status.UNAVAILABLE, is_uncertain=True)
         if answer.status is Status.FULL:

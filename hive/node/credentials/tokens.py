@@ -79,16 +79,20 @@ class TokenTable:
 
     def __init__(self, home: Path) -> None:
         self._released = home / TOKENS_FILE
+        hint = f"fix its permissions, or delete {TABLE_FILE}* and create the tokens again"
+        self._unmigrated = SqliteFile(home / TABLE_FILE, _SCHEMA, hint)
         self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
         self._count: int | None = None
         self.removed_count = 0
         self._writing = trio.Lock()
 
+    def close(self) -> None:
+        self._unmigrated.close()
+
     @cached_property
     def _file(self) -> SqliteFile:
         """The table, after moving the tokens of an earlier release into it."""
-        hint = f"fix its permissions, or delete {TABLE_FILE}* and create the tokens again"
-        file = SqliteFile(self._released.with_name(TABLE_FILE), _SCHEMA, hint)
+        file = self._unmigrated
         try:
             rows = json.loads(self._released.read_bytes())
             _require_tokens(rows)

@@ -389,7 +389,7 @@ INVENTORY: Final = (
         kinds=("tokens",),
     ),
     Item(
-        "Responses for HTTP idempotency keys",
+        "The idempotency keys of release 0.9 and older",
         Scope.OWN,
         Backup.LEFT_OUT,
         Restore.KEPT,
@@ -399,7 +399,7 @@ INVENTORY: Final = (
         place="IdempotencyCache",
     ),
     Item(
-        "A pool's claims, idempotency keys, cursor secret and writes in progress",
+        "Idempotency keys, and a pool's claims, cursor secret and writes in progress",
         Scope.DERIVED,
         Backup.LEFT_OUT,
         Restore.KEPT,

@@ -3,7 +3,7 @@ has reached."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Iterable, Sequence
 from dataclasses import replace
 from typing import Any, Final
 
@@ -48,7 +48,11 @@ class Outbox:
         """The store's last row and `changed` when the writes were last compared with the store."""
 
     async def add(
-        self, agent: Chain, namespace: str, drafts: Sequence[Draft]
+        self,
+        agent: Chain,
+        namespace: str,
+        drafts: Sequence[Draft],
+        before_queueing: Callable[[Sequence[DeltaId]], Awaitable[None]] | None = None,
     ) -> tuple[Queued, ...]:
         """Queues all drafts durably, or raises a `HiveError` and queues none."""
         async with self._lock:
@@ -73,6 +77,8 @@ class Outbox:
                 )
                 added.append(self._decoded(write))
                 await trio.lowlevel.checkpoint()
+            if before_queueing:
+                await before_queueing([queued.id for queued in added])
             await self._commit(ChangeOutbox(tuple(added)))
         return tuple(added)
 

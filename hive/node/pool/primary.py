@@ -12,7 +12,7 @@ import trio
 
 from hive.errors import HiveError, QuorumNotMet
 from hive.node import clocks
-from hive.node.pool import claims, request_keys, succession
+from hive.node.pool import claims, succession
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
@@ -221,7 +221,6 @@ class Primary:
         if is_new or (is_founder and self._ran_alone):
             succession.record_founder(table, term, node.own.inception, node.store)
             claims.carry_over(node.store, table, term)
-            request_keys.carry_over(node.home.path, table, term)
         succession.record_primary(table, term, node.own.inception)
 
     async def _change_members(self, election: Election) -> None:

@@ -1,4 +1,4 @@
-"""The stored forms of idempotency keys, which a node carries into a pool and out of it."""
+"""The stored form of idempotency keys. Every node keeps them in its `PoolTable`."""
 
 from __future__ import annotations
 
@@ -7,43 +7,49 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from hive.node.concurrency.sqlite_file import SqliteFile
-from hive.node.pool.stored import KEY_LIFETIME_US, LONE_KEYS_FILE, LONE_KEYS_SCHEMA
-from hive.node.pool.table import PoolTable, Term
+import trio
 
+from hive.node import clocks
+from hive.node.concurrency.sqlite_file import SqliteFile
+from hive.node.pool.table import PoolTable
+from hive.store.errors import fault_of
+
+KEY_LIFETIME_US: Final = 86_400 * 10**6
 KEY_PREFIX: Final = b"request/"
 SAVED: Final = struct.Struct(">32sH")
-"""A value starts with the request's digest and the HTTP status. The response's body follows."""
+"""A value starts with the request's digest and the HTTP status. The response's body follows.
+
+With status 0 the request is unfinished, and its journal follows as JSON. Release 0.9 writes no
+journal, and refuses to repeat any unfinished request.
+"""
+
+RELEASED_FILE: Final = "idempotency.sqlite"
+"""Up to release 0.9, a node outside a pool kept its keys here."""
+RELEASED_SCHEMA: Final = (
+    "CREATE TABLE IF NOT EXISTS keys (id BLOB PRIMARY KEY, agent, at_us, request, status, body);"
+)
 
 
-def carry_over(home: Path, table: PoolTable, term: Term) -> None:
-    """Keeps the keys that the founder of a pool saved as a lone node."""
-    with closing(_lone_keys(home)) as file:
-        rows = file.query("SELECT id, agent, at_us, request, status, body FROM keys")
+async def import_released_keys(home: Path, table: PoolTable) -> None:
+    """The file stays for a rollback until its last key has expired. Raises `StoreError`."""
+    hint = "delete the file if it is damaged"
+    query = "SELECT id, agent, at_us, request, status, body FROM keys WHERE at_us > ?"
+    with closing(SqliteFile(home / RELEASED_FILE, RELEASED_SCHEMA, hint)) as file:
+        rows = file.query(query, clocks.read().wall_us - KEY_LIFETIME_US)
     for id, agent, at_us, digest, status, body in rows:
-        if not table.get(KEY_PREFIX + id):
+        key = KEY_PREFIX + id
+        if not table.get(key):
             value = SAVED.pack(digest, status) + (body or b"")
-            table.put(term, KEY_PREFIX + id, value, (at_us + KEY_LIFETIME_US) // 1_000, agent)
+            table.put(table.term_of(key), key, value, (at_us + KEY_LIFETIME_US) // 1_000, agent)
+        await trio.lowlevel.checkpoint()
+    await table.save()
+    if not rows:
+        _remove_released_file(home)
 
 
-async def carry_back(home: Path) -> None:
-    """Keeps a pool's keys on a node that goes on without it."""
-    with closing(PoolTable(home)) as table:
-        rows = [
-            (
-                entry.key.removeprefix(KEY_PREFIX),
-                entry.owner,
-                entry.kept_until_ms * 1_000 - KEY_LIFETIME_US,
-                *SAVED.unpack_from(entry.value),
-                entry.value[SAVED.size :],
-            )
-            for entry in table.entries_under(KEY_PREFIX)
-            if entry.value
-        ]
-    if rows:
-        with closing(_lone_keys(home)) as file:
-            await file.write(("REPLACE INTO keys VALUES (?, ?, ?, ?, ?, ?)", rows))
-
-
-def _lone_keys(home: Path) -> SqliteFile:
-    return SqliteFile(home / LONE_KEYS_FILE, LONE_KEYS_SCHEMA, "delete the file if it is damaged")
+def _remove_released_file(home: Path) -> None:
+    try:
+        for path in home.glob(f"{RELEASED_FILE}*"):
+            path.unlink()
+    except OSError as error:
+        raise fault_of(error) from None

@@ -78,6 +78,8 @@ class Staging:
         self._deferred: dict[Digest, tuple[Term, StagedBatch]] = {}
         self._deferred_until_s = 0.0
         self._has_deferred = Signal()
+        self.before_staging: Callable[[], None] = lambda: None
+        """Puts the entries that every node must have before it has the submitted batches."""
         self._writes.guard_logs(self.is_in_doubt)
 
     def submit(self, term: Term, token: Token, runs: Sequence[Run]) -> None:
@@ -111,6 +113,7 @@ class Staging:
     async def _stage(self, term: Term, batches: Sequence[Submitted]) -> bool:
         try:
             self._clear_stored()
+            self.before_staging()
             for batch in batches:
                 # The entry replaces that of the log's previous batch.
                 while self._writes.is_storing(DeltaId(batch.runs[0].first.previous)):
@@ -174,6 +177,10 @@ class Staging:
         await node.driver.progressed.until(self._settle_deferred, trio.current_time() + DEFERRED_S)
         self._has_deferred.notify()
         return True
+
+    @property
+    def has_deferred(self) -> bool:
+        return bool(self._deferred)
 
     def is_deferred(self, namespace: str) -> bool:
         return any(batch.namespace == namespace for _, batch in self._deferred.values())

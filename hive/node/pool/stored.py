@@ -13,12 +13,3 @@ CURSOR_SECRET_META: Final = "cursor-secret"
 """The node's own secret. The founder of a pool shares it, for the cursors that it issued before."""
 FORMER_SECRET_META: Final = "pool/cursor-secret"
 """The cursor secret of the pool that this node has left."""
-
-KEY_LIFETIME_US: Final = 86_400 * 10**6
-LONE_KEYS_FILE: Final = "idempotency.sqlite"
-"""The idempotency keys of a node outside any pool."""
-LONE_KEYS_SCHEMA: Final = """
-CREATE TABLE IF NOT EXISTS keys (id BLOB PRIMARY KEY, agent, at_us, request, status, body);
-CREATE INDEX IF NOT EXISTS by_agent ON keys (agent, at_us);
-CREATE INDEX IF NOT EXISTS by_time ON keys (at_us);
-"""

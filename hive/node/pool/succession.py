@@ -6,7 +6,7 @@ from contextlib import closing
 from typing import Final, NamedTuple
 
 from hive.node.concurrency.committing import commit_in_order
-from hive.node.pool import claims, request_keys
+from hive.node.pool import claims
 from hive.node.pool.host import PoolHost
 from hive.node.pool.stored import CURSOR_SECRET_META, FORMER_SECRET_META, STATE_META
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term, scrub_unused
@@ -49,7 +49,6 @@ def record_primary(table: PoolTable, term: Term, node: Inception) -> None:
 async def leave(node: PoolHost) -> None:
     """Drops this node's vote. It keeps the pool's claims, idempotency keys and cursors."""
     home = node.home.path
-    await request_keys.carry_back(home)
     with closing(PoolTable(home)) as table:
         secret = PutMeta(FORMER_SECRET_META, table.get(CURSOR_SECRET))
     writes = [*claims.carry_back(node.store, home), secret, DropMeta(STATE_META)]

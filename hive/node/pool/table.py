@@ -2,6 +2,7 @@
 
 Only the primary decides values. It versions them by generation, term and a counter, and on every
 node the highest version of a key wins. Each node numbers its changes, so that others can follow.
+A node outside any pool keeps only its idempotency keys here.
 """
 
 from __future__ import annotations
@@ -42,7 +43,7 @@ _FIELDS: Final = "key, version, kept_until_ms, owner, value"
 _TRIM: Final = """DELETE FROM entries WHERE sequence IN
 (SELECT sequence FROM entries WHERE owner = ? ORDER BY kept_until_ms DESC LIMIT -1 OFFSET ?)"""
 _OWN: Final = PeerId(b"")
-_HINT: Final = "stop the node and delete the file: the pool's other nodes have its content"
+_HINT: Final = "stop the node and delete the file; in a pool, the other nodes have its content"
 
 
 class Term(NamedTuple):
@@ -106,6 +107,11 @@ class PoolTable:
             counter = max(counter, _VERSION.unpack(old.version)[-1] + 2)  # see `_clear_stored`
             until_ms = max(until_ms, old.kept_until_ms)
         self._merge(TableEntry(key, _VERSION.pack(*term, counter), until_ms, owner, value))
+
+    def term_of(self, key: bytes) -> Term:
+        """The term in which a node that is not the primary can replace this entry."""
+        entry = self._entry(key)
+        return _term_of(entry) if entry else NO_TERM
 
     def has_issued(self, sequence: int) -> bool:
         """False for a position from before this file was reverted or deleted."""

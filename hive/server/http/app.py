@@ -16,11 +16,11 @@ import trio
 from starlette.requests import Request
 from starlette.types import ASGIApp, Receive, Scope, Send
 
+from hive.api.idempotency_keys import LoneKeyTable
 from hive.api.service import Api
 from hive.server.http import monitoring, operations
 from hive.server.http.direct import STREAM_PATH
 from hive.server.http.guard import Guard
-from hive.server.http.idempotency import IdempotencyKeys
 from hive.server.http.mcp_route import open_mcp_route
 
 PUBLIC: Final = ("", "docs", "openapi.json", "healthz", "readyz", ".well-known")
@@ -31,7 +31,7 @@ _OPERATION: Final = re.compile(r"/v1/(\w+)")
 @asynccontextmanager
 async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
     """The guarded application of one node."""
-    with closing(IdempotencyKeys(api.node.home.path, api.node.log)) as keys:
+    with closing(LoneKeyTable(api.node.home.path)) as keys:
         endpoint = operations.endpoint(api, keys)
 
         async def call(scope: Scope, receive: Receive, send: Send) -> None:

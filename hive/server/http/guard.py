@@ -98,7 +98,7 @@ class Guard:
             is_401 = isinstance(error, Unauthenticated)
             response = problem(error, challenge(self._api, scope) if is_401 else None)
             cause = error.error if isinstance(error, Rejected) else error
-            wants_events = scope["path"] == STREAM_PATH and headers.get("accept") == EVENT_STREAM
+            wants_events = scope["path"] == STREAM_PATH and EVENT_STREAM in _accepted(headers)
             if wants_events and cause.is_retryable:
                 response = as_event_stream(response)
             await exchange.fail(response)
@@ -138,6 +138,12 @@ def _checked_headers(scope: Scope) -> dict[str, str]:
     """The first value of each header that the guard reads."""
     pairs = reversed(scope["headers"])
     return {_CHECKED[name]: value.decode("latin-1") for name, value in pairs if name in _CHECKED}
+
+
+def _accepted(headers: Mapping[str, str]) -> list[str]:
+    """The media types in `Accept`, without their parameters."""
+    ranges = headers.get("accept", "").lower().split(",")
+    return [media_range.partition(";")[0].strip() for media_range in ranges]
 
 
 def _bearer_token(headers: Mapping[str, str]) -> str:

@@ -15,14 +15,14 @@ from starlette.responses import Response
 from hive.api.calls.operation import validate
 from hive.api.calls.pacing import encode_result
 from hive.api.calls.schema import ECHO_MAX
-from hive.api.idempotency_keys import Attempt
+from hive.api.idempotency_keys import IdempotentCalls, KeyTable
 from hive.api.registry import find_operation
 from hive.api.service import Api
 from hive.errors import ConfigError, NotFound, TransportError
 from hive.node.concurrency.turns import Patience
 from hive.server.hangup import while_connected
 from hive.server.http.admission import mark_idle
-from hive.server.http.idempotency import KEY_PATTERN, IdempotencyKeys, to_response
+from hive.server.http.idempotency import KEY_PATTERN, to_response
 from hive.server.http.problems import JSON, Rejected
 
 WAIT_S_MAX: Final = 0.5
@@ -30,8 +30,9 @@ WAIT_S_MAX: Final = 0.5
 _PREFERRED_WAIT: Final = re.compile(r'(?:^|,)\s*wait\s*=\s*"?([0-9]{1,9})\b', re.IGNORECASE)
 
 
-def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[Response]]:
+def endpoint(api: Api, keys: KeyTable) -> Callable[[Request], Awaitable[Response]]:
     """The handler for every operation in the registry. `Api.call` authorises and validates."""
+    idempotent_calls = IdempotentCalls(api)
 
     async def call(request: Request) -> Response:
         name = request.path_params["name"]
@@ -39,7 +40,7 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
         if operation is None:
             raise NotFound(f"unknown operation {name[:ECHO_MAX]!r}", hint="/docs lists them")
         arguments = await read_arguments(request)
-        run = partial(api.call, name, arguments, request.auth, _patience(request))
+        patience = _patience(request)
         key = request.headers.get("idempotency-key")
         if key is not None and not re.fullmatch(KEY_PATTERN, key):
             raise ConfigError(
@@ -51,16 +52,15 @@ def endpoint(api: Api, keys: IdempotencyKeys) -> Callable[[Request], Awaitable[R
             api.authorise(request.auth)
             if task := request.auth.task:  # a task must not replay another caller's response
                 key = f"{task.name} {task.prefix} {task.actions} {key}"
-            # In a pool, the file has only the keys from before this node joined.
-            if api.router and not await keys.find(Attempt.of(request.auth.agent, key, None)):
-                caller = request.auth
-                return await to_response(
-                    await api.router.at_primary(
-                        operation, arguments, caller, _patience(request), key
-                    )
+            if api.router:
+                response = api.router.at_primary(operation, arguments, request.auth, patience, key)
+            else:
+                run_as = partial(api.call, name, arguments, patience=patience)
+                response = idempotent_calls.respond(
+                    keys, key, operation, arguments, request.auth, run_as
                 )
-            replay = partial(api.replay, operation, arguments, request.auth)
-            return await keys.run_once(request.auth.agent, key, [name, arguments], run, replay)
+            return await to_response(await response)
+        run = partial(api.call, name, arguments, request.auth, patience)
         is_long_poll = operation.read_only and arguments.get("wait_s")
         if is_long_poll:
             mark_idle(request.scope)

@@ -202,6 +202,8 @@ def test_a_full_node_tells_an_event_source_to_return(watched):
     fields = dict(line.split(": ", 1) for line in stream.text.strip().splitlines())
     assert json.loads(fields["data"])["retryable"]
     assert int(fields["retry"]) >= 1_000
+    listed = {"Accept": "application/json, Text/Event-Stream;q=0.9"}
+    assert watched.http.get("/v1/changes/stream", headers=listed).status_code == 200
     wrong_token = accept | {"Authorization": "Bearer wrong"}
     assert watched.http.get("/v1/changes/stream", headers=wrong_token).status_code == 401
 

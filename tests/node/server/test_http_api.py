@@ -17,7 +17,8 @@ from hive.api.calls.visibility import await_writes
 from hive.api.registry import operations
 from hive.api.service import Api
 from hive.errors import NotYetReplicated
-from hive.server.http import idempotency
+from hive.node.pool.request_keys import RELEASED_FILE
+from hive.node.pool.stored import TABLE_FILE
 
 
 def test_the_sync_client_stores_updates_and_forgets(served):
@@ -146,7 +147,8 @@ def test_concurrent_retries_write_once(served):
 
 
 def test_an_idempotency_key_can_be_reused_after_a_refusal_or_eviction(served, monkeypatch):
-    monkeypatch.setattr(idempotency, "KEY_COUNT_MAX", 1)
+    monkeypatch.setattr("hive.node.pool.table.OWNED_COUNT_MAX", 1)
+    monkeypatch.setattr("hive.api.idempotency_keys.TRIM_S", 0)
     assert keyed(served, "b", text="x", namespace="elsewhere").status_code == 403
     for key, text in ("bx", "cy", "bz"):
         assert keyed(served, key, text=text).status_code == 200
@@ -157,20 +159,21 @@ def test_idempotency_keys_survive_a_restart_and_store_no_text(tmp_path, monkeypa
         made = keyed(served, "a", text="zebrafish").json()
         assert "zebrafish" in keyed(served, "b", "forget", ids=[made["id"]]).text
         with monkeypatch.context() as patch:
-            patch.setattr(Api, "call", lambda *_: 1 / 0)
+            patch.setattr(Api, "call", lambda *_, **__: 1 / 0)
             assert keyed(served, "c", text="interrupted").status_code == 500
-    assert b"zebrafish" not in (tmp_path / idempotency.FILE).read_bytes()
+    assert b"zebrafish" not in (tmp_path / TABLE_FILE).read_bytes()
     with serving(tmp_path) as served:
         again = keyed(served, "a", text="zebrafish")
         assert (again.json(), again.headers["idempotent-replayed"]) == (made, "true")
-        assert keyed(served, "c", text="interrupted").status_code == 409
+        assert keyed(served, "c", text="interrupted").status_code == 200
 
 
 def test_a_damaged_idempotency_file_refuses_writes_with_a_key_until_it_is_deleted(tmp_path):
     with serving(tmp_path) as served:
-        (tmp_path / idempotency.FILE).write_text("damaged" * 100)
-        assert (keyed(served, "a", text="x").status_code, served.rows) == (503, 0)
-        (tmp_path / idempotency.FILE).unlink()
+        for path in (tmp_path / TABLE_FILE, tmp_path / RELEASED_FILE):
+            path.write_text("damaged" * 100)
+            assert (keyed(served, "a", text="x").status_code, served.rows) == (503, 0)
+            path.unlink()
         assert keyed(served, "a", text="x").status_code == 200
 
 

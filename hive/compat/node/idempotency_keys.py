@@ -1,0 +1,54 @@
+"""The released class that ran any function once for each `Idempotency-Key`."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from pathlib import Path
+from typing import Any
+from weakref import WeakValueDictionary
+
+import trio
+from starlette.responses import Response
+
+from hive.api.calls.pacing import encode_result
+from hive.api.errors import to_problem
+from hive.api.idempotency_keys import Attempt, LoneKeyTable, may_have_effect, without_text
+from hive.errors import HiveError, StoreError
+from hive.node.reporting.logs import Log
+from hive.server.http.idempotency import to_response
+
+
+class IdempotencyKeys(LoneKeyTable):
+    """The function keeps no journal, so the repeat of an interrupted one is refused."""
+
+    def __init__(self, home: Path, log: Log) -> None:
+        super().__init__(home)
+        self._log = log
+        self._locks: WeakValueDictionary[bytes, trio.Lock] = WeakValueDictionary()
+
+    async def run_once(
+        self, agent: bytes, key: str, request: object, run: Callable[[], Awaitable[dict[str, Any]]]
+    ) -> Response:
+        attempt = Attempt.of(agent, key, request)
+        async with self._locks.setdefault(attempt.id, trio.Lock()):
+            if saved := attempt.parse(await self.get(attempt)):
+                return await to_response(saved)
+            self.put(attempt, attempt.value(0, b""))
+            await self.commit()
+            try:
+                result = await run()
+            except HiveError as error:
+                problem = to_problem(error)
+                value = attempt.value(problem["status"], await encode_result(problem))
+                await self._finish(attempt, value if may_have_effect(error) else b"")
+                raise
+            body = await encode_result(without_text(result))
+            await self._finish(attempt, attempt.value(200, body))
+        return await to_response(result)
+
+    async def _finish(self, attempt: Attempt, value: bytes) -> None:
+        try:
+            self.put(attempt, value)
+            await self.commit()
+        except StoreError as error:
+            self._log.write("error", "idempotency_failed", reason=str(error))

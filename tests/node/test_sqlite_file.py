@@ -1,0 +1,36 @@
+"""The locks and the lifetime of a home's SQLite files."""
+
+import subprocess
+import sys
+from contextlib import closing
+
+import pytest
+
+from hive.node.concurrency.sqlite_file import SqliteFile
+
+SCHEMA = "CREATE TABLE IF NOT EXISTS notes (text);"
+TAKE_LOCK = "import fcntl, sys; fcntl.lockf(open(sys.argv[1], 'r+'), fcntl.LOCK_EX | fcntl.LOCK_NB)"
+
+
+def test_a_second_opener_leaves_the_first_ones_lock(tmp_path):
+    path = tmp_path / "notes.sqlite"
+    with closing(SqliteFile(path, SCHEMA, "")) as first:
+        first.write_now(("INSERT INTO notes VALUES (?)", [("a",)]))
+        with closing(SqliteFile(path, SCHEMA, "")) as second:
+            assert second.query("SELECT * FROM notes") == [("a",)]
+        other = subprocess.run([sys.executable, "-Sc", TAKE_LOCK, path], capture_output=True)
+    assert b"BlockingIOError" in other.stderr
+    assert path.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.integration
+def test_the_token_file_closes_with_its_node(in_world):
+    async def scenario(world):
+        node = world.node("acme-1")  # the reference prevents its garbage collection
+        await world.call("acme-1", "token_create")
+        log = node.home.path / "tokens.sqlite-wal"
+        assert log.exists()
+        await world.stop("acme-1")
+        assert not log.exists()
+
+    in_world(scenario, names=("acme-1",))
