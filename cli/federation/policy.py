@@ -24,7 +24,8 @@ SHOWN_DIGITS: Final = 16
 
 _NEW_LOG: Final = (
     "a policy needs a governance log, so this starts one, which cannot be turned off. This node is "
-    "its only voter, and must run for every approval and for writes under a policy"
+    "its only voter, and must run for every approval and for writes under a policy. With a pool "
+    "of three or more, the pool's nodes vote instead"
 )
 _FILE: Final = click.Path(path_type=Path, dir_okay=False, allow_dash=True)
 _namespace = click.option(

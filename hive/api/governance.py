@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -18,6 +19,7 @@ from hive.node.node import Node
 from hive.node.trust import signing
 from hive.protocol.commands import Command
 from hive.protocol.consensus.charter import ENABLE
+from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, SubmitCharter
 from hive.protocol.consensus.upgrades import UPGRADE
@@ -67,11 +69,23 @@ def can_enable_solo(node: Node) -> bool:
     return node.identity.org_requests.ledger.founded.root.record.threshold == 1
 
 
+def first_voters(node: Node) -> Sequence[Voter]:
+    """The members of this node's pool, or of its organisation's only one. Empty for this node.
+
+    Two voters would both have to run, and without a majority the log could not start.
+    """
+    pools = [node.pool.membership.members] if node.pool else [*node.network.linked_pools().values()]
+    members = pools[0] if len(pools) == 1 else ()
+    running = [member for member in members if node.network.is_connected(member.peer)]
+    return members if len(members) > 2 and 2 * len(running) > len(members) else ()
+
+
 async def enable_solo(node: Node) -> None:
-    """Makes a node that holds the only root key its own voter, unless the log is enabled."""
+    """Starts the log with `first_voters` and this node's root key, unless it is enabled."""
     if node.governance.is_enabled:
         return
-    file = await signing.run(draft_charter, node, ENABLE)
+    voters = [voter.node.hex() for voter in first_voters(node)]
+    file = await signing.run(draft_charter, node, ENABLE, voters)
     now_ms = clocks.read().wall_us // 1_000
     if len(file.signed.signatures) < file.root(now_ms).threshold:
         raise StateError(

@@ -8,7 +8,7 @@ import trio
 
 from hive.api.idempotency_keys import Saved
 from hive.api.registry import find_operation
-from hive.errors import Conflict, NotFound, QuorumNotMet, StateError
+from hive.errors import Conflict, NotFound, QuorumNotMet
 from hive.node.concurrency.turns import UNLIMITED
 from hive.node.monitoring import health
 from hive.node.pool import source
@@ -192,8 +192,7 @@ def test_an_outside_node_relates_to_the_pool_as_to_one_node(in_pool):
     async def _(world, primary, follower, other):
         await operators.enrol_node(world.machines["acme-1"], world.add("acme-4"))
         await world.settle()
-        with pytest.raises(StateError, match="coordinated"):
-            await world.call(follower, "claim", name="task")
+        assert (await world.call(follower, "claim", name="task"))["fence"]
         world.set_line(other, delay_ms=200)
         cursor = (await world.call(follower, "changes"))["cursor"]
         stored = await world.call("acme-4", "remember", text="From outside", namespace="acme")

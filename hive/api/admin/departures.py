@@ -59,7 +59,8 @@ POLL_S: Final = 0.2
 PAGE_COUNT: Final = 256
 _NEW_LOG: Final = (
     "the owners' votes need a governance log. With the only root key, this command starts one, "
-    "which cannot be turned off; this node is its only voter, and must run for every approval"
+    "which cannot be turned off; this node is its only voter, and must run for every approval. "
+    "With a pool of three or more, the pool's nodes vote instead"
 )
 
 

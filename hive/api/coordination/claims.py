@@ -242,20 +242,31 @@ async def _require_may_write(call: Call, namespace: str) -> None:
 
 
 def _require_one_orderer(call: Call, namespace: str) -> None:
-    """Without a policy, a node or a pool orders claims if nobody else holds the namespace."""
+    """Without a policy, the orderer is the only holder, or the only pool among the holders."""
     node = call.node
     if node.is_copy:
         raise StateError("this store was restored or copied", hint="run `hive up` first")
     if is_coordinated(node, namespace):
         return
     holders = [holder.peer for holder in node.writes.holders(namespace)]
-    pool = node.pool
-    others = [peer for peer in holders if not pool.may_include(peer)] if pool else holders[1:]
-    if node.access.holders.of(namespace)[1:] or others:
-        raise StateError(
-            f"several nodes hold {namespace}, so claims there need a coordinated namespace",
-            hint=_how_to_coordinate(call, namespace),
-        )
+    cause = f"several nodes hold {namespace}, so claims there need a coordinated namespace"
+    remedy = ""
+    if node.access.holders.of(namespace)[1:]:
+        raise StateError(cause, hint=_how_to_coordinate(call, namespace))
+    if node.pool and call.caller.pool_term:
+        rivals = node.pool.outsiders.rivals(call.caller.pool_term)
+        if names := ", ".join(rival.name for rival in rivals if rival.peer in holders):
+            cause += f": {names} may be in another pool"
+            remedy = f"start {names} without `http_pool`, or retire a lost node. Otherwise, "
+        elif node.own.peer in holders or not holders:
+            return
+    elif not holders[1:]:
+        return
+    elif len(pools := node.network.linked_pools()) == 1:
+        (name,) = pools
+        cause = f"pool {name} orders the claims in {namespace}, and this node is not in it"
+        remedy = f"claim at a node of pool {name}. To claim at any node, "
+    raise StateError(cause, hint=remedy + _how_to_coordinate(call, namespace))
 
 
 def _how_to_coordinate(call: Call, namespace: str) -> str:

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from hive.node import clocks
 from hive.protocol.connections.handshake import KnownPeer
+from hive.protocol.consensus.entries import Voter
 from hive.protocol.core import Core
 from hive.protocol.dissemination.disseminator import within
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.peer import Peer
 from hive.protocol.state.freshness import NEVER_US
 from hive.protocol.state.stalls import Stall
-from hive.wire.ids import PeerId
+from hive.trust.identity.standbys import marked_nodes
+from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import Versions
 
 
@@ -64,6 +66,16 @@ class Network:
     def linked_peers(self) -> list[PeerId]:
         """The peers with an open stream."""
         return list(self._core.connected)
+
+    def linked_pools(self) -> dict[str, tuple[Voter, ...]]:
+        """For a node outside any pool: the members of its organisation's pools, by pool name."""
+        org = self._core.own.org
+        standbys = [peer_id(chain.identity, org) for chain in marked_nodes(self._core.trust, org)]
+        return {
+            hello.pool: hello.committed[0].members.members
+            for peer, hello in self._peer.pool_links.hellos.items()
+            if peer in standbys and hello.committed
+        }
 
     def may_hold_interest(self, contact: KnownPeer) -> bool:
         """Whether a contact's organisation may hold every prefix that this node replicates."""

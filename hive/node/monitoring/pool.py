@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
+from hive.protocol.consensus.entries import Voter
+from hive.protocol.consensus.quorum import quorum_size
 
 
 def status(node: Node) -> View:
@@ -45,8 +49,8 @@ def findings(node: Node) -> list[Finding]:
         return []
     from hive.node.pool import readiness
 
-    found = []
     members = pool.membership.members
+    found = _voter_findings(node, members)
     states = [
         f"{member.name} is {state}"
         for member in members
@@ -60,3 +64,24 @@ def findings(node: Node) -> list[Finding]:
         remedy = "Run three nodes: `hive invite NAME --standby`, `hive join`, and set `http_pool`."
         found.append(Code.POOL_TOO_SMALL.finding(cause, remedy, readiness.names(members)))
     return found
+
+
+def _voter_findings(node: Node, members: Sequence[Voter]) -> list[Finding]:
+    """Names this organisation's voters if the governance log cannot do without one of them."""
+    if len(members) < 3 or not node.governance.is_enabled:
+        return []
+    target = node.governance.status().target
+    own = [voter.name for voter in target.voters if voter.org == node.own.org]
+    if not own or len(target.voters) > quorum_size(len(target.voters), target.faults):
+        return []
+    partners = [voter for voter in target.voters if voter.org != node.own.org]
+    options = " ".join(f"--voter {voter.node.hex()[:12]}" for voter in (*members, *partners))
+    cause = (
+        f"The governance log needs {' and '.join(own)}. While such a voter is down, the pool "
+        "refuses writes under a policy."
+    )
+    remedy = (
+        f"Make the pool's nodes voters with `hive governance voters {options}`, on a node that has "
+        "the root key. If other root holders must sign, add `-o FILE`."
+    )
+    return [Code.POOL_NEEDS_VOTER.finding(cause, remedy, ", ".join(own))]

@@ -15,6 +15,7 @@ confirms the previous batch. Claims and idempotency keys travel the same way, in
     channel    messages and requests over the links     voting     runs the election
     source     answers fetches, and grants leases       fetcher    follows another node
     primary    takes over, acknowledges, hands over     service    readiness and stopping
+    outsiders  finds the organisation's other pools, which could also order claims
     staging    gives a majority each write before the primary stores it
     spreading  confirms an operator's changes           key_groups stages many keys at once
 """

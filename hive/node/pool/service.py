@@ -17,6 +17,7 @@ from hive.node.pool.claims import PoolOrdering
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
 from hive.node.pool.key_groups import KeyGroups
+from hive.node.pool.outsiders import Outsiders
 from hive.node.pool.positions import FeedPositions
 from hive.node.pool.primary import CHECK_S, FINISH_S, TRANSFER_S, Primary
 from hive.node.pool.source import Source
@@ -62,6 +63,7 @@ class Pool:
             node.store, self.membership, self.channel, self.source, self.fetchers
         )
         self.spreading = Spreading(node, self.membership, self.channel, self.primary, self.fetchers)
+        self.outsiders = Outsiders(node, self.voting, self.table, self.primary)
         self.key_groups = KeyGroups(node.editing, node.nursery)
         self.can_search = False
         self.current_at_us: int | None = None
@@ -104,15 +106,6 @@ class Pool:
 
     def hears_majority(self) -> bool:
         return self.membership.is_quorum([self.membership.own, *self.membership.live(now_us())])
-
-    def may_include(self, peer: PeerId) -> bool:
-        """True for a member, and for a standby of this region that may be about to become one."""
-        membership = self.membership
-        standby = membership.standbys.get(peer)
-        if standby is None or standby.region != membership.node.region:
-            return peer == membership.own
-        heard = membership.heard.get(peer)
-        return heard is None or heard.hello is not None
 
     # Calls.
 
@@ -175,6 +168,7 @@ class Pool:
                     nursery.start_soon(self.primary.run)
                     nursery.start_soon(self.primary.staging.run)
                     nursery.start_soon(self.primary.staging.watch_deferred)
+                    nursery.start_soon(self.outsiders.run)
                     nursery.start_soon(self._prepare_search)
                     nursery.start_soon(self._keep_up)
                     task_status.started()

@@ -126,6 +126,7 @@ class Code(Enum):
     POOL_MISFIT = Row("pool_misfit")
     POOL_NO_MAJORITY = Row("pool_no_majority")
     POOL_NOT_CURRENT = Row("pool_not_current")
+    POOL_NEEDS_VOTER = Row("pool_needs_voter")
     POOL_TOO_SMALL = Row("pool_too_small")
     POSTGRES_CANNOT_ERASE = Row("postgres_cannot_erase", step=13, dependency="postgres")
     POSTGRES_FAILED = Row("postgres_failed", step=13, dependency="postgres")

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from typing import Annotated, Final
 
+from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import BackgroundCommand, Command, Done
 from hive.protocol.component import Component
@@ -11,6 +13,7 @@ from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus.entries import Number
 from hive.protocol.core import Effects
 from hive.protocol.events import Reply, RequestId
+from hive.protocol.pool.messages import Hello
 from hive.wire.clock import Now
 from hive.wire.codec import Flag, Octets
 from hive.wire.ids import PeerId
@@ -56,6 +59,8 @@ class PoolLinks(Component):
     def __init__(self, pins: StreamPins) -> None:
         super().__init__(pins.core)
         self._pins = pins
+        self.hellos: dict[PeerId, Hello] = {}
+        """The last `Hello` of each linked node of this organisation."""
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
         assert isinstance(command, KeepPoolLinks)
@@ -64,4 +69,14 @@ class PoolLinks(Component):
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
         is_own_org = self.core.contacts.org_of(sender) == self.core.own.org
-        return self.send(sender, NoPool()) if is_own_org and isinstance(message, PoolFrame) else []
+        if not (is_own_org and isinstance(message, PoolFrame)):
+            return []
+        is_whole = message.is_last and not (message.part or message.request)
+        if is_whole:
+            with suppress(MalformedFrame):  # any other message of a pool
+                self.hellos[sender] = Hello.from_body_untrusted(message.content)
+        return self.send(sender, NoPool())
+
+    def disconnected(self, peer: PeerId, now: Now) -> Effects:
+        self.hellos.pop(peer, None)
+        return []

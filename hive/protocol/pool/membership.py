@@ -39,6 +39,7 @@ class Heard(NamedTuple):
     at_us: int
     hello: Hello | None
     """None if the node is in no pool of this name."""
+    has_other_pool: bool = False
 
 
 class Membership:
@@ -98,7 +99,7 @@ class Membership:
         """The running nodes that have this pool's name."""
         return {
             peer: hello
-            for peer, (at_us, hello) in self.heard.items()
+            for peer, (at_us, hello, _) in self.heard.items()
             if hello and hello.phase != Phase.STOPPED and now_us - at_us < HEARD_US
         }
 
@@ -135,7 +136,7 @@ class Membership:
 
     def greeted(self, sender: PeerId, hello: Hello | None, now_us: int) -> None:
         if hello is None or hello.pool != self.pool or hello.node.peer != sender:
-            self.heard[sender] = Heard(now_us, None)
+            self.heard[sender] = Heard(now_us, None, has_other_pool=hello is not None)
             return
         self.heard[sender] = Heard(now_us, hello)
         if self.election and hello.generation == self.generation:
