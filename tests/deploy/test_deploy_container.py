@@ -1,63 +1,88 @@
-"""Runs the Containerfile's commands without a container engine, under a temporary root."""
+"""Builds the Containerfile and runs a node from the image, without a registry or an engine.
+
+The base image is a stand-in: Debian 12 from `debootstrap`, with Debian's Python 3.11.
+"""
 
 import json
 import os
 import re
 import shutil
+import ssl
 import subprocess
-import sys
-import tempfile
+from functools import partial
 from pathlib import Path
 
 import pytest
+from node_world import eventually
 
-from tests.deploy.deploy_world import DEPLOY, PATIENCE_S, ROOT, output, service
+from tests.custody.key_stores import require
+from tests.deploy.deploy_world import DEPLOY, PATIENCE_S, ROOT
 
-TEXT = (DEPLOY / "Containerfile").read_text().replace("\\\n", "")
+CONTAINERFILE = DEPLOY / "Containerfile"
+(BASE_IMAGE,) = set(re.findall(r"^FROM (\S+)", CONTAINERFILE.read_text(), re.MULTILINE))
+CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 
 
-def arguments(instruction):
-    return re.findall(rf"^{instruction} (.*)", TEXT, re.MULTILINE)
+def run(*command):
+    return subprocess.check_output(command, text=True, stdin=subprocess.DEVNULL).strip()
 
 
-def install(root):
-    """Installs hive from the copied files alone. Its dependencies are this environment's."""
-    for line in arguments("COPY(?! --from)"):
-        *sources, target = line.split()
-        Path(root + target).mkdir(parents=True)
-        for source in (ROOT / name for name in sources):
-            if source.is_dir():
-                shutil.copytree(source, root + target, dirs_exist_ok=True)
-            else:
-                shutil.copy(source, root + target)
-    (line,) = (each for each in arguments("RUN") if "pip install" in each)
-    line = line.replace(" /", f" {root}/").replace("python", sys.executable, 1)
-    output("sh", "-c", f"{line} --no-deps --no-compile")
-    (packages,) = Path(root).glob("opt/hive/lib/*/site-packages")
-    shared = [each for each in sys.path if each.endswith("site-packages")]
-    (packages / "dependencies.pth").write_text("\n".join(shared))
-    shutil.rmtree(f"{root}/src")
+def make_base_image(buildah):
+    container = buildah("from", "scratch")
+    root = buildah("mount", container)
+    packages = "--include=ca-certificates,python3-dev,python3-venv,python-is-python3"
+    run("debootstrap", "--variant=minbase", packages, "bookworm", root)
+    Path(root).chmod(0o755)
+    run("chroot", root, "apt-get", "clean")
+    # pip trusts the same authorities as on this machine, which may be behind a proxy.
+    shutil.copy(ssl.get_default_verify_paths().cafile or CERTIFICATES, root + CERTIFICATES)
+    Path(root, "etc/pip.conf").write_text(f"[global]\ncert = {CERTIFICATES}\n")
+    buildah("config", "--env", "PATH=/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", container)
+    buildah("commit", "--rm", container, BASE_IMAGE)
+
+
+@pytest.fixture
+def buildah_command(tmp_path, pytestconfig):
+    require(pytestconfig, "buildah")
+    require(pytestconfig, "debootstrap")
+    if os.geteuid():
+        pytest.skip("debootstrap needs root")
+    storage = tmp_path / "storage"
+    storage.mkdir()
+    yield ["buildah", "--storage-driver=vfs", f"--root={storage}", f"--runroot={tmp_path}/run"]
+    shutil.rmtree(storage)
 
 
 @pytest.mark.slow
 @pytest.mark.release
-def test_the_commands_install_initialise_run_and_check_a_node(tmp_path, monkeypatch):
-    monkeypatch.delenv("PYTHONPATH", raising=False)
-    monkeypatch.chdir(tmp_path)
-    (entry,), (default,), (health,) = (
-        map(json.loads, arguments(name)) for name in ("ENTRYPOINT", "CMD", "HEALTHCHECK .*? CMD")
-    )
-    with tempfile.TemporaryDirectory() as root:  # short, so that the socket is in the home
-        install(root)
-        for line in arguments("ENV"):
-            monkeypatch.setenv(*os.path.expandvars(line.replace("=/", f"={root}/")).split("=", 1))
-        assert shutil.which(entry[0]).startswith(root)
-        secrets = Path(os.environ["CREDENTIALS_DIRECTORY"])
-        secrets.mkdir(parents=True)
-        (secrets / "hive.passphrase").write_text("open sesame")
-        assert "file-sealed" in output(*entry, "init", "--json", "--listen", "127.0.0.1:0")
-        with service(entry + default, {}, tmp_path / "log") as (process, _):
-            output(*health)
-            process.terminate()
-            assert process.wait(PATIENCE_S) == 0
-        assert subprocess.run(health, capture_output=True).returncode == 1
+def test_the_image_builds_with_an_extra_and_runs_a_node(buildah_command, tmp_path):
+    buildah = partial(run, *buildah_command)
+    make_base_image(buildah)
+    options = ["--isolation=chroot", "--pull-never", "--format=docker", "--tag=hive"]
+    buildah("build", *options, "--build-arg=EXTRAS=postgres", "--file", CONTAINERFILE, ROOT)
+    image = json.loads(buildah("inspect", "--type=image", "hive"))["Docker"]["config"]
+    secrets = tmp_path / "secrets"
+    secrets.mkdir()
+    (secrets / "hive.passphrase").write_text("open sesame")
+    container = buildah("from", "--pull-never", "hive")
+    mount = f"--volume={secrets}:/run/secrets:ro"
+    inside = [*buildah_command, "run", "--isolation=chroot", mount, container, "--"]
+    hive = [*inside, *image["Entrypoint"]]
+
+    def is_healthy():
+        check = [*inside, *image["Healthcheck"]["Test"][1:]]
+        return subprocess.run(check, capture_output=True).returncode == 0
+
+    assert run(*inside, "python", "-c", "import os, psycopg; print(os.getuid())") == "7440"
+    assert "file-sealed" in run(*hive, "init", "--json", "--listen", "127.0.0.1:0")
+    assert not is_healthy()
+    with subprocess.Popen([*hive, *image["Cmd"]], stdin=subprocess.DEVNULL) as node:
+        try:
+            eventually(is_healthy, "the health check passes", PATIENCE_S)
+            run(*hive, "remember", "Pump seven leaks")
+            assert "Pump seven leaks" in run(*hive, "recall", "pump")
+            run(*hive, "down")
+            assert node.wait(PATIENCE_S) == 0
+        finally:
+            node.terminate()
+    assert not is_healthy()
