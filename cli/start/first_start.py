@@ -10,6 +10,7 @@ from typing import Final
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, HiveError, TransportError
 from hive.federation.invites import OrgInvite, parse_invite
+from hive.node import config
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import Home
 from hive.node.identity.provisioning import federation_of, given_settings, is_complete, provisioning
@@ -53,6 +54,13 @@ def join_if_new(session: Session, argument: str) -> tuple[bool, Passphrase | Non
     warn_of_foreign_home(session)
     with provisioning(home) as is_new:
         return is_new, _join(session, text) if is_new else None
+
+
+def bootstrap_addresses(session: Session) -> tuple[str, ...]:
+    """`HIVE_BOOTSTRAP` adds to the invite's addresses in the file, which a template cannot know."""
+    home = Home(session.home)
+    from_file = config.stated(home.config_file, {}).get("bootstrap", ())
+    return tuple(dict.fromkeys((*home.settings().bootstrap, *from_file)))
 
 
 def _credential_or(argument: str) -> str:

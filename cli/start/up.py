@@ -67,9 +67,11 @@ def up(
         http = http.replace("localhost", "127.0.0.1")
     is_new, passphrase = False, None
     if invite is not None:
-        from .first_start import join_if_new
+        from .first_start import bootstrap_addresses, join_if_new
 
         is_new, passphrase = join_if_new(session, invite)
+        if "HIVE_BOOTSTRAP" in os.environ and not bootstrap:
+            bootstrap = bootstrap_addresses(session)
         if detach and session.is_node_running():
             found = {"home": str(session.home), "was_running": True}
             session.emit(found, f"The node in {session.home} is already up.")

@@ -72,6 +72,10 @@ spec:
             - sh
             - -c
             - 'test ! -d "$HIVE_HOME" || chmod -R go-rwx "$HIVE_HOME"; exec hive up --join "$HIVE_NAME.invite"'
+          # Proxies learn of a pod's end concurrently with its stop, so it serves on meanwhile.
+          lifecycle:
+            preStop:
+              exec: {command: [sleep, "15"]}
           # A node uses about one core. A CPU limit would delay its heartbeats.
           resources:
             requests: {cpu: "1", memory: 2Gi}
@@ -82,7 +86,11 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.name}}
             - name: HIVE_LISTEN
               valueFrom: {fieldRef: {fieldPath: status.podIP}}
+            # In addition to the invite's addresses, so that pods meet while the issuer is away.
+            - {name: HIVE_BOOTSTRAP, value: "hive-peers:7440"}
             - {name: HIVE_HTTP_POOL, value: hive}
+            # Longer than a proxy's idle timeout, so that the proxy closes first.
+            - {name: HIVE_HTTP_IDLE_S, value: "100"}
             # With IPv6, write "[::]:7480".
             - {name: HIVE_HTTP, value: "0.0.0.0:7480"}
             # Plain HTTP. Before agents send tokens, add a TLS proxy or set HIVE_HTTP_CERT_FILE.

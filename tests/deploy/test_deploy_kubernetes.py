@@ -38,6 +38,9 @@ def environment_of(pod, ip):
 
 def start(fleet, pod, ip):
     environment = environment_of(pod, ip)
+    # There is no cluster DNS, so the headless Service's name becomes the addresses that pods use.
+    assert environment["HIVE_BOOTSTRAP"] == f"{PEERS['metadata']['name']}:7440"
+    environment["HIVE_BOOTSTRAP"] = ",".join(f"{SUBNET}.{host}:7440" for host in range(1, 5))
     # A real pod has a network namespace. These share one, so each binds only its own address.
     environment["HIVE_HTTP"] = environment["HIVE_HTTP"].replace("0.0.0.0", ip)
     environment["PATH"] = f"{forking_hive().parent}:{os.environ['PATH']}"
@@ -77,6 +80,12 @@ def test_a_pod_allows_port_forwarding_and_has_the_profile_of_the_restricted_leve
     assert POD["spec"]["securityContext"]["seccompProfile"] == {"type": "RuntimeDefault"}
 
 
+def test_a_pod_serves_on_while_proxies_learn_of_its_end():
+    program, seconds = CONTAINER["lifecycle"]["preStop"]["exec"]["command"]
+    assert program == "sleep"
+    assert 0 < int(seconds) < POD["spec"]["terminationGracePeriodSeconds"] / 2
+
+
 @pytest.mark.slow
 @pytest.mark.skipif(sys.platform != "linux", reason="needs all of 127.0.0.0/8")
 def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
@@ -103,8 +112,11 @@ def test_pods_wait_for_the_issuer_join_and_restart_at_another_address(fleet):
         assert not Path(pod, "node/keys/keyring.unlock").exists()
     assert fleet.ask("hive-0/node", "up --join secret/hive-0.invite --detach")["was_running"]
     assert [node["name"] for node in fleet.ask("hive-0/node", "status")["pool"]["nodes"]] == [*pods]
+    assert fleet.ask("hive-0/node", "claim task")["fence"]
     assert [fleet.stop(name) for name in ("acme", "hive-1", "hive-0")] == [0, 0, 0]
     for path in Path("hive-0").rglob("*"):  # as when the kubelet applies fsGroup again
         path.chmod(path.stat().st_mode | (0o2770 if path.is_dir() else 0o660))
     start(fleet, "hive-0", f"{SUBNET}.3")
     await_ready(fleet, "hive-0", f"{SUBNET}.3")
+    start(fleet, "hive-1", f"{SUBNET}.4")  # it knows no current address but from the Service
+    await_ready(fleet, "hive-1", f"{SUBNET}.4")

@@ -15,7 +15,10 @@ from collections import Counter
 from contextlib import ExitStack
 from pathlib import Path
 
+import httpx2
+
 from hive import connect
+from hive.client.http import http_options
 from hive.node import clocks
 from hive.testbed.loopback import free_addresses
 
@@ -36,6 +39,7 @@ class Nodes:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
         self.homes = [folder / f"n{number}" for number in range(count)]
         self.clients = []
+        self.http = []
         self.addresses = []
         for home in self.homes:
             listen, http = free_addresses(2)
@@ -50,6 +54,8 @@ class Nodes:
             self.addresses.append(http)
             token = self.hive(home, "token", "create")
             self.clients.append(stack.enter_context(connect(f"http://{http}", token=token)))
+            options = http_options(f"http://{http}", token, None, None)
+            self.http.append(stack.enter_context(httpx2.Client(**options)))
 
     def hive(self, home, *line):
         command = [self.program, *line, "--home", home]
@@ -65,10 +71,15 @@ class Nodes:
             self.clients[-1].recall(words(number, 5))
         return self.cpu_ms(self.homes[-1]) - began_ms
 
-    def write_ms(self, numbers, **options):
+    def write_ms(self, numbers, is_idempotent=False, **options):
         began_ms = sum(map(self.cpu_ms, self.homes))
         for number in numbers:
-            self.clients[number % 3].remember(words(number, 20), key=f"k{number}", **options)
+            key = f"{'i' if is_idempotent else 'k'}{number}"
+            headers = {"Idempotency-Key": key} if is_idempotent else {}
+            write = {"text": words(number, 20), "key": key, **options}
+            self.http[number % 3].post(
+                "/v1/remember", json=write, headers=headers
+            ).raise_for_status()
         return sum(map(self.cpu_ms, self.homes)) - began_ms
 
 
@@ -97,6 +108,7 @@ def main(other="hive"):
             totals["recall, lone node"] += lone.recall_ms(numbers)
         for numbers in rounds:
             totals["write, pool"] += pool.write_ms(numbers)
+            totals["write, pool, Idempotency-Key"] += pool.write_ms(numbers, is_idempotent=True)
             totals["write, quorum:3"] += plain.write_ms(numbers, durability="quorum:3")
         for name, total_ms in totals.items():
             print(f"{name}: {total_ms / ROUND_COUNT / CALL_COUNT:.2f} CPU ms", flush=True)
