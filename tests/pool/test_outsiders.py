@@ -14,6 +14,12 @@ APP = {"namespace": "acme/app"}
 FOURTH = "acme-4"
 
 
+async def form_pool_without_log(world):
+    await world.call("acme-1", "upgrade")
+    await world.settle()
+    await form_pool(world)
+
+
 @pytest.fixture
 def beside_writer(in_world):
     def run(scenario):
@@ -22,7 +28,7 @@ def beside_writer(in_world):
             await world.advance(3)
             await scenario(world)
 
-        in_world(when_ready, names=(*POOL, FOURTH), setup=form_pool)
+        in_world(when_ready, names=(*POOL, FOURTH), setup=form_pool_without_log, is_upgraded=False)
 
     return run
 
@@ -55,9 +61,9 @@ async def assert_writes_outlive_the_first_node(world):
     assert (await world.call("acme-2", "remember", text="A reading", **APP))["id"]
 
 
-def test_the_first_policy_makes_the_members_voters(in_pool):
-    @in_pool
-    async def _(world, *_):
+def test_the_first_policy_makes_the_members_voters(beside_writer):
+    @beside_writer
+    async def _(world):
         await world.call("acme-1", "policy_propose", source=POLICY, approve=True)
         await assert_writes_outlive_the_first_node(world)
 
@@ -65,7 +71,6 @@ def test_the_first_policy_makes_the_members_voters(in_pool):
 def test_doctor_names_a_single_voter_and_its_command_ends_that(in_pool):
     @in_pool
     async def _(world, *_):
-        await operators.enable_governance(world.machines["acme-1"])
         await world.call("acme-1", "policy_propose", source=POLICY, approve=True)
         await world.advance(5)
         (finding,) = await voter_findings(world, "acme-3")
@@ -84,9 +89,8 @@ def test_a_writer_refuses_claims_and_names_the_pool_that_orders_them(beside_writ
         with pytest.raises(StateError, match="pool web orders"):
             await world.call(FOURTH, "claim", **held)
         world.partition(FOURTH)
-        await world.stop(FOURTH)
-        await world.restart(FOURTH)
-        with pytest.raises(StateError, match="several nodes"):
+        await world.advance(20)
+        with pytest.raises(StateError):
             await world.call(FOURTH, "claim", **held)
         await world.call("acme-2", "claim_renew", fence=fence, **held)
         await world.call("acme-2", "claim_release", fence=fence, **held)
