@@ -300,8 +300,9 @@ class Api:
         agent = named.pop("agent", None) if found.agents else None
         if found.agents:
             await self.prepare(caller, agent)
-            if self.node.settings.namespace_aliases:
-                resolve_aliases(self.node, named)
+            settings = caller.forwarder_settings or self.node.settings
+            if settings.namespace_aliases:
+                resolve_aliases(self.node, named, settings)
         timeout_s = named.pop("must_see_timeout_s", MUST_SEE_TIMEOUT_S)
         if ids := named.pop("must_see", ()):
             # A call of its own, so that the read is authorised and dated after the wait.

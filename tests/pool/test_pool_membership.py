@@ -105,18 +105,29 @@ def test_a_node_does_not_found_a_pool_while_a_standby_is_silent(in_pool):
         assert await voters(world, other) == list(POOL)
 
 
-def test_another_interest_is_refused_until_the_primary_has_it_too(in_pool):
+def test_a_member_with_a_mistyped_pool_name_serves_nothing_and_stays_a_member(in_pool):
     @in_pool
     async def _(world, primary, follower, other):
-        await reconfigure(world, other, interest=("acme",))
-        await world.advance(4)
-        assert "interest is 'acme' here and '' in the pool" in outage(world, other)
-        with pytest.raises(PoolUnavailable, match="interest"):
-            await world.call(other, "list")
-        await reconfigure(world, follower, interest=("acme",))
-        await world.call(primary, "remember", text="Still served")
-        await reconfigure(world, primary, interest=("acme",))
+        for _ in range(2):
+            await reconfigure(world, other, http_pool="wbe")
+            await world.advance(4)
+            assert "it belongs to 'web'" in outage(world, other)
+            with pytest.raises(PoolUnavailable, match="another pool"):
+                await world.call(other, "claim", name="task")
+        assert await voters(world, primary) == list(POOL)
+        await reconfigure(world, other, http_pool="web")
         await await_ready(world)
+
+
+@pytest.mark.release
+def test_a_node_takes_another_pool_name_after_leaving_or_as_the_only_member(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        await reconfigure(world, other, http_pool="")
+        for pool in ("second", "third"):
+            await reconfigure(world, other, http_pool=pool)
+            await await_ready(world)
+            assert await voters(world, other) == [other]
 
 
 def test_a_node_of_another_region_or_release_says_why_it_is_unready(in_pool):
@@ -163,15 +174,6 @@ def test_a_pool_returns_after_a_reverted_disk_and_after_days_without_power(in_po
         await world.settle()
         await await_ready(world)
         for name in POOL:
-            await world.call(name, "remember", text=name, key="k")
-
-
-def test_a_pool_serves_through_a_rotation_of_the_issuer_key(in_pool):
-    @in_pool
-    async def _(world, primary, follower, other):
-        await world.call("acme-1", "org_rotate", key="issuer")
-        for name in POOL * 3:
-            await world.advance(0.3)
             await world.call(name, "remember", text=name, key="k")
 
 

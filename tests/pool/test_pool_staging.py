@@ -64,9 +64,6 @@ def test_a_put_that_no_majority_had_does_not_revive_a_forgotten_key(in_pool):
         with pytest.raises(NotFound):
             await world.call(other, "get", key="k")
         assert isinstance(await write_outside_the_pool(world.node(primary)), Authored)
-        assert files_with(world, b"zqmarker")
-        for name in POOL:
-            await world.call(name, "compact")
         assert not files_with(world, b"zqmarker")
 
 
@@ -108,7 +105,7 @@ def test_a_later_takeover_discards_what_only_a_crashed_primary_had(in_pool):
         await world.call(follower, "remember", text="later")
         await world.restart(primary)
         await recover(world)
-        assert world.node(primary).pool.table.staged
+        assert not world.node(primary).pool.table.staged
         await world.stop(primary_of(world))
         assert await texts(world, primary) == ["kept", "later"]
 

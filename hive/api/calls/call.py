@@ -77,6 +77,7 @@ from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 if TYPE_CHECKING:
+    from hive.node.config import NodeConfig
     from hive.node.pool.table import Term
 
 PREFIX_MATCH_COUNT_MAX: Final = 256
@@ -104,6 +105,8 @@ class Caller:
     """Set while a pool's primary runs the call: the term in which it may write."""
     journal: WriteJournal | None = None
     """Set for a request with an `Idempotency-Key`."""
+    forwarder_settings: NodeConfig | None = None
+    """Of the pool's node that took the call. Its default namespace and its aliases apply."""
 
     @property
     def is_operator(self) -> bool:
@@ -524,7 +527,7 @@ class Call:
     @property
     def default_namespace(self) -> str:
         """The node's setting; for a calling agent that cannot write there, its first prefix."""
-        name = self.node.settings.namespace
+        name = (self.caller.forwarder_settings or self.node.settings).namespace
         if self.caller.is_operator:
             return name
         if self.caller.task:
@@ -593,8 +596,15 @@ class Call:
             if self.caller.task and not is_signed:
                 drafts = _for_task(self.caller.task, namespace, drafts)
             if drafts:
+                if pool := self.node.pool:
+                    pool.require_same_regions(namespace)
                 found = await require_admissible(
-                    self.node, self.chain, namespace, drafts, is_restore=is_restore
+                    self.node,
+                    self.chain,
+                    namespace,
+                    drafts,
+                    is_restore=is_restore,
+                    pool_settings=pool.voting.settings.of_others() if pool else (),
                 )
                 # The result that prepared a signed write had its warnings.
                 self.warnings += [x for x in found if not (is_signed or x in self.warnings)]

@@ -12,6 +12,7 @@ from hive.errors import ConfigError
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace
 from hive.memory.projects import Project
 from hive.memory.scopes import segment_of
+from hive.node.config import NodeConfig
 from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
 from hive.node.hosts.bindings import project_of
 from hive.node.node import Node
@@ -51,11 +52,11 @@ def project_named(call: Call, name: str) -> Project:
     return project if own.namespace in project.closed else project._replace(bound="")
 
 
-def resolve_aliases(node: Node, arguments: dict[str, Any]) -> None:
+def resolve_aliases(node: Node, arguments: dict[str, Any], settings: NodeConfig) -> None:
     """Replaces the namespace aliases among an agent operation's arguments."""
     for place in ("namespace", "prefix"):
         if name := arguments.get(place):
-            arguments[place] = real_namespace(node, name)
+            arguments[place] = real_namespace(node, name, settings)
 
 
 def alias_warnings(node: Node, operation: Operation, given: Mapping[str, Any]) -> list[str]:

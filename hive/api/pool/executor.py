@@ -71,6 +71,8 @@ class Executor:
         if peer not in membership.peers:
             return CallResult(int(Outcome.NOT_PRIMARY))
         request = Request.from_json(call.request)
+        settings = self._pool.voting.settings.of(peer)
+        request = request._replace(caller=replace(request.caller, forwarder_settings=settings))
         operation = find_operation(request.operation)
         if operation is None or (request.caller.is_operator and not operation.agents):
             return None
@@ -114,6 +116,8 @@ class Executor:
         if not primary.has_lease(term, now_us()) or (primary.is_handing_over and not is_expected):
             raise NotPrimary
         if not self._pool.membership.has_responsive_majority(now_us()):
+            raise NotPrimary
+        if self._pool.watchdog.must_step_aside():
             raise NotPrimary
         with primary.running_call():
             try:

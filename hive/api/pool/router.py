@@ -56,6 +56,10 @@ def _needs_primary(operation: Operation) -> bool:
     return not operation.read_only or name in _READS_AT_PRIMARY or name.startswith("policy_")
 
 
+def _is_repeatable(operation: Operation, request: Request) -> bool:
+    return operation.read_only or bool(request.idempotency_key)
+
+
 def router_of(api: LocalApi, pool: Pool) -> Router:
     if not isinstance(pool.router, Router):
         pool.router = Router(api, pool)
@@ -138,10 +142,37 @@ class Router:
                             return await self._executor.run_anywhere(operation, request)
                         return await self._forward(operation, request, proposer)
                     if leader == pool.membership.own:
-                        return await self._executor.run(operation, request, pool.primary.term)
+                        return await self._run_here(operation, request)
                     if leader and pool.membership.fits(leader):
                         return await self._forward(operation, request, leader)
                 await pool.await_change(deadline)
+
+    async def _run_here(self, operation: Operation, request: Request) -> View | Saved:
+        """Stops waiting if this node steps aside, because a hung commit cannot be cancelled."""
+        pool = self._pool
+        term = pool.primary.term
+        outcome: list[View | Saved | Exception] = []
+        finished = trio.Event()
+
+        async def run() -> None:
+            try:
+                outcome.append(await self._executor.run(operation, request, term))
+            except Exception as error:  # noqa: BLE001 (the caller's task raises it)
+                outcome.append(error)
+            finished.set()
+
+        self._node.nursery.start_soon(run)
+        while not outcome:
+            has_stepped_aside = pool.membership.is_sidelined and not pool.primary.leads(term)
+            with turns.waiting(), trio.move_on_after(LATE_RESULT_S):
+                await finished.wait()
+            if has_stepped_aside and not outcome:
+                raise (
+                    NotPrimary if _is_repeatable(operation, request) else unknown_outcome(pool.name)
+                )
+        if isinstance(outcome[0], Exception):
+            raise outcome[0]
+        return outcome[0]
 
     def _proposer(self, request: Request) -> PeerId | None:
         """For a withdrawal, the member that was the primary when it took the pending write."""
@@ -161,7 +192,7 @@ class Router:
         if request.caller.agent:  # a revocation here may not have reached the primary yet
             self._api.require_credential(request.caller)
         body = request.to_json()
-        is_repeatable = operation.read_only or bool(request.idempotency_key)
+        is_repeatable = _is_repeatable(operation, request)
         result = await self._ask(peer, agent, (), body, is_repeatable)
         if result.outcome == Outcome.UNKNOWN_CALLER:
             await node.standbys.flush()
@@ -188,10 +219,15 @@ class Router:
 
         def is_awaited() -> bool:
             nonlocal led_at_s
-            if peer in pool.membership.live(now_us()) or pool.membership.leader == peer:
+            membership = pool.membership
+            is_working = peer in membership.live(now_us()) and not membership.is_peer_sidelined(
+                peer
+            )
+            if is_working or membership.leader == peer:
                 led_at_s = trio.current_time()
             return trio.current_time() - led_at_s < LATE_RESULT_S
 
+        pool.voting.settings.send_to(peer)
         call = ForwardedCall(term.number, agent, records, body)
         try:
             with turns.waiting():

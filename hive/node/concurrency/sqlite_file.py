@@ -22,6 +22,11 @@ Statement: TypeAlias = tuple[str, Iterable[Sequence[object]]]
 """SQL, and the parameters of each execution."""
 
 _PRAGMAS: Final = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;"
+_TRIAL: Final[Sequence[Statement]] = (
+    ("BEGIN IMMEDIATE", [()]),
+    ("CREATE TABLE trial (unused)", [()]),
+    ("DROP TABLE trial", [()]),
+)
 
 
 class SqliteFile:
@@ -33,6 +38,8 @@ class SqliteFile:
         self._connections: list[sqlite3.Connection] = []
         """Empty until first use; then the writer first and the reader last."""
         self._one_thread = trio.CapacityLimiter(1)
+        self._write_failure = ""
+        """Why a write failed, until a trial of `check_progress` succeeds."""
         weakref.finalize(self, _close_all, self._connections)
 
     def close(self) -> None:
@@ -50,9 +57,25 @@ class SqliteFile:
         """Runs one transaction, durable on return."""
         if self.is_read_only:
             raise StoreError(f"{self._path.parent} is read-only", hint="make it writable")
-        with self._errors():
-            self._open()
-        await trio.to_thread.run_sync(self.write_now, *statements, limiter=self._one_thread)
+        try:
+            with self._errors():
+                self._open()
+            await trio.to_thread.run_sync(self.write_now, *statements, limiter=self._one_thread)
+        except StoreError as error:
+            self._write_failure = str(error)
+            raise
+
+    async def check_progress(self) -> None:
+        """Waits for the earlier writes. Raises if one has failed since the last check.
+
+        After a failure it makes a trial write, whose outcome the next check reports.
+        """
+        async with self._one_thread:
+            failure = self._write_failure
+            self._write_failure = ""
+        if failure:
+            await self.write(*_TRIAL)
+            raise StoreError(failure, hint=self._hint)
 
     def write_now(self, *statements: Statement) -> None:
         """Like `write`, in the calling thread. In a read-only home it changes only the copy."""

@@ -89,6 +89,10 @@ class TokenTable:
     def close(self) -> None:
         self._unmigrated.close()
 
+    async def check_progress(self) -> None:
+        """See `SqliteFile.check_progress`."""
+        await self._unmigrated.check_progress()
+
     @cached_property
     def _file(self) -> SqliteFile:
         """The table, after moving the tokens of an earlier release into it."""

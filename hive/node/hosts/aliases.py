@@ -24,14 +24,14 @@ class _Node(Protocol):
     trust: TrustState
 
 
-def real_namespace(node: _Node, name: str) -> str:
+def real_namespace(node: _Node, name: str, settings: NodeConfig | None = None) -> str:
     """Resolves a move's alias. Nothing that others offer or write changes the result.
 
     The alias gives way to a namespace to which the person has bound a project, and to a private one
     that this node has written in. An alias of `commons` always applies: it keeps what was meant for
     former partners from the new ones.
     """
-    moved = node.settings.real_namespace(name)
+    moved = (settings or node.settings).real_namespace(name)
     if moved == name or not is_namespace(name) or covers_namespace(COMMONS, name):
         return moved
     projects = (entry.sharing for entry in node.projects.entries)

@@ -177,13 +177,27 @@ class StagedWrites(_NodePlace):
             )
 
     def has_remnants(self) -> bool:
-        return bool(self._node.pool and self._node.pool.table.staged)
+        pool = self._node.pool
+        return bool(pool and pool.table.staged) or self._may_have_abandoned_text()
+
+    def _may_have_abandoned_text(self) -> bool:
+        node = self._node
+        if node.pool:
+            return node.pool.may_have_abandoned_text()
+        if self._store.meta(STATE_META) is None:
+            return False
+        from hive.node.pool.table import has_staged
+
+        try:
+            return has_staged(node.home.path)
+        except HiveError:  # `review` reports it
+            return True
 
     def progress(self, erased: Held) -> Progress:
         header = erased.delta.header
         remnant = self._node.pool.table.remnants.get(header.chain) if self._node.pool else None
         has_copy = remnant and remnant.first_sequence <= header.sequence
-        return Progress.PENDING if has_copy else Progress.ERASED
+        return Progress.PENDING if has_copy or self._may_have_abandoned_text() else Progress.ERASED
 
     def handover_progress(self, namespace: str) -> Progress:
         remnants = self._node.pool.table.remnants if self._node.pool else {}

@@ -63,11 +63,13 @@ async def require_admissible(
     drafts: Iterable[Draft],
     *,
     is_restore: bool = False,
+    pool_settings: Sequence[NodeConfig] = (),
     name_of: Callable[[int], str] = lambda at: f"write {at + 1}",
 ) -> list[str]:
     """Raises a `HiveError` if what this node knows rules out any of the drafts. Returns warnings.
 
     The need for approval is no refusal. A restore keeps the expiries that were accepted earlier.
+    `pool_settings` are those of the other nodes of a pool, which must allow the write too.
     """
 
     def summarise(draft: Draft) -> _Summary:
@@ -78,10 +80,12 @@ async def require_admissible(
     if not (summaries := await paced_map(summarise, drafts)):
         return []
     kinds = [each.kind for each in summaries]
-    _require_interest(node, namespace, kinds)
+    settings = (node.settings, *pool_settings)
+    _require_interest(node, settings, namespace, kinds)
     try:
         require_rights(node, agent, namespace, kinds, any(each.sets_expiry for each in summaries))
-        warnings = _screen(node, namespace, [each.credential for each in summaries], name_of)
+        credentials = [each.credential for each in summaries]
+        warnings = _screen(node, settings, namespace, credentials, name_of)
         require_quota(node, agent, namespace, kinds, sum(each.size for each in summaries))
     except Refused as error:  # the metrics, the log and `doctor` count it as they would at ingress
         refusal = Refusal(REASONS[error.reason], f"{agent.name} in {namespace}")
@@ -125,15 +129,19 @@ def require_sayable(draft: Draft) -> bytes:
         ) from None
 
 
-def _require_interest(node: Admitting, namespace: str, kinds: Sequence[Kind]) -> None:
+def _require_interest(
+    node: Admitting, settings: Sequence[NodeConfig], namespace: str, kinds: Sequence[Kind]
+) -> None:
     """Refuses a write outside a strict interest, except a forget in a namespace stored here."""
-    if not node.settings.is_outside_strict_interest(namespace):
+    if not any(config.is_outside_strict_interest(namespace) for config in settings):
         return
     if not (set(kinds) == {Kind.FORGET} and node.store.heads(namespace, 1)):
+        is_own = node.settings.is_outside_strict_interest(namespace)
+        which = "this node" if is_own else "another pool member"
         raise StateError(
-            f"{namespace} is outside this node's strict interest, so nothing was written",
+            f"{namespace} is outside {which}'s strict interest, so nothing was written",
             hint="write through a node that replicates it, or add it to `interest` in "
-            "config.toml and restart this node",
+            f"config.toml and restart {'this' if is_own else 'that'} node",
         )
 
 
@@ -176,11 +184,16 @@ def _sets_expiry(node: Admitting, draft: Draft) -> bool:
 
 
 def _screen(
-    node: Admitting, namespace: str, found: Sequence[str], name_of: Callable[[int], str]
+    node: Admitting,
+    settings: Sequence[NodeConfig],
+    namespace: str,
+    found: Sequence[str],
+    name_of: Callable[[int], str],
 ) -> list[str]:
     """Warns of the kinds of credential that were found, or refuses them."""
     if not any(found):
         return []
     placed = [f"{kind} in {name_of(at)}" for at, kind in enumerate(found) if kind]
-    refuses = refuses_credentials(node.settings, node.facades.access.policies, namespace)
+    policies = node.facades.access.policies
+    refuses = any(refuses_credentials(config, policies, namespace) for config in settings)
     return [credential_warning(namespace, placed if len(found) > 1 else found, refuses=refuses)]

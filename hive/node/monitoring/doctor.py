@@ -17,7 +17,6 @@ from hive.node.monitoring.federation import (
 )
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import (
-    disk,
     embedder,
     key_backups,
     search,
@@ -26,6 +25,7 @@ from hive.node.monitoring.resources import (
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import Code, Finding, from_reason
+from hive.node.storage.trial_write import try_write
 from hive.protocol import refusals
 
 _SEVERITIES: Final = ("error", "warning", "info")
@@ -35,7 +35,7 @@ async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
     """Every finding, worst first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)
-    await trio.to_thread.run_sync(disk.try_write, node)
+    await trio.to_thread.run_sync(try_write, node.store)
     common = health.common_findings(node, write_findings(node))
     return await trio.to_thread.run_sync(_report, node, [*common, *surveyed])
 
@@ -45,7 +45,7 @@ def doctor(node: Node, on_writes: Sequence[Finding] | None = None) -> View:
 
     A caller in a worker thread passes the result of `write_findings` as `on_writes`.
     """
-    disk.try_write(node)
+    try_write(node.store)
     on_writes = write_findings(node) if on_writes is None else on_writes
     return _report(node, health.common_findings(node, on_writes))
 

@@ -58,6 +58,7 @@ from hive.node.monitoring.resources import (
 from hive.node.node import Node
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 from hive.node.retirement import gate
+from hive.node.storage.trial_write import try_write
 from hive.wire.clock import SECOND_US
 
 CUT_OFF_COUNT_MAX: Final = 256
@@ -145,7 +146,7 @@ def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
 async def retry_disk(node: Node) -> None:
     """Tries a failed disk again. A node that is not ready may get no write that would do so."""
     if node.store.write_failure and _take_trial(node, "disk", DISK_TRIAL_US):
-        await trio.to_thread.run_sync(disk.try_write, node)
+        await trio.to_thread.run_sync(try_write, node.store)
 
 
 def watch_endpoint(node: Node) -> None:
@@ -179,7 +180,7 @@ def _read_checks(node: Node) -> list[Finding]:
 
 
 def _storage_checks(node: Node) -> list[Finding]:
-    return store.size_findings(node) + disk.outage_findings(node)
+    return store.size_findings(node) + disk.outage_findings(node) + pool.disk_findings(node)
 
 
 def _defect_findings(node: Node) -> list[Finding]:

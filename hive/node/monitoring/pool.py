@@ -44,6 +44,17 @@ def outage_findings(node: Node) -> list[Finding]:
     return [stopping(code.finding(cause, remedy, detail, "error"), READS, WRITES)]
 
 
+def disk_findings(node: Node) -> list[Finding]:
+    """A failing node that the others cannot replace stays ready for reads."""
+    pool = node.pool
+    if pool is None or not pool.watchdog.failure or pool.membership.is_sidelined:
+        return []
+    from hive.node.pool import readiness
+
+    code, cause, remedy, detail = readiness.failing_disk(pool)
+    return [stopping(code.finding(cause, remedy, detail, "error"), WRITES)]
+
+
 def findings(node: Node) -> list[Finding]:
     if (pool := node.pool) is None:
         return []
@@ -59,6 +70,10 @@ def findings(node: Node) -> list[Finding]:
     if states:
         cause = "A node of the pool is not ready, so the pool survives fewer failures."
         found.append(Code.POOL_DEGRADED.finding(cause, readiness.LOST_REMEDY, ", ".join(states)))
+    if differing := pool.voting.settings.differences():
+        cause = "The pool's nodes have different settings, so their answers can differ."
+        remedy = "Give them the same settings, and restart them one at a time."
+        found.append(Code.POOL_SETTINGS_DIFFER.finding(cause, remedy, "; ".join(differing)))
     if len(members) in (1, 2):
         cause = f"A pool of {'two' if members[1:] else 'one'} cannot survive a crash of a node."
         remedy = "Run three nodes: `hive invite NAME --standby`, `hive join`, and set `http_pool`."

@@ -18,4 +18,5 @@ confirms the previous batch. Claims and idempotency keys travel the same way, in
     outsiders  finds the organisation's other pools, which could also order claims
     staging    gives a majority each write before the primary stores it
     spreading  confirms an operator's changes           key_groups stages many keys at once
+    watchdog   sidelines a node whose disk fails        member_settings  tracks a rolling change
 """

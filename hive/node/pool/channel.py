@@ -1,4 +1,9 @@
-"""Messages and requests of any size between full standbys, over their mutual TLS links."""
+"""Messages and requests of any size between full standbys, over their mutual TLS links.
+
+After a rotation of the issuer key, a node is no full standby until it has renewed its record under
+the new key. That takes a moment, in which its link is *paused*: frames wait in both directions,
+because a lost one would fail a call. If no new record comes, they are dropped with the link.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +22,7 @@ from hive.node.runtime.driver import Driver
 from hive.protocol.pool.frames import PART_BYTES, NoPool, PoolFrame
 from hive.protocol.pool.messages import MESSAGE_BYTES_MAX
 from hive.transport.frames import StreamPeer
-from hive.trust.identity.standbys import is_full_standby
+from hive.trust.identity.standbys import is_full_standby, is_marked
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record, label_of_untrusted
 from hive.wire.version import POOLS
@@ -27,6 +32,9 @@ CHECK_S: Final = 0.25
 CONGESTED_BYTES: Final = 2 * PART_BYTES
 CONGESTED_PAUSE_S: Final = 0.005
 QUEUED_COUNT_MAX: Final = 8_192
+PAUSE_S_MAX: Final = 10
+PAUSED_BYTES_MAX: Final = 64 * 1024 * 1024
+PAUSED_CHECK_S: Final = 0.02
 
 R = TypeVar("R", bound=Record)
 
@@ -36,6 +44,16 @@ class _Request:
     peer: PeerId
     answered: trio.Event = field(default_factory=trio.Event)
     reply: bytes = b""
+
+
+@dataclass(slots=True)
+class _Pause:
+    received: list[bytes] = field(default_factory=list)
+    size_bytes: int = 0
+
+    @property
+    def is_full(self) -> bool:
+        return self.size_bytes > PAUSED_BYTES_MAX or len(self.received) > QUEUED_COUNT_MAX
 
 
 class Channel:
@@ -53,6 +71,9 @@ class Channel:
         self._queued: dict[Link, deque[bytes]] = {}
         self._standbys: dict[bytes, bool] = {}
         self._trust_version = -1
+        self._accepted: set[PeerId] = set()
+        """The peers that were full standbys at their last frame."""
+        self._paused: dict[PeerId, _Pause] = {}
 
     def listen(self, kind: type[R], listener: Callable[[PeerId, R], None]) -> None:
         self._listeners[kind.LABEL] = kind, listener
@@ -80,7 +101,42 @@ class Channel:
         if not (links and contact and contact.version >= POOLS and peer in links.peers):
             return None
         link = links.link_to(peer)
-        return link if self.is_standby(link.end.inception) else None
+        return link if self._accept_or_pause(peer, link.end.inception) else None
+
+    def _accept_or_pause(self, peer: PeerId, node: bytes) -> bool:
+        """False if the frames from and to this peer must be dropped."""
+        if peer in self._paused:
+            return True
+        if self.is_standby(node):
+            self._accepted.add(peer)
+            return True
+        if self.nursery and peer in self._accepted:
+            self._accepted.remove(peer)
+            if is_marked(self._facades.trust, self._facades.own.org, node):
+                self._paused[peer] = _Pause()
+                self.nursery.start_soon(self._resume_or_close, peer, node)
+        return peer in self._paused
+
+    async def _resume_or_close(self, peer: PeerId, node: bytes) -> None:
+        pause = self._paused[peer]
+        deadline = trio.current_time() + PAUSE_S_MAX
+        while trio.current_time() < deadline:
+            await trio.sleep(PAUSED_CHECK_S)
+            if pause.is_full or self.is_standby(node):
+                break
+        del self._paused[peer]
+        if self.is_standby(node) and not pause.is_full:
+            try:
+                for untrusted in pause.received:
+                    self._receive(peer, untrusted)
+                return
+            except MalformedFrame as error:
+                self._driver.log.write("warning", "pool_frame_refused", reason=str(error))
+        for link, frames in self._queued.items():
+            if link.end.inception == node:
+                frames.clear()
+        if links := self._driver.links:
+            links.close(peer)
 
     # Sending.
 
@@ -128,7 +184,7 @@ class Channel:
             frame = PoolFrame(request, is_reply, part, end >= len(body), body[start:end]).to_body()
             if link in self._queued:
                 self._queued[link].append(frame)
-            elif _is_congested(link):
+            elif peer in self._paused or _is_congested(link):
                 self._queued[link] = deque([frame])
                 self.nursery.start_soon(self._send_queued, peer, link)
             else:
@@ -139,7 +195,7 @@ class Channel:
         """Waits for room, because a link drops what does not fit."""
         frames = self._queued[link]
         while frames and not link.is_shut and (links := self._driver.links):
-            if _is_congested(link):
+            if peer in self._paused or _is_congested(link):
                 await trio.sleep(CONGESTED_PAUSE_S)
             else:
                 links.send(peer, frames.popleft())
@@ -152,13 +208,20 @@ class Channel:
         label = label_of_untrusted(untrusted)
         if label not in (PoolFrame.LABEL, NoPool.LABEL) or sender.org != self._facades.own.org:
             return False
-        if self.nursery and self.is_standby(sender.inception):
-            peer = peer_id(sender.inception, sender.org)
-            if label == NoPool.LABEL:
-                self._notify(peer, untrusted)
-            else:
-                self._collect(peer, PoolFrame.from_body_untrusted(untrusted))
+        peer = peer_id(sender.inception, sender.org)
+        if self.nursery and self._accept_or_pause(peer, sender.inception):
+            if (pause := self._paused.get(peer)) is None:
+                self._receive(peer, untrusted)
+            elif not pause.is_full:
+                pause.received.append(untrusted)
+                pause.size_bytes += len(untrusted)
         return True
+
+    def _receive(self, peer: PeerId, untrusted: bytes) -> None:
+        if label_of_untrusted(untrusted) == NoPool.LABEL:
+            self._notify(peer, untrusted)
+        else:
+            self._collect(peer, PoolFrame.from_body_untrusted(untrusted))
 
     def _collect(self, peer: PeerId, frame: PoolFrame) -> None:
         earlier = self._incoming.pop(peer, [])

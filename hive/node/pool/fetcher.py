@@ -16,7 +16,7 @@ from hive.node.pool.marks import Marks
 from hive.node.pool.table import NO_TERM, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.protocol.commands import Import
-from hive.protocol.pool.messages import Fetch, Fetched, PoolDeltas, WantDeltas
+from hive.protocol.pool.messages import Fetch, Fetched, LastTakeover, PoolDeltas, WantDeltas
 from hive.protocol.ports import StoreReader, is_dropped
 from hive.wire.ids import DeltaId, PeerId
 
@@ -50,6 +50,7 @@ class Fetcher:
         self.lease_end_us = 0
         self.failure = ""
         """Why this node cannot store what the other one has."""
+        self._told_takeover = NO_TERM
         self._advanced = Signal()
 
     async def reaches(self, row: int, deadline: float) -> bool:
@@ -79,6 +80,9 @@ class Fetcher:
         membership = self._voting.membership
         sequence = self._table.position_of(self._peer)
         fetch = Fetch(membership.generation, membership.term, self.marks.newest, sequence, is_first)
+        if is_first or self._told_takeover != self._table.takeover_term:
+            self._told_takeover = self._table.takeover_term
+            self._channel.tell(self._peer, LastTakeover(*self._told_takeover))
         asked_us = now_us()
         reply = await self._channel.ask(self._peer, fetch, Fetched, TIMEOUT_S)
         answered_us = now_us()

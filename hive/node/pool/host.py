@@ -10,9 +10,11 @@ import trio
 from hive.node.config import NodeConfig
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.coordination.requests import Coordinating
+from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.network import Network
 from hive.node.facades.records import Records
 from hive.node.home import Home
+from hive.node.identity.agents import Agents
 from hive.node.identity.services import IdentityServices
 from hive.node.listener import NetworkServices
 from hive.node.runtime.followers.indexer import Indexer
@@ -21,6 +23,7 @@ from hive.node.storage.services import StorageServices
 
 
 class PoolHost(Coordinating, Protocol):
+    agents: Agents
     claim_names: ClaimNames
     editing: trio.Lock
     home: Home
@@ -34,5 +37,6 @@ class PoolHost(Coordinating, Protocol):
     standbys: Standbys
     stop: trio.Event
     storage: StorageServices
+    tokens: TokenTable
 
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]: ...

@@ -10,7 +10,7 @@ from typing import Final
 
 import trio
 
-from hive.errors import HiveError, QuorumNotMet
+from hive.errors import HiveError, QuorumNotMet, StoreError
 from hive.node import clocks
 from hive.node.pool import claims, succession
 from hive.node.pool.fetcher import Fetcher
@@ -133,7 +133,12 @@ class Primary:
     async def replicate(self, term: Term) -> bool:
         """Waits until all that is stored here may be acknowledged. False if that never happens."""
         refused = [batch for batch in self.staging.clear_refused() if batch.term == term]
-        await self._table.save()
+        try:
+            await self._table.save()
+        except StoreError:
+            if self._membership.is_replaceable(now_us()):
+                return False  # the watchdog reports it, and the successor may finish the write
+            raise
         wanted = self._source.publish()
         deadline = trio.current_time() + CONFIRM_S
         while not self._is_replicated(term, wanted):
@@ -168,6 +173,8 @@ class Primary:
         if not (election and self.has_lease(self.term, at_us) and sent.covers(self._acknowledged)):
             return 0
         if self._has_stopped(peer) or not self._membership.fits(peer):
+            return 0
+        if self._membership.is_peer_sidelined(peer):  # writes would wait for its disk
             return 0
         election.advance(at_us)  # extends this node's promise
         end_us = election.lease_end_us(at_us)
@@ -234,7 +241,7 @@ class Primary:
             self._voting.wake()
 
     def _wanted_successor(self) -> PeerId | None:
-        must_go = self._membership.phase >= Phase.STOPPING or self._node.store.write_failure
+        must_go = self._membership.phase >= Phase.STOPPING
         return self._membership.successor(now_us()) if must_go else None
 
     async def _hand_over(self, election: Election, successor: PeerId) -> None:

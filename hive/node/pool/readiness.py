@@ -8,11 +8,12 @@ from typing import Final, NamedTuple, Protocol
 from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.traits import differences
 from hive.node.pool.voting import Voting, now_us
+from hive.node.pool.watchdog import Watchdog
 from hive.node.reporting.findings import Code
 from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 from hive.protocol.pool.membership import Membership
-from hive.protocol.pool.messages import Phase
+from hive.protocol.pool.messages import REQUIRED_TRAITS, Phase
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 
@@ -31,6 +32,7 @@ class PoolView(Protocol):
     fetchers: dict[PeerId, Fetcher]
     membership: Membership
     voting: Voting
+    watchdog: Watchdog
 
     def is_current(self) -> bool: ...
 
@@ -58,6 +60,8 @@ def obstacle(pool: PoolView) -> Obstacle | None:
         return found
     if membership.phase >= Phase.STOPPING:
         return Obstacle(Code.STOPPING, "This node is stopping.", "Use another node.")
+    if membership.is_sidelined:
+        return failing_disk(pool)
     if membership.election is None:
         return _forming(pool)
     if not (pool.is_current() or pool.hears_majority()):
@@ -79,9 +83,26 @@ def obstacle(pool: PoolView) -> Obstacle | None:
     )
 
 
+def failing_disk(pool: PoolView) -> Obstacle:
+    return Obstacle(
+        Code.POOL_DISK_FAILING,
+        "This node's commits fail or are late.",
+        "Free space on the home's volume, or repair it. The node then returns by itself.",
+        pool.watchdog.failure,
+    )
+
+
 def misfit(pool: PoolView) -> Obstacle | None:
     """An obstacle that only the operator can remove."""
     membership = pool.membership
+    if other := pool.voting.other_pool:
+        return Obstacle(
+            Code.POOL_MISFIT,
+            "This node is still a member of another pool than the one in `http_pool`.",
+            "Correct `http_pool`, and restart it. To move it to another pool, first run it once "
+            "without that setting.",
+            f"it belongs to {other!r}, and the setting is {membership.pool!r}",
+        )
     if not pool.voting.is_eligible:
         return Obstacle(
             Code.POOL_MISFIT,
@@ -92,12 +113,13 @@ def misfit(pool: PoolView) -> Obstacle | None:
     if membership.leader == membership.own:
         return None
     leaders = [hello for hello in membership.live(now_us()).values() if hello.is_leader]
-    if leaders and (found := differences(membership.traits, leaders[0].traits)):
+    required = [trait for trait in membership.traits if trait.name in REQUIRED_TRAITS]
+    if leaders and (found := differences(required, leaders[0].traits)):
         return Obstacle(
             Code.POOL_MISFIT,
             f"This node differs from its pool in: {', '.join(found)}.",
-            "Give it the pool's settings and release, and restart it. For another region or other "
-            "rights, choose another name in `http_pool`.",
+            "Run the pool's release here. For another region or other rights, "
+            "choose another name in `http_pool`.",
             "; ".join(found.values()),
         )
     if membership.own not in membership.peers and len(membership.peers) >= VOTER_COUNT_MAX:

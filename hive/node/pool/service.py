@@ -8,7 +8,7 @@ from typing import Final
 
 import trio
 
-from hive.errors import HiveError, QuorumNotMet
+from hive.errors import HiveError, QuorumNotMet, StateError
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.turns import Overloaded
 from hive.node.pool import readiness, succession
@@ -22,10 +22,11 @@ from hive.node.pool.positions import FeedPositions
 from hive.node.pool.primary import CHECK_S, FINISH_S, TRANSFER_S, Primary
 from hive.node.pool.source import Source
 from hive.node.pool.spreading import Spreading
-from hive.node.pool.table import PoolTable, Term
+from hive.node.pool.table import NO_TERM, PoolTable, Term
 from hive.node.pool.voting import Voting, now_us
+from hive.node.pool.watchdog import Watchdog
 from hive.protocol.pool.election import LEASE_US
-from hive.protocol.pool.messages import Fetch, Locate, Phase, WantDeltas
+from hive.protocol.pool.messages import Fetch, LastTakeover, Locate, Phase, WantDeltas
 from hive.protocol.ports import DropMeta
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception, PeerId
@@ -65,15 +66,19 @@ class Pool:
         self.spreading = Spreading(node, self.membership, self.channel, self.primary, self.fetchers)
         self.outsiders = Outsiders(node, self.voting, self.table, self.primary)
         self.key_groups = KeyGroups(node.editing, node.nursery)
+        self.watchdog = Watchdog(node, self.voting, self.channel, self.table)
         self.can_search = False
         self.current_at_us: int | None = None
         """When this node last had a lease."""
         self._majority_at_s = trio.current_time()
         self._call_count = 0
+        self._scrubbed_term = NO_TERM
+        """The table's files have no text that was staged before this term, or before the start."""
         self._unused_marks: list[DropMeta] = []
         self.router: object = None
         """Belongs to `hive.api.pool`."""
         node.networking.listener.take_frame = self.channel.take
+        self.channel.listen(LastTakeover, self.source.note_takeover)
         self.channel.serve(Fetch, self.source.fetch)
         self.channel.serve(WantDeltas, self.source.deltas)
         self.channel.serve(Locate, self.positions.locate)
@@ -104,6 +109,14 @@ class Pool:
                 return self.membership.phase != Phase.STOPPED
         return self.primary.has_lease(term, at_us)
 
+    def may_have_abandoned_text(self) -> bool:
+        """Whether the table's files may have a write that failed with an earlier primary.
+
+        No forget names such a write, but its client may have repeated it under another id.
+        """
+        is_scrubbed = self.is_current() and self._scrubbed_term == self.primary.term
+        return bool(self.table.remnants) and not is_scrubbed
+
     def hears_majority(self) -> bool:
         return self.membership.is_quorum([self.membership.own, *self.membership.live(now_us())])
 
@@ -122,6 +135,8 @@ class Pool:
         """Raises `QuorumNotMet` unless this node has a lease soon."""
         deadline = trio.current_time() + WAIT_S
         while not self.is_current():
+            if self.membership.is_sidelined:
+                raise PoolUnavailable(f"pool {self.name}: {readiness.failing_disk(self).cause}")
             await self.await_change(deadline)
 
     async def await_change(self, deadline: float) -> None:
@@ -132,6 +147,19 @@ class Pool:
             obstacle = readiness.obstacle(self) or readiness.NO_PRIMARY
             raise PoolUnavailable(f"pool {self.name}: {obstacle.cause}")
         await self.changed.wait(deadline)
+
+    def require_same_regions(self, namespace: str) -> None:
+        """Refuses a write that a member's `residency` would keep it from ever storing."""
+        if self._node.access.policies.of(namespace).sets_residency:
+            return
+        followers = self.source.followers
+        live = self.membership.live(now_us())
+        peers = (peer for peer in live if peer in followers and followers[peer].is_following)
+        if not self.voting.settings.agree_on_regions(namespace, peers):
+            raise StateError(
+                f"the nodes of pool {self.name} have different `residency` rules for {namespace}",
+                hint="write again once all of them run with the same rules",
+            )
 
     def ordering(self, namespace: str, term: Term) -> PoolOrdering:
         return PoolOrdering(self._node, namespace, self.table, term, self.primary.has_lease)
@@ -161,16 +189,22 @@ class Pool:
 
     async def run(self, *, task_status: trio.TaskStatus[None]) -> None:
         with closing(self.table):
+            await self._scrub()  # a crash can leave cleared text in the write-ahead log
+            if self.voting.other_pool:
+                task_status.started()
+                await trio.sleep_forever()
             try:
                 async with trio.open_nursery() as nursery:
                     self.channel.nursery = nursery
                     nursery.start_soon(self.voting.run)
+                    nursery.start_soon(self.watchdog.run)
                     nursery.start_soon(self.primary.run)
                     nursery.start_soon(self.primary.staging.run)
                     nursery.start_soon(self.primary.staging.watch_deferred)
                     nursery.start_soon(self.outsiders.run)
                     nursery.start_soon(self._prepare_search)
                     nursery.start_soon(self._keep_up)
+                    nursery.start_soon(self._scrub_after_takeovers)
                     task_status.started()
                     await self._follow_changes(nursery)
             finally:
@@ -217,7 +251,7 @@ class Pool:
                 self.current_at_us = now_us()
                 self.primary.staging.end_doubt_before(self.primary.term)
             if not self.is_stopping:
-                is_ready = is_current and self.can_search
+                is_ready = is_current and self.can_search and not self.membership.is_sidelined
                 self.voting.set_phase(Phase.READY if is_ready else Phase.UNREADY)
 
     def _follow_members(self, nursery: trio.Nursery) -> None:
@@ -246,6 +280,23 @@ class Pool:
             node.indexer.note_failure(error)  # the index's own health check takes it from here
         self.can_search = True
         self.changed.notify()
+
+    async def _scrub_after_takeovers(self) -> None:
+        while True:
+            await self.changed.wait()
+            term = self.primary.term
+            if term != self._scrubbed_term and self.is_current():
+                if await self._scrub():
+                    self._scrubbed_term = term
+                else:
+                    await trio.sleep(UPKEEP_S)
+
+    async def _scrub(self) -> bool:
+        try:
+            return await self.table.scrub(self._node.store)
+        except HiveError as error:
+            self._node.log.write("warning", "pool_upkeep_failed", reason=str(error))
+            return False
 
     async def _keep_up(self) -> None:
         while True:

@@ -15,7 +15,7 @@ from hive.memory.proofs.bundle import cited_records
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
 from hive.node.pool.host import PoolHost
-from hive.node.pool.table import NO_TERM, PoolTable, Term, staged_in
+from hive.node.pool.table import NO_TERM, PoolTable, Term, staged_in, without_outdated
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.node.presentation.views import is_damaged
 from hive.protocol.pool.messages import (
@@ -23,6 +23,7 @@ from hive.protocol.pool.messages import (
     ClaimName,
     Fetch,
     Fetched,
+    LastTakeover,
     PoolDeltas,
     RowPosition,
     WantDeltas,
@@ -52,6 +53,8 @@ _START: Final = Progress()
 class Follower:
     term: Term = NO_TERM
     confirmed: Progress = _START
+    is_following: bool = False
+    """It has stored the previous answer."""
     is_due: bool = True
     """Its fetch is answered without waiting."""
     claim_names: list[ClaimName] | None = None
@@ -68,6 +71,7 @@ class Source:
         self.confirmed = Signal()
         self.grant_lease: Callable[[PeerId, Progress], int] = lambda peer, sent: 0
         """Returns the end of the read lease for a node that will have stored `sent`, or 0."""
+        self._known_takeovers: dict[PeerId, Term] = {}
         self._wanted = Progress()
         self._wake = Signal()
 
@@ -97,6 +101,10 @@ class Source:
         epochs = self._node.storage.row_epochs
         return epochs.surviving_row(int.from_bytes(position.epoch), position.row) or 0
 
+    def note_takeover(self, peer: PeerId, takeover: LastTakeover) -> None:
+        """A node that has just returned cannot tell by itself which of its batches are outdated."""
+        self._known_takeovers[peer] = Term(takeover.generation, takeover.term)
+
     async def fetch(self, peer: PeerId, request: Fetch) -> Fetched | None:
         membership = self._membership
         asked_us = now_us()
@@ -113,10 +121,12 @@ class Source:
             return None
         sequence = follower.confirmed.table_sequence
         entries, sequence = self._table.changes_after(sequence) if has_all_rows else ((), sequence)
+        is_complete = has_all_rows and len(entries) < BATCH_COUNT
+        takeover_term = max(self._table.takeover_term, self._known_takeovers.get(peer, NO_TERM))
+        entries = without_outdated(entries, takeover_term)
         staged = filter(None, map(staged_in, entries))
         if not all(self._node.access.may_hold(peer, batch.namespace) for batch in staged):
             return None
-        is_complete = has_all_rows and len(entries) < BATCH_COUNT
         follower.is_due = not is_complete
         # A node whose fetches fail gets no lease, or it would hold up writes for ever.
         lease_end_us = 0 if request.is_first else self.grant_lease(peer, Progress(row, sequence))
@@ -157,6 +167,7 @@ class Source:
         sequence = request.table_sequence if self._table.has_issued(request.table_sequence) else 0
         follower.is_due |= term != follower.term
         follower.term = term
+        follower.is_following = not request.is_first
         follower.confirmed = Progress(self.row_at(request.position), sequence)
         self.confirmed.notify()
         return follower

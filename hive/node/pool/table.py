@@ -66,12 +66,21 @@ def staged_in(entry: TableEntry) -> StagedBatch | None:
     return StagedBatch.from_body_untrusted(entry.value) if is_staged else None
 
 
+def without_outdated(entries: Sequence[TableEntry], takeover_term: Term) -> tuple[TableEntry, ...]:
+    """Leaves out the batches from before a takeover. Their text may have been erased since."""
+    return tuple(
+        entry
+        for entry in entries
+        if not (entry.value and entry.key.startswith(_STAGED) and _term_of(entry) < takeover_term)
+    )
+
+
 class PoolTable:
     """A change is visible here at once, and to other nodes after `save`. Raises `StoreError`."""
 
     def __init__(self, home: Path) -> None:
-        self._file = SqliteFile(home / TABLE_FILE, _SCHEMA, _HINT)
-        self._positions: dict[PeerId, int] = dict(self._file.query("SELECT * FROM positions"))
+        self.file = SqliteFile(home / TABLE_FILE, _SCHEMA, _HINT)
+        self._positions: dict[PeerId, int] = dict(self.file.query("SELECT * FROM positions"))
         self.sequence = self._positions.get(_OWN, 0)
         """The number of the last saved change."""
         self._unsaved: dict[bytes, TableEntry] = {}
@@ -81,12 +90,15 @@ class PoolTable:
         """The number of the last change that is saved or being saved."""
         self.staged: dict[Digest, tuple[Term, StagedBatch]] = {}
         self.remnants: dict[Digest, Remnant] = {}
+        takeover = self._entry(_TAKEOVER)
+        self.takeover_term = _term_of(takeover) if takeover else NO_TERM
+        """Of the last takeover that this node knows."""
         query = f"SELECT {_FIELDS} FROM entries WHERE substr(key, 1, ?) = ? AND length(value)"
-        for row in self._file.query(query, len(_STAGED), _STAGED):
+        for row in self.file.query(query, len(_STAGED), _STAGED):
             self._note_staged(TableEntry(*row))
 
     def close(self) -> None:
-        self._file.close()
+        self.file.close()
 
     def get(self, key: bytes) -> bytes:
         entry = self._entry(key)
@@ -96,8 +108,7 @@ class PoolTable:
         """The saved entries whose keys start with the prefix."""
         query = f"SELECT {_FIELDS} FROM entries WHERE substr(key, 1, ?) = ? AND kept_until_ms > ?"
         return [
-            TableEntry(*row)
-            for row in self._file.query(query, len(prefix), prefix, clocks.now_ms())
+            TableEntry(*row) for row in self.file.query(query, len(prefix), prefix, clocks.now_ms())
         ]
 
     def put(self, term: Term, key: bytes, value: bytes, until_ms: int, owner: bytes = b"") -> None:
@@ -122,8 +133,12 @@ class PoolTable:
         return self._positions.get(peer, 0)
 
     async def merge(self, peer: PeerId, entries: Sequence[TableEntry], sequence: int) -> None:
-        for entry in entries:
+        """Takes no outdated batch. A new takeover among the entries outdates those held here."""
+        takeovers = [_term_of(entry) for entry in entries if entry.key == _TAKEOVER]
+        for entry in without_outdated(entries, max([self.takeover_term, *takeovers])):
             self._merge(entry)
+        if takeovers:
+            self._discard_outdated()
         if entries:
             await self.save()
         self._positions[peer] = sequence
@@ -132,7 +147,7 @@ class PoolTable:
         """A batch of saved entries, and the position after it."""
         if sequence == self.sequence:
             return (), sequence
-        rows = self._file.query(
+        rows = self.file.query(
             f"SELECT sequence, {_FIELDS} FROM entries WHERE sequence > ? ORDER BY sequence LIMIT ?",
             sequence,
             BATCH_COUNT,
@@ -156,7 +171,7 @@ class PoolTable:
         rows = [(sequence, *entry.to_plain()) for sequence, entry in enumerate(entries, first)]
         last = first + len(rows) - 1
         self._assigned = last
-        await self._file.write(
+        await self.file.write(
             ("REPLACE INTO entries VALUES (?, ?, ?, ?, ?, ?)", rows),
             ("REPLACE INTO positions VALUES (?, ?)", (self._positions | {_OWN: last}).items()),
         )
@@ -169,7 +184,7 @@ class PoolTable:
         owners = [(owner, OWNED_COUNT_MAX) for owner in self._grown_owners if owner]
         self._grown_owners = {}
         expired = "DELETE FROM entries WHERE kept_until_ms <= ?", [(clocks.now_ms(),)]
-        await self._file.write(expired, (_TRIM, owners))
+        await self.file.write(expired, (_TRIM, owners))
 
     def stage(self, term: Term, chain: Digest, batch: StagedBatch) -> None:
         self.put(term, _STAGED + chain, batch.to_body(), clocks.now_ms() + STAGED_KEPT_MS)
@@ -188,18 +203,22 @@ class PoolTable:
         self.put(term, _TAKEOVER, b"", FOR_EVER_MS)  # last, so that no node gets it before them
         return adopted
 
-    async def scrub(self, store: StoreReader) -> None:
-        """Removes the text of all batches that are stored or no longer staged from the files."""
-        if self._file.is_read_only:
-            return
+    async def scrub(self, store: StoreReader) -> bool:
+        """Removes the text of all batches that are stored or no longer staged from the files.
+
+        Returns False if some of it may remain.
+        """
+        if self.file.is_read_only:
+            return False
         async with self._saving:
             self._discard_outdated()
             self._clear_stored(store)
             kept = _remnants_of(self.staged)
             if self._unsaved:
                 await self._write(list(self._unsaved.values()))
-            if await self._file.truncate_log():
+            if is_scrubbed := await self.file.truncate_log():
                 self.remnants = _remnants_of(self.staged) | kept
+        return is_scrubbed
 
     def _clear_stored(self, store: StoreReader) -> None:
         """Any node may do this, because `put` skips the version that follows each entry."""
@@ -209,9 +228,8 @@ class PoolTable:
                 self._merge(replace(entry, version=version, value=b""))
 
     def _discard_outdated(self) -> None:
-        takeover = self._entry(_TAKEOVER)
         for chain, (term, _) in list(self.staged.items()):
-            if takeover and term < _term_of(takeover):
+            if term < self.takeover_term:
                 self.unstage(term, chain)
 
     def _note_staged(self, entry: TableEntry) -> None:
@@ -225,7 +243,7 @@ class PoolTable:
     def _entry(self, key: bytes) -> TableEntry | None:
         if unsaved := self._unsaved.get(key):
             return unsaved
-        rows = self._file.query(f"SELECT {_FIELDS} FROM entries WHERE key = ?", key)
+        rows = self.file.query(f"SELECT {_FIELDS} FROM entries WHERE key = ?", key)
         return TableEntry(*rows[0]) if rows else None
 
     def _merge(self, entry: TableEntry) -> None:
@@ -236,6 +254,8 @@ class PoolTable:
             self._grown_owners[entry.owner] = None
             if entry.key.startswith(_STAGED):
                 self._note_staged(entry)
+            elif entry.key == _TAKEOVER:
+                self.takeover_term = _term_of(entry)
 
 
 def _remnants_of(staged: dict[Digest, tuple[Term, StagedBatch]]) -> dict[Digest, Remnant]:
@@ -247,6 +267,12 @@ def _remnants_of(staged: dict[Digest, tuple[Term, StagedBatch]]) -> dict[Digest,
 
 def _term_of(entry: TableEntry) -> Term:
     return Term(*_VERSION.unpack(entry.version)[:2])
+
+
+def has_staged(home: Path) -> bool:
+    """For a node that runs without its pool."""
+    with closing(PoolTable(home)) as table:
+        return bool(table.staged)
 
 
 async def scrub_unused(home: Path, store: StoreReader, *, has_left: bool) -> None:

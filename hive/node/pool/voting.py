@@ -13,6 +13,7 @@ from hive.node.concurrency.signal import Signal
 from hive.node.issuer.standby import STANDBY_META
 from hive.node.pool.channel import Channel
 from hive.node.pool.host import PoolHost
+from hive.node.pool.member_settings import MemberSettings
 from hive.node.pool.stored import STATE_META
 from hive.node.pool.traits import traits_of
 from hive.protocol.consensus.entries import Voter
@@ -23,7 +24,7 @@ from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import Hello, Phase
 from hive.protocol.ports import DropMeta, PutMeta, noted
 from hive.trust.identity.clones import sources_of
-from hive.trust.identity.standbys import marked_nodes
+from hive.trust.identity.standbys import is_marked, marked_nodes
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId, RecordId
@@ -33,6 +34,8 @@ from hive.wire.version import POOLS
 HEARTBEAT_S: Final = HEARTBEAT_US / SECOND_US
 ECHO_WAIT_US: Final = HEARTBEAT_US // 4
 """A follower's own timer is this much longer, so that the leader's hello usually comes first."""
+UNSENT_COUNT_MAX: Final = 256
+"""Raft's messages wait while a commit hangs. It repeats those that are dropped."""
 
 
 def now_us() -> int:
@@ -43,10 +46,18 @@ class Voting:
     def __init__(self, node: PoolHost, channel: Channel) -> None:
         self._node = node
         self._channel = channel
-        self._saved = self._load()
         own = Voter.of(self._record(node.own.record))
+        self._saved = self._load()
+        self.other_pool = ""
+        """The pool that this node still belongs to, if `http_pool` names another. The node then
+        sends nothing and keeps its state, so its pool treats it as stopped."""
+        if self._saved and self._saved.pool != node.settings.http_pool:
+            if self._saved.committed.members.configuration.members != (own.peer,):
+                self.other_pool = self._saved.pool
+            self._saved = None
         stream = Stream(clocks.entropy(32), "pool", own.peer)
         self.membership = Membership(node.settings.http_pool, own, self._saved, stream, now_us())
+        self.settings = MemberSettings(node.settings, self.membership, channel)
         self.changed = Signal()
         """Notified at each heartbeat, and whenever a role or a lease may have changed."""
         self.is_eligible = False
@@ -122,10 +133,12 @@ class Voting:
         if is_heartbeat or news != self._announced:
             self._announced = news
             for peer in self.membership.standbys:
+                self.settings.send_to(peer)
                 self._channel.tell(peer, hello)
 
     def _greeted(self, peer: PeerId, hello: Hello | None) -> None:
         before = self._summary(peer)
+        self.settings.greeted(peer, hello)
         self.membership.greeted(peer, hello, now_us())
         if hello and hello.is_leader and peer == self.membership.leader:
             self._heartbeat_us = 0  # the echo is this node's heartbeat
@@ -136,6 +149,8 @@ class Voting:
     def _step(self, peer: PeerId, message: RaftMessage) -> None:
         before = self._summary(peer)
         self.membership.step(peer, message, now_us())
+        if election := self.membership.election:
+            del election.raft.outbox[:-UNSENT_COUNT_MAX]
         if self._summary(peer) != before:
             self.wake()
 
@@ -164,6 +179,10 @@ class Voting:
         is_first = not membership.standbys and node.store.meta(STANDBY_META) is None
         is_issuer = is_first and node.identity.issuer_service.is_open
         is_standby = self._channel.is_standby(node.own.inception)
+        if membership.election and not is_standby:
+            is_standby = is_marked(
+                node.trust, node.own.org, node.own.inception
+            )  # during a rotation
         is_revoked = node.records.is_revoked(node.own.record)
         self.is_eligible = (is_issuer or is_standby) and not (node.is_copy or is_revoked)
         membership.may_found = self.is_eligible and not node.networking.first_catch_up.is_pending()
@@ -204,7 +223,7 @@ class Voting:
         return signed.record
 
     def _load(self) -> PoolState | None:
-        """Ignores the state of another pool, and that of the node that this one was copied from."""
+        """Ignores the state of the node that this one was copied from."""
         node = self._node
 
         def parse(stored: bytes) -> PoolState | None:
@@ -212,8 +231,7 @@ class Voting:
             return None if body == stored else PoolState.from_body_untrusted(body)
 
         try:
-            state = noted(node.store, STATE_META, parse)
+            return noted(node.store, STATE_META, parse)
         except DamagedMetadata as error:
             node.log.write("warning", "pool_state_damaged", reason=str(error))
             return None
-        return state if state and state.pool == node.settings.http_pool else None

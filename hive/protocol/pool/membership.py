@@ -9,6 +9,7 @@
 - The primary also removes a silent member whose clone has joined, as after a restore. If it
   returns, it joins again.
 - The second of two voters becomes a learner while it stops, so that the first can go on alone.
+- A *sidelined* node, whose disk fails, gives up the leadership and does not campaign.
 """
 
 from __future__ import annotations
@@ -17,10 +18,10 @@ from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
 from hive.protocol.consensus.entries import Voter
-from hive.protocol.consensus.messages import RaftMessage, RequestVote
+from hive.protocol.consensus.messages import RaftMessage, RequestVote, TimeoutNow
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Change
 from hive.protocol.pool.election import HEARTBEAT_US, Election, PoolState
-from hive.protocol.pool.messages import Hello, Phase, Trait
+from hive.protocol.pool.messages import REQUIRED_TRAITS, DiskTrouble, Hello, Phase, Trait
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
@@ -32,7 +33,8 @@ FOUNDING_US: Final = SECOND_US
 OTHER_REGIONS_US: Final = 10 * SECOND_US
 """How long a founder waits for the standbys of other regions, or to learn of any."""
 LEADERLESS_US: Final = 10 * SECOND_US
-"""After this long without a leader, a node also votes for one whose traits differ from its own."""
+"""After this long without a leader, a node also votes for one that does not fit it."""
+RESPONSIVE_US: Final = 5 * HEARTBEAT_US // 2
 
 
 class Heard(NamedTuple):
@@ -40,6 +42,11 @@ class Heard(NamedTuple):
     hello: Hello | None
     """None if the node is in no pool of this name."""
     has_other_pool: bool = False
+
+
+class HeardTrouble(NamedTuple):
+    at_us: int
+    is_sidelined: bool
 
 
 class Membership:
@@ -53,6 +60,7 @@ class Membership:
         self.own = node.peer
         self.traits: tuple[Trait, ...] = ()
         self.phase = Phase.UNREADY
+        self.is_sidelined = False
         self.may_found = False
         self.is_alone = False
         """This is a first node without any standby."""
@@ -63,6 +71,7 @@ class Membership:
         """The inceptions of the nodes from whose disks or backups members were made."""
         self.heard: dict[PeerId, Heard] = {}
         self.election = Election(self.own, state, stream, now_us) if state else None
+        self._troubles: dict[PeerId, HeardTrouble] = {}
         self._stream = stream
         self._led_at_us = now_us
         self._may_found_since_us: int | None = None
@@ -109,15 +118,27 @@ class Membership:
 
     def is_responsive(self, peer: PeerId, now_us: int) -> bool:
         """False after two missed heartbeats. A write sent then would likely end in doubt."""
-        return peer in self.heard and now_us - self.heard[peer].at_us < 5 * HEARTBEAT_US // 2
+        return peer in self.heard and now_us - self.heard[peer].at_us < RESPONSIVE_US
 
     def has_responsive_majority(self, now_us: int) -> bool:
         responsive = (peer for peer in self.heard if self.is_responsive(peer, now_us))
         return self.is_quorum([self.own, *responsive])
 
+    def last_hello(self, peer: PeerId) -> Hello | None:
+        return self.heard[peer].hello if peer in self.heard else None
+
     def fits(self, peer: PeerId) -> bool:
-        heard = self.heard.get(peer)
-        return bool(heard and heard.hello and heard.hello.traits == self.traits)
+        hello = self.last_hello(peer)
+        return hello is not None and all(
+            trait in hello.traits for trait in self.traits if trait.name in REQUIRED_TRAITS
+        )
+
+    def is_replaceable(self, now_us: int) -> bool:
+        """Whether the other voters that report no trouble with their disks are a majority."""
+        return self.is_quorum([peer for peer in self.live(now_us) if peer not in self._troubles])
+
+    def is_peer_sidelined(self, peer: PeerId) -> bool:
+        return peer in self._troubles and self._troubles[peer].is_sidelined
 
     def hello(self, now_us: int) -> Hello:
         election = self.election
@@ -139,6 +160,8 @@ class Membership:
             self.heard[sender] = Heard(now_us, None, has_other_pool=hello is not None)
             return
         self.heard[sender] = Heard(now_us, hello)
+        if sender in self._troubles and now_us - self._troubles[sender].at_us > RESPONSIVE_US:
+            del self._troubles[sender]
         if self.election and hello.generation == self.generation:
             self.election.greeted(sender, hello, now_us)
         elif hello.is_leader and hello.committed and self._yields_to(hello, now_us):
@@ -148,7 +171,13 @@ class Membership:
             if self.fits(sender) and not is_listed:
                 self._start(PoolState.joining(self.pool, hello.committed[0]), now_us)
 
+    def note_trouble(self, sender: PeerId, trouble: DiskTrouble, now_us: int) -> None:
+        """It counts until the sender's hellos come without it."""
+        self._troubles[sender] = HeardTrouble(now_us, trouble.is_sidelined)
+
     def step(self, sender: PeerId, message: RaftMessage, now_us: int) -> None:
+        if self.is_sidelined and isinstance(message, TimeoutNow):
+            return
         is_campaign = isinstance(message, RequestVote) and not message.is_transfer
         if is_campaign and not (self.fits(sender) or self._is_leaderless(now_us)):
             return
@@ -164,10 +193,20 @@ class Membership:
         if self.election is None and self._is_founding_due(now_us):
             self._start(PoolState.founding(self.pool, self.node, now.wall_us), now_us)
         if self.election:
+            if self.is_sidelined:
+                self._step_aside(self.election, now_us)
             self.election.raft.tick(now_us)
             self.election.advance(now_us)
         if self.leader == self.own or self.leader in self.live(now_us):
             self._led_at_us = now_us
+
+    def _step_aside(self, election: Election, now_us: int) -> None:
+        """Needs no commit. If the transfer is lost, the others hold an ordinary election."""
+        raft = election.raft
+        is_campaign_due = raft.deadline is not None and now_us >= raft.deadline
+        if election.is_leader or is_campaign_due:
+            raft.transfer(self.successor(now_us), now_us)
+            raft.resign(now_us)
 
     # Founding and joining.
 
@@ -237,10 +276,10 @@ class Membership:
         return None
 
     def successor(self, now_us: int) -> PeerId | None:
-        """The voter to hand over to: a ready one if possible."""
+        """The voter to hand over to: a healthy and ready one if possible."""
         candidates = [
-            (hello.phase != Phase.READY, peer)
+            (peer in self._troubles, hello.phase != Phase.READY, peer)
             for peer, hello in self.live(now_us).items()
             if peer in self.voters and hello.phase != Phase.STOPPING
         ]
-        return min(candidates)[1] if candidates else None
+        return min(candidates)[-1] if candidates else None

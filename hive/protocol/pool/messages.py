@@ -12,7 +12,10 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId
 from hive.wire.schema import Many, Part, Record, part, record
 
 POOL_PROTOCOL: Final = 1
-"""Releases with the same number can share a pool. The layout of `Hello` must never change."""
+"""Releases with the same number can share a pool. The layout of `Hello` must never change.
+A node ignores a message that it does not know, so an optional one needs no new number."""
+REQUIRED_TRAITS: Final = ("release", "region", "rights")
+"""All members must agree in these. The other traits are settings, which change node by node."""
 BATCH_COUNT: Final = 512
 MESSAGE_BYTES_MAX: Final = 512 * 1024 * 1024
 NAME_COUNT_MAX: Final = 200_000
@@ -20,6 +23,7 @@ NAME_COUNT_MAX: Final = 200_000
 _Flag = Annotated[bool, Flag()]
 _Blob = Annotated[bytes, Octets(0, MESSAGE_BYTES_MAX)]
 _Blobs = Annotated[tuple[bytes, ...], Array(Octets(0, MESSAGE_BYTES_MAX), 2**16)]
+_Rules = Annotated[tuple[str, ...], Array(Text(2**16), 2**16)]
 _Ids = Annotated[tuple[DeltaId, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), BATCH_COUNT)]
 
 
@@ -35,7 +39,7 @@ class Phase(IntEnum):
 @part
 @dataclass(frozen=True, slots=True)
 class Trait(Part):
-    """Something that all nodes of a pool must have in common, such as the region."""
+    """Something that changes a node's answers, such as its region or a setting."""
 
     name: Name
     value: Annotated[str, Text(1_024)]
@@ -70,6 +74,28 @@ class Hello(Record):
     def generation(self) -> int:
         """Identifies the pool: the time of its founding. 0 for none."""
         return self.committed[0].entry.generation if self.committed else 0
+
+
+@record("pool-disk-trouble", 1, bytes_max=64)
+@dataclass(frozen=True, slots=True)
+class DiskTrouble(Record):
+    """Sent twice a second by a node whose commits have lately been slow, or have failed."""
+
+    is_sidelined: _Flag
+    """It leaves the pool's work to the other nodes."""
+
+
+@record("pool-settings", 1, bytes_max=MESSAGE_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Settings(Record):
+    """Those of the sender's settings that the primary needs for a write."""
+
+    namespace: Annotated[str, Text(1_024)]
+    namespace_aliases: _Rules
+    interest: _Rules
+    strict_interest: _Flag
+    refuse_credentials: _Rules
+    residency: _Rules
 
 
 # Replication.
@@ -116,6 +142,15 @@ class Fetch(Record):
     table_sequence: Number
     is_first: _Flag
     """The sender has just started, or its last fetch failed."""
+
+
+@record("pool-last-takeover", 1, bytes_max=128)
+@dataclass(frozen=True, slots=True)
+class LastTakeover(Record):
+    """Precedes a `Fetch`. The sender wants no batch that was staged before this term."""
+
+    generation: Number
+    term: Number
 
 
 @record("pool-fetched", 1, bytes_max=MESSAGE_BYTES_MAX)

@@ -45,6 +45,11 @@ def is_full_standby(trust: TrustState, org: bytes, node: bytes) -> bool:
     return chain is not None and is_under_current_issuer_key(trust, chain)
 
 
+def is_marked(trust: TrustState, org: bytes, node: bytes) -> bool:
+    """Whether the node is among `marked_nodes`. This authorises nothing."""
+    return _marked_chain(trust, org, node) is not None
+
+
 def marked_nodes(trust: TrustState, org: bytes) -> list[Chain]:
     """The organisation's first node and its full standbys, by name.
 

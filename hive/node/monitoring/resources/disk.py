@@ -4,34 +4,17 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.errors import StoreError
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node.config import MIB
 from hive.node.node import Node
 from hive.node.reporting.findings import WRITES, Code, Finding, from_reason, sentence, stopping
 from hive.protocol import refusals
-from hive.protocol.ports import PutMeta
-from hive.store.lmdb import read_only
 from hive.store.lmdb.erasure.rewrite import spare_bytes
 
-TRIAL_META: Final = "trial"
 LOW_PERCENT: Final = 5
 LOW_BYTES_MAX: Final = 1_024 * MIB
 """On a large volume, `LOW_PERCENT` would be far more than a small store needs."""
 _REMEDY: Final = "Free space on the home's volume, or enlarge it."
-
-
-def try_write(node: Node) -> None:
-    """Writes a value of the largest delta size, empties it, and records the outcome. Blocks."""
-    try:
-        if node.store.is_read_only:
-            raise read_only.refusal()
-        for value in (bytes(DELTA_BYTES_MAX), b""):
-            node.store.apply([PutMeta(TRIAL_META, value)])
-    except StoreError as error:
-        node.store.write_failure = error
-    else:
-        node.store.write_failure = None
 
 
 def outage_findings(node: Node) -> list[Finding]:
