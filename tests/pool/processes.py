@@ -7,7 +7,7 @@ import os
 import shlex
 import signal
 import subprocess
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
 import jwt
@@ -26,7 +26,10 @@ PATIENCE_S = 240
 
 
 class RealPool:
-    def __init__(self, folder):
+    def __init__(self, folder, build=None):
+        """`build` is a folder with another release of hive."""
+        self.builds = dict.fromkeys(NAMES, build)
+        self.environment = {"HIVE_HTTP_POOL": "web"}
         self.folder = folder
         self.http = dict(zip((BALANCER, *NAMES), free_addresses(4), strict=True))
         self.url = f"http://{self.http[BALANCER]}"
@@ -34,8 +37,11 @@ class RealPool:
         self._key = ec.generate_private_key(ec.SECP256R1())
         self._turns = itertools.cycle(NAMES)
 
+    def _program(self, name):
+        return forking_hive(self.builds[name]) if self.builds[name] else forking_hive()
+
     def hive(self, name, line):
-        command = [forking_hive(), *shlex.split(line), "--home", self.folder / name]
+        command = [self._program(name), *shlex.split(line), "--home", self.folder / name]
         done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S)
         assert done.returncode == 0, done.stdout + done.stderr
         return done.stdout.strip()
@@ -68,10 +74,10 @@ class RealPool:
 
     def up(self, name):
         home = self.folder / name
-        self._spawn(name, forking_hive(), "up", "--home", home, "--http", self.http[name])
+        self._spawn(name, self._program(name), "up", "--home", home, "--http", self.http[name])
 
     def _spawn(self, name, *command):
-        environment = os.environ | {"HIVE_HTTP_POOL": "web"}
+        environment = os.environ | self.environment
         with (self.folder / f"{name}.log").open("a") as log:
             process = subprocess.Popen(command, env=environment, stdout=log, stderr=log)
         self.processes[name] = process
@@ -86,6 +92,19 @@ class RealPool:
     def end(self, name, number=signal.SIGTERM):
         self.send_signal(name, number)
         return self.processes.pop(name).wait(PATIENCE_S)
+
+    @contextmanager
+    def full_disk(self, name):
+        """Needs `small_volumes`."""
+        filler = self.folder / name / "filler"
+        assert filler.parent.is_mount()
+        with filler.open("wb", buffering=0) as file, suppress(OSError):
+            while True:
+                file.write(bytes(1 << 20))
+        try:
+            yield
+        finally:
+            filler.unlink()
 
     def primary(self):
         return json.loads(self.hive("n1", "status --json"))["pool"]["primary"]
@@ -116,8 +135,20 @@ class RealPool:
 
 
 @contextmanager
-def real_pool(folder):
-    pool = RealPool(folder)
+def small_volumes(folder):
+    """Gives each node's home a tmpfs of its own. Needs root."""
+    with ExitStack() as stack:
+        for home in (folder / name for name in NAMES):
+            home.mkdir()
+            options = "size=300m,mode=700"
+            subprocess.run(["mount", "-t", "tmpfs", "-o", options, "volume", home], check=True)
+            stack.callback(subprocess.run, ["umount", "--lazy", home], check=True)
+        yield
+
+
+@contextmanager
+def real_pool(folder, build=None):
+    pool = RealPool(folder, build)
     try:
         pool.start()
         yield pool

@@ -2,11 +2,13 @@
 
 import itertools
 import json
+import os
 import signal
 import subprocess
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
+from functools import partial
 
 import pytest
 from node_world import eventually
@@ -14,7 +16,15 @@ from node_world import eventually
 from hive import connect
 from tests.custody.key_stores import require
 from tests.forking import forking_hive
-from tests.pool.processes import BALANCER, CONFIGURATION, NAMES, PATIENCE_S, RIGHTS, real_pool
+from tests.pool.processes import (
+    CONFIGURATION,
+    NAMES,
+    PATIENCE_S,
+    RIGHTS,
+    real_pool,
+    small_volumes,
+)
+from tests.pool.working_agents import Agents, new_tokens
 
 pytestmark = pytest.mark.slow
 
@@ -131,96 +141,94 @@ def test_status_shows_the_pool(pool):
     eventually(lambda: "n1 ready, n2 ready, n3 ready" in pool.hive("n3", "status"), "all are ready")
 
 
-class Agents:
-    """Each agent in turn stores a key and reads it back through the balancer, with no retry."""
-
-    def __init__(self, pool, tokens, pause_s):
-        self.pool = pool
-        self.tokens = tokens
-        self.pause_s = pause_s
-        self.stored = {}
-        self.failures = []
-        self.stale = []
-        self.numbers = itertools.count()
-        self.is_done = threading.Event()
-
-    def work(self):
-        while not self.is_done.wait(self.pause_s):
-            number = next(self.numbers)
-            token = self.tokens[number % len(self.tokens)]
-            key = f"{len(self.tokens)}/{number}"
-            status, body = self.pool.call(token, "remember", BALANCER, text=f"Step {key}", key=key)
-            if status == 200:
-                self.stored[key] = body["id"]
-                status, body = self.pool.call(token, "get", BALANCER, key=key)
-            if status != 200:
-                (self.stale if status == 404 else self.failures).append((status, body))
-
-    def await_writes(self, count):
-        wanted = len(self.stored) + count
-        eventually(lambda: len(self.stored) >= wanted, "writes go on", PATIENCE_S)
-
-    @contextmanager
-    def working(self, thread_count):
-        with ThreadPoolExecutor(thread_count) as threads:
-            workers = [threads.submit(self.work) for _ in range(thread_count)]
-            try:
-                yield
-            finally:
-                self.is_done.set()
-        for worker in workers:
-            worker.result()
-
-
-def new_tokens(pool, count):
-    rights = [{"prefix": "home/app", "actions": ["remember", "recall"]}]
-    names = [f"worker-{count}-{number}" for number in range(count)]
-    with connect(pool.folder / "n1") as operator:
-        for name in names:
-            operator.agent_issue(name=name, capabilities=rights)
-        return [operator.token_create(agent=name)["token"] for name in names]
-
-
-@pytest.mark.parametrize(
-    ("agent_count", "thread_count"), [(3, 2), pytest.param(1_000, 32, marks=pytest.mark.release)]
-)
-def test_agents_and_a_watch_outlast_a_rolling_restart_a_freeze_and_a_kill(
-    pool, token, call, agent_count, thread_count
-):
+@contextmanager
+def working_agents(pool, agent_count, thread_count):
+    """At the end, the pool has each acknowledged write, and a watch has reported it once."""
     agents = Agents(pool, new_tokens(pool, agent_count), pause_s=0.4)
     seen = []
 
     def follow(changes):
         seen.extend(itertools.takewhile(lambda change: change["text"] != "The end", changes))
 
-    with connect(pool.url, token=token) as client:
+    with connect(pool.url, token=pool.workload("web")) as client:
         watcher = threading.Thread(target=follow, args=[client.watch()], daemon=True)
         watcher.start()
         with agents.working(thread_count):
-            for name in NAMES:
-                agents.await_writes(agent_count // 3)
-                assert pool.end(name) == 0
-                pool.up(name)
-            assert agents.failures == []
-            frozen = pool.primary()
-            other = next(name for name in NAMES if name != frozen)
-            pool.send_signal(frozen, signal.SIGSTOP)
-            try:
-                put = {"text": f"Newer {agent_count}", "key": "frozen"}
-                eventually(lambda: pool.call(token, "remember", other, **put)[0] == 200, "a write")
-            finally:
-                pool.send_signal(frozen, signal.SIGCONT)
-            status, body = pool.call(token, "get", frozen, key="frozen")
-            assert status == 503 or body["text"] == put["text"]
-            pool.await_ready(frozen)
-            killed = pool.primary()
-            pool.end(killed, signal.SIGKILL)
-            agents.await_writes(agent_count)
+            yield agents
         stored = set(agents.stored.values())
         assert stored <= {memory["id"] for memory in client.memories()}
         client.remember("The end")
         watcher.join(PATIENCE_S)
-    pool.up(killed)
-    print(f"{len(stored)} writes; {len(agents.failures)} calls failed in the freeze and the kill")
     assert agents.stale == []
     assert sorted(change["id"] for change in seen if change["id"] in stored) == sorted(stored)
+
+
+def write_elsewhere(pool, sick, text):
+    other = next(name for name in NAMES if name != sick)
+    put = partial(pool.call, pool.workload("web"), "remember", other, text=text, key="latest")
+    eventually(lambda: put()[0] == 200, "a write", PATIENCE_S)
+
+
+def roll_out_a_setting(pool, agents):
+    with agents.phase("rolling restart"):
+        pool.environment["HIVE_RETENTION"] = "home/chat=30"
+        for name in NAMES:
+            agents.await_writes(len(agents.tokens) // 3)
+            assert pool.end(name) == 0
+            pool.up(name)
+
+
+def freeze_the_primary(pool, agents):
+    frozen = pool.primary()
+    with agents.phase("freeze", may_fail=True):
+        pool.send_signal(frozen, signal.SIGSTOP)
+        try:
+            write_elsewhere(pool, frozen, "After the freeze")
+        finally:
+            pool.send_signal(frozen, signal.SIGCONT)
+        status, body = pool.call(pool.workload("web"), "get", frozen, key="latest")
+        assert status == 503 or body["text"] == "After the freeze"
+    pool.await_ready(frozen)
+
+
+def fill_the_primarys_disk(pool, agents):
+    full = pool.primary()
+    with pool.full_disk(full), agents.phase("full disk", may_fail=True):
+        probe = partial(pool.request, full, "GET", "/readyz?for=reads")
+        eventually(lambda: "pool_disk_failing" in str(probe()), "its probe fails", PATIENCE_S)
+        write_elsewhere(pool, full, "After the full disk")
+    pool.await_ready(full)
+
+
+def kill_the_primary(pool, agents):
+    killed = pool.primary()
+    with agents.phase("kill", may_fail=True):
+        pool.end(killed, signal.SIGKILL)
+    pool.up(killed)
+
+
+def test_agents_and_a_watch_outlast_a_rolling_restart_a_freeze_and_a_kill(pool):
+    with working_agents(pool, agent_count=3, thread_count=2) as agents:
+        roll_out_a_setting(pool, agents)
+        freeze_the_primary(pool, agents)
+        kill_the_primary(pool, agents)
+
+
+@pytest.mark.release
+@pytest.mark.skipif(os.geteuid() != 0, reason="mounting the nodes' volumes needs root")
+@pytest.mark.parametrize(("agent_count", "thread_count"), [(20, 3), (1_000, 32)])
+def test_many_agents_outlast_every_change_and_fault(
+    tmp_path, pytestconfig, agent_count, thread_count
+):
+    require(pytestconfig, "haproxy")
+    with (
+        small_volumes(tmp_path),
+        real_pool(tmp_path) as pool,
+        working_agents(pool, agent_count, thread_count) as agents,
+    ):
+        roll_out_a_setting(pool, agents)
+        with agents.phase("issuer rotation"):
+            pool.hive("n1", "org rotate issuer")
+        freeze_the_primary(pool, agents)
+        fill_the_primarys_disk(pool, agents)
+        kill_the_primary(pool, agents)
