@@ -5,7 +5,8 @@ from contextlib import closing
 import pytest
 import trio
 
-from hive.errors import QuorumNotMet
+from hive.errors import HiveError
+from hive.node.pool.fetcher import TIMEOUT_S
 from hive.node.pool.table import PoolTable, Term
 from hive.protocol.erasure.receipts import Progress
 from hive.protocol.pool.messages import StagedBatch
@@ -37,15 +38,21 @@ def test_a_returning_primary_neither_sends_erased_text_nor_confirms_its_erasure(
 ):
     @in_pool
     async def _(world, primary, follower, other):
+        async def write():
+            with pytest.raises(HiveError):
+                await world.call(primary, "remember", text=TEXT)
+
         world.partition(primary)
-        with pytest.raises(QuorumNotMet):
-            await world.call(primary, "remember", text=TEXT)
-        await world.crash(primary)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(write)
+            await trio.sleep(1.5)
+            await world.crash(primary)
         repeated = (await world.call(follower, "remember", text=TEXT))["id"]
         await world.call(follower, "forget", ids=[repeated])
         for name in (follower, other):
             await world.call(name, "compact")
 
+        await world.advance(TIMEOUT_S)  # an answer that was sent before the crash is void by now
         received = []
         may_learn = trio.Event()
         merge = PoolTable.merge
