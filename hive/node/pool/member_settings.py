@@ -65,8 +65,8 @@ class MemberSettings:
 
     def send_to(self, peer: PeerId) -> None:
         hello = self._membership.last_hello(peer)
-        is_same = hello is not None and hello.traits == self._membership.traits
-        if self._own.refuse_credentials or not is_same:  # that setting is no trait
+        # `refuse_credentials` is not among the traits.
+        if hello and (self._own.refuse_credentials or hello.traits != self._membership.traits):
             self._channel.tell(peer, self._message)
 
     def greeted(self, peer: PeerId, hello: Hello | None) -> None:
