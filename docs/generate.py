@@ -256,10 +256,12 @@ def with_inventory(page: str) -> str:
             ", ".join(f"`{each}`" for each in item.files) or "in the store",
             item.scope.value,
             *(each.value for each in (item.backup, item.restore, item.move, item.erasure)),
+            item.retire.value,
         )
         for item in INVENTORY
     ]
-    table = _table(("Contents", "Path", "Scope", "Backup", "Restore", "Move", "Erasure"), rows)
+    columns = "Contents", "Path", "Scope", "Backup", "Restore", "Move", "Erasure", "Retirement"
+    table = _table(columns, rows)
     return _with_table(page, table)
 
 

@@ -57,8 +57,8 @@ def revoke(
     start a new generation on a node that holds both its keys and the issuer key. If this home
     depends on NAME, the command lists what will stop working and asks for confirmation.
 
-    For a node that was not stolen, prefer `hive retire`. `--reason retired` drains a running node
-    too, but hands over none of its roles, and only warns of what depends on it.
+    For a node that was not stolen, prefer `hive retire`. `--reason retired` runs the same plan, so
+    a running node's agents and tokens move to a successor. But it only warns of obstacles.
 
     Revoking a node also revokes every identity that enrolled from a copy of its disk, except the
     node that runs this command. NAME may be a label from `hive peers`, such as `web#1f0c9a2e`.

@@ -65,7 +65,8 @@ def retire(
 
     It shows its plan, and refuses while a last copy, a quorum, a durability class or a key depends
     on the node. For a node that does not answer, it lists what may be lost, and asks. Repeat it
-    after an interruption. For a stolen node, use `hive revoke`.
+    after an interruption. --from also works after the retirement. For a stolen node, use
+    `hive revoke`.
     """
     if dry_run:
         refuse_flags("with --dry-run", "--from")
@@ -91,6 +92,9 @@ def retire(
         session.emit(done, done["fingerprint"])
         session.say(f"{name} is not retired yet. Repeat this command after the approval.")
         return
+    if sources:  # only the first call has read them
+        done["losses"] = plan["losses"]
+        done["warnings"] = [*plan.get("warnings", ()), *done.get("warnings", ())]
     session.emit(done | {"collected": plan["collected"]}, f"Retired {done['node']}.")
     if done["moves_keys"]:
         session.say(
@@ -135,6 +139,8 @@ def _show(session: Session, plan: Mapping[str, Any]) -> None:
         session.say(f"{plan['node']} {state}. The plan:")
     for number, step in enumerate(plan["actions"], 1):
         session.say(f"{number}. {step}.")
+    if left := plan.get("left_behind"):
+        session.say(f"Not moved: {'; '.join(left)}.")
     if plan["losses"]:
         session.say("What may be lost:")
     for loss in plan["losses"]:

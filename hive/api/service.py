@@ -70,6 +70,10 @@ class Api:
         self.node = node
         if not isinstance(node.api_state, SharedState):
             node.api_state = SharedState(node)
+            if node.address:
+                from hive.api.retirement.late_writes import LateWrites
+
+                node.nursery.start_soon(LateWrites(node, self.call).run)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:

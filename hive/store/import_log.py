@@ -176,6 +176,27 @@ class ImportLog:
             os.close(folder)
 
 
+def saved_blocks(folder: Path) -> list[Block]:
+    """The history in a backup, or in another home's folder `imports`, which is left unchanged.
+
+    It ends with a `RECHECK` for each namespace, because peers may have later imports.
+    """
+    log = ImportLog(folder)
+    log.path = folder / log.path.name
+    marks = folder / marks_file(folder).name
+    if log.path.exists():
+        blocks = list(dict.fromkeys(block for block, _ in log.read()))
+    else:
+        blocks = list(_released_blocks(marks.read_bytes())) if marks.exists() else []
+    contents: dict[str, list[str]] = defaultdict(list)
+    for block in blocks:
+        contents[block.namespace].append(block.content)
+    for namespace, own in contents.items():
+        clock = max((entry.clock for entry in entries_in(own)), default=0) + 1
+        blocks += (Block(namespace, content) for content in Entry.of(clock, RECHECK).contents())
+    return blocks
+
+
 def is_id(value: object) -> bool:
     return isinstance(value, str) and bool(_ID.fullmatch(value))
 

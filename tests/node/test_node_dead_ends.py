@@ -55,6 +55,6 @@ def test_a_restored_partner_writes_private_memories_while_the_founder_is_away(in
     async def scenario(world):
         await world.stop("acme-1")
         await restore(world, "bell-1")
-        name = re.search(r"`hive revoke (\S+) --reason retired`", await hint(world, "bell-1"))[1]
-        await world.call("bell-1", "revoke", name=name, reason="retired", wait_s=1)
+        name = re.search(r"`hive retire (\S+)`", await hint(world, "bell-1"))[1]
+        await world.call("bell-1", "retire", name=name, accept_losses=True)
         assert await world.call("bell-1", "remember", text="accepted")

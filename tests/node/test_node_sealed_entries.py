@@ -59,11 +59,12 @@ def test_entries_return_from_a_holder_that_was_away(in_world, reason):
     async def scenario(world):
         await revoke_while_the_holder_is_away(world, reason)
         is_suspect = reason == "compromised"  # a thief could have signed the forget afterwards
-        assert await texts(world, "cora-1") == ["gate code"] * is_suspect
-        assert await cut_off(world) == ["forget"] * is_suspect + ["memory"]
-        assert not world.files_containing("cora-1", "trade")
-        assert await is_warned(world)
-        await world.call("acme-1", "cut_off_restore", all=True)
+        assert await texts(world, "cora-1") == ["gate code" if is_suspect else "trade"]
+        assert await cut_off(world) == ["forget", "memory"] * is_suspect
+        if is_suspect:
+            assert not world.files_containing("cora-1", "trade")
+            assert await is_warned(world)
+            await world.call("acme-1", "cut_off_restore", all=True)
         await world.settle()
         assert [await texts(world, name) for name in world.members] == [["trade"]] * 3
         assert not await is_warned(world)
@@ -104,12 +105,12 @@ def test_an_entry_with_a_forged_signature_is_not_kept(in_world, monkeypatch):
 def test_the_hint_of_a_refused_move_works_on_a_stopped_node(in_world):
     @in_world
     async def scenario(world):
-        await revoke_while_the_holder_is_away(world, "retired")
-        (entry,) = (await world.call("acme-1", "cut_off_list"))["entries"]
+        await revoke_while_the_holder_is_away(world, "compromised")
+        ids = [entry["id"] for entry in (await world.call("acme-1", "cut_off_list"))["entries"]]
         await world.stop("acme-1")
         call = world.machines["acme-1"].call_stopped
         with pytest.raises(StateError, match="keeps cut-off entries") as caught:
             await call("move_survey", None, {})
         assert "`hive cut-off drop --local ID`" in caught.value.hint
-        await call("cut_off_drop", None, {"ids": [entry["id"]], "local": True})
+        await call("cut_off_drop", None, {"ids": ids, "local": True})
         assert (await call("move_survey", None, {}))["org"] == "acme"

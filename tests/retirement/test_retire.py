@@ -15,7 +15,6 @@ from hive.wire.ids import digest
 from simulations.nodes import homes, operators
 from simulations.nodes.pools.templates import POOL, await_ready, form_pool, primary_of
 from simulations.nodes.retirements.templates import set_policy, share_root_and_votes
-from tests.node.standbys.shared_agents_world import issue, token_of, works
 from tests.ssh_agents import ssh_agent
 
 pytestmark = pytest.mark.integration
@@ -457,34 +456,13 @@ def test_a_writers_agent_in_an_ssh_agent_stops_it(in_acme, tmp_path, monkeypatch
     async def scenario(world):
         await world.call(WRITER, "agent_issue", name="clerk", ssh_keys=["first", "second"])
         assert "ssh-agent: clerk" in await refusal(world, FIRST, WRITER)
-        assert "agents and tokens of acme-3 end with it" in await dangers(world, WRITER)
+        assert "ssh-agent: clerk" in await dangers(world, WRITER)
         await world.call(WRITER, "revoke", name="clerk", reason="retired")
         assert not (await world.call(FIRST, "retire", name=WRITER)).get("warnings")
 
     with ssh_agent(tmp_path, {"first": b"1" * 32, "second": b"2" * 32}) as socket:
         monkeypatch.setenv("SSH_AUTH_SOCK", str(socket))
         in_acme(scenario)
-
-
-def test_a_repeat_notices_what_changed_after_the_agents_moved(in_acme):
-    @in_acme
-    async def scenario(world):
-        revoked = await issue(world, WRITER, "bot", "derived")
-        kept = await issue(world, WRITER, "clerk", "derived")
-        first = world.node(FIRST)
-        step = replace(step_for(world, WRITER), successor=first.own.inception)
-        await first.retirement.run(step.subject, Action.DRAIN, step)
-        await first.retirement.run(step.successor, Action.TAKE_STATE, step)
-        await first.retirement.run(step.subject, Action.RELEASE, step)
-        await token_of(world, WRITER, "clerk")
-        bot = (await world.call(WRITER, "revoke", name="bot"))["subject"]
-
-        assert f"`hive revoke {bot}`" in await refusal(world, FIRST, WRITER, to=STANDBY)
-        await world.call(STANDBY, "revoke", name=bot)
-        [warning] = (await world.call(FIRST, "retire", name=WRITER, to=STANDBY))["warnings"]
-        assert "already had clerk" in warning
-        assert await works(world, STANDBY, kept)
-        assert not await works(world, STANDBY, revoked)
 
 
 def test_a_partners_key_backup_is_refused(in_world, tmp_path):

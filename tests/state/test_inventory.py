@@ -10,7 +10,7 @@ from hive.api.erasure.names import ERASERS
 from hive.node.inventory import text_places
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.files import undeclared_files
-from hive.node.inventory.items import Erasure
+from hive.node.inventory.items import Backup, Erasure, Restore, Retire, Scope
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.node.inventory.stored import is_declared_meta, undeclared_in
 from hive.protocol.ports import PutMeta
@@ -28,6 +28,15 @@ def test_each_name_is_declared_once_and_all_text_has_a_place():
         assert bool(item.name_eraser) == (item.erasure is Erasure.NAMES), item
     assert {item.name_eraser for item in INVENTORY} == {"", *ERASERS}
     assert set(text_places.PLACES) == set(text_places._NodePlace.__subclasses__())
+
+
+def test_a_retirement_moves_each_shared_item_and_merges_what_a_restore_keeps():
+    for item in INVENTORY:
+        moves = item.retire in (Retire.HISTORY, Retire.AGENTS, Retire.STANDBYS)
+        assert moves == (item.scope is Scope.SHARED), item
+        if item.retire is Retire.HISTORY:
+            assert item.backup is Backup.COPIED
+            assert item.restore in (Restore.KEPT, Restore.MERGED)
 
 
 def test_every_meta_name_in_the_source_is_declared():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
 from hive.api.admin import revocations
 from hive.api.admin.revocation_warnings import remaining_access, require_current_name
@@ -26,32 +27,47 @@ async def revoke(
     wait_s: int = WAIT_S,
     is_drained: bool = False,
 ) -> View:
-    """The subject goes first, so that no further clone can enrol. This node is always kept."""
+    """`keep` names the clones that stay valid."""
+    subject = revocations.find_member(node, name)
+    require_current_name(node, name, subject, reason)
+    warnings = remaining_access(node, subject, reason, signing.now_ms())
+    kept = kept_clones(node, subject, reason, keep)
+    done = await revoke_with_clones(
+        node, subject, reason, kept, is_dry_run=is_dry_run, wait_s=wait_s, is_drained=is_drained
+    )
+    done["warnings"] += warnings
+    return done
+
+
+def kept_clones(
+    node: Node, subject: AgentRecord | NodeRecord, reason: str, names: Sequence[str]
+) -> list[bytes]:
+    """The named clones, and this node if it is one."""
+    kept = [_require_clone(node, subject, reason, name) for name in names]
+    return kept + revocations.own_if_clone(node, subject, reason)
+
+
+async def revoke_with_clones(
+    node: Node,
+    subject: AgentRecord | NodeRecord,
+    reason: str,
+    kept: Sequence[bytes],
+    *,
+    is_dry_run: bool,
+    wait_s: int,
+    is_drained: bool,
+) -> View:
+    """The subject goes first, so that no further clone can enrol."""
+    end = partial(revocations.revoke, node, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s)
     async with node.identity.clone_watch.lock:
-        subject = revocations.find_member(node, name)
-        require_current_name(node, name, subject, reason)
-        warnings = remaining_access(node, subject, reason, signing.now_ms())
-        kept = [_require_clone(node, subject, reason, each) for each in keep]
-        kept += revocations.own_if_clone(node, subject, reason)
-        done = await revocations.revoke(
-            node,
-            subject.inception.hex(),
-            reason,
-            is_dry_run=is_dry_run,
-            kept=kept,
-            wait_s=wait_s,
-            is_drained=is_drained,
-        )
-        done["warnings"] += warnings
+        done = await end(subject.inception.hex(), reason, is_drained=is_drained)
         clones = _clones_of(node, subject, reason, kept)
         for clone in clones:
-            ended = await revocations.revoke(
-                node, clone.inception.hex(), reason, is_dry_run=is_dry_run, kept=kept, wait_s=wait_s
-            )
+            ended = await end(clone.inception.hex(), reason)
             done["warnings"] = list(dict.fromkeys((*done["warnings"], *ended["warnings"])))
     if node.own.inception in kept and not is_dry_run:  # see `Vouching.is_own_tag_outdated`
         await node.renewer.renew_what_is_due()
-    return {**done, "copies": [full_label(each.name, each.inception) for each in clones]}
+    return {**done, "copies": [full_label(clone.name, clone.inception) for clone in clones]}
 
 
 def _clones_of(

@@ -84,8 +84,13 @@ async def repair(
     }
 
 
-async def recover_from(call: Call, source: LmdbReader) -> Recovered:
-    """Takes the organisation's writes that only the backup has."""
+async def recover_from(
+    call: Call, source: LmdbReader, *, takes_all_records: bool = False
+) -> Recovered:
+    """Takes the organisation's writes that only the backup has.
+
+    With `takes_all_records`, it takes revocations and other records even if no write is missing.
+    """
     node = call.node
     if source.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
         call.warnings.append("the backup belongs to another federation")
@@ -120,7 +125,8 @@ async def recover_from(call: Call, source: LmdbReader) -> Recovered:
             if wanted := tuple(delta.to_bytes() for delta in own if not _is_excluded(node, delta)):
                 yield wanted
 
-    if await trio.to_thread.run_sync(next, absent(), None) is None:
+    has_absent = await trio.to_thread.run_sync(next, absent(), None) is not None
+    if not (has_absent or takes_all_records):
         return _NOTHING
     records = (body for id, body in source.records_by_id() if node.store.record(id) is None)
     while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):

@@ -42,7 +42,7 @@ async def require_storable(call: Writer, namespace: str, drafts: Sequence[Draft]
             "this store was restored or copied and needs a new identity before it can write",
             hint="run `hive up` while a node with your organisation's issuer key is reachable; if "
             "the original node was revoked, `hive join` with a new invite in a new home, and "
-            "run `hive repair --from` there with this home's `store` folder",
+            "give this home to `hive retire NAME --from HOME` on the first node or a standby",
         )
     await _require_holders(call, namespace, drafts)
 

@@ -32,12 +32,16 @@ async def recover(call: Call, missing: Missing) -> Recovered:
         absent_count = left  # a delta may depend on one that comes later
     cut_off_count = await _submit(call, missing, KeepSealed) if absent_count else 0
     if cut_off_count:
-        call.warnings.append(
-            f"a revocation, a fork or a reset cut off {cut_off_count:,} of the deltas, which "
-            "this node now keeps for a limited time: read them with `hive cut-off list`, and run "
-            "`hive cut-off restore --all`"
-        )
+        call.warnings.append(cut_off_warning(cut_off_count))
     return Recovered(first_count - absent_count, cut_off_count, absent_count - cut_off_count)
+
+
+def cut_off_warning(count: int) -> str:
+    return (
+        f"a revocation, a fork or a reset cut off {count:,} of the deltas, which this node now "
+        "keeps for a limited time: read them with `hive cut-off list`, and run `hive cut-off "
+        "restore --all`"
+    )
 
 
 async def _submit(call: Call, missing: Missing, command: type[Import | KeepSealed]) -> int:

@@ -3,34 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from contextlib import AsyncExitStack
+from functools import partial
 from typing import Annotated, Final, Literal, NotRequired, TypedDict
-
-import trio
 
 from hive.api.admin import clones, revocations
 from hive.api.admin.invites import cancel_exposed_invites
+from hive.api.admin.revocation_warnings import remaining_access
 from hive.api.admin.trust import Wait
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
 from hive.api.retirement import handover
 from hive.api.retirement.collecting import collect
-from hive.api.retirement.names import choose_subject, label_of, named
+from hive.api.retirement.handover import Handover
+from hive.api.retirement.names import choose_subject, clones_of, label_of, named
 from hive.api.retirement.plan import Plan
 from hive.api.retirement.vote import move_vote
 from hive.errors import ConfigError, HiveError, StateError
+from hive.node import clocks
 from hive.node.concurrency.waiting import until
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.wire.ids import Inception
 
 NEWS_S: Final = 30
-DRAIN_S_MIN: Final = 30
-"""How long `revoke` waits for a drain, unless `wait_s` is longer."""
 
 
 class Retirement(TypedDict):
@@ -44,6 +44,7 @@ class Retirement(TypedDict):
     actions: list[str]
     obstacles: Annotated[list[str], "What depends on the node. Each stops the retirement."]
     losses: Annotated[list[str], "What may be lost with a node that does not answer."]
+    left_behind: Annotated[list[str], "What only its machine has, and does not move."]
     collected: list[str]
     fingerprint: NotRequired[Annotated[str, "Of the request `voters`, while it waits."]]
     waiting_for: NotRequired[list[str]]
@@ -70,8 +71,8 @@ async def retire(
     voters = [voter.node for voter in node.governance.status().voters]
     retired = [entry.member for entry in entries if entry.is_retired]
     unfinished = [member for member in retired if member.node in voters]  # after `revoke`
-    if len(retired) == len(entries) and not unfinished:
-        collected = await collect(call, sources, passphrase, to)
+    if retired and not unfinished and _means_retired(call, entries, has_sources=bool(sources)):
+        collected = await collect(call, retired[-1], sources, passphrase, to)
         return _already_retired(retired[-1], collected.lines)
     _require_issuer(node)
     wanted = [entry.member.node for entry in (*entries, *(named(node, to) if to else ()))]
@@ -79,10 +80,10 @@ async def retire(
     subject = unfinished[0] if unfinished else choose_subject(node, entries, survey)
     if sources and survey.find(subject.node):
         raise ConfigError(f"{subject.name} is running, so it needs no backup", hint="omit --from")
-    collected = await collect(call, sources, passphrase, to)
+    collected = await collect(call, subject, sources, passphrase, to)
     if sources:
         survey = await node.holdings.survey(among=[member.node for member, _ in survey.answered])
-    plan = Plan(node, subject, survey, to)
+    plan = Plan(node, subject, survey, to, clones_of(node, subject))
     await plan.check()
     if not collected.is_complete:
         plan.obstacles.append(
@@ -91,8 +92,10 @@ async def retire(
         )
     result = _view(plan, collected.lines, [] if unfinished else list(plan.losses()))
     is_gone = not (plan.is_running or unfinished)
+    result["losses"] += plan.history_losses() if is_gone and not collected.has_histories else ()
+    run = Handover(plan)
     if plan_only:
-        result["losses"] += await handover.revoke(plan, is_dry_run=True) if is_gone else []
+        result["losses"] += (await run.preview())["warnings"] if is_gone else []
         return result
     _require_agreed(result, planned_successor, may_be_silent=accept_losses or not is_gone)
     try:
@@ -102,15 +105,36 @@ async def retire(
             result["waiting_for"] = request.get("waiting_for", [])
             return result
         if plan.is_running:
-            call.warnings += await handover.retire_running(plan)
+            done = await run.run()
+            call.warnings += [*run.warnings, *done["warnings"]]
         elif is_gone:
             await _require_still_gone(plan)
-            result["losses"] += await handover.revoke(plan)
+            result["losses"] += (await run.run())["warnings"]
     except HiveError as error:
         error.hint = error.hint or f"{plan.name} was not retired; repeat the command to continue"
         raise
     result["state"] = "retired"
     return result
+
+
+def _means_retired(call: Call, entries: list[RosterEntry], *, has_sources: bool) -> bool:
+    """Whether a name means its retired node, although a replacement may have that name too.
+
+    A running replacement needs no backup. And after `revoke`, a script may run `retire` only to
+    give the replacement the vote that it already has.
+    """
+    node = call.node
+    left = [entry for entry in entries if not entry.is_retired]
+    if has_sources:
+        return all(node.network.is_connected(entry.peer) for entry in left)
+    voters = {voter.node for voter in node.governance.status().voters}
+    if not all(entry.member.node in voters for entry in left):
+        return False
+    call.warnings += (
+        f"{label_of(entry.member)} has the same name, and stays; to retire it, give that label"
+        for entry in left
+    )
+    return True
 
 
 def _require_agreed(plan: Retirement, successor: str, *, may_be_silent: bool) -> None:
@@ -160,6 +184,7 @@ def _view(plan: Plan, collected: list[str], losses: list[str]) -> Retirement:
         actions=list(plan.steps()),
         obstacles=plan.obstacles,
         losses=losses,
+        left_behind=plan.left_behind,
         collected=collected,
     )
 
@@ -174,6 +199,7 @@ def _already_retired(member: Member, collected: list[str]) -> Retirement:
         actions=[],
         obstacles=[],
         losses=[],
+        left_behind=[],
         collected=collected,
     )
 
@@ -192,56 +218,48 @@ async def revoke(
     Identities that enrolled from a copy of a node's disk are revoked with it.
     """
     node = call.node
+    if reason == RETIRED:
+        record = revocations.find_member(node, name)
+        entry = node.roster.find(Inception(record.inception))
+        if entry and not node.roster.without_own_exit(entry).is_removed:
+            return await _retire_despite_obstacles(call, name, entry.member, keep, wait_s, dry_run)
     standbys = {member.identity.hex(): member.name for member in node.standbys.members()}
-    is_drained = False
-    async with AsyncExitStack() as stack:
-        plan = await _plan_without_handover(call, name) if reason == RETIRED else None
-        if plan and plan.is_running and not dry_run:
-            await stack.enter_async_context(handover.holding_drain(plan))
-            is_drained = await _try_drain(call, plan, max(wait_s, DRAIN_S_MIN))
-        elif plan:
-            is_drained = plan.is_running
-        if plan and not dry_run:
-            await node.retirement.take_over_rotations()
-        done = await clones.revoke(
-            node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s, is_drained=is_drained
-        )
+    done = await clones.revoke(node, name, reason, keep, is_dry_run=dry_run, wait_s=wait_s)
     if reason == COMPROMISED and (stolen := standbys.get(done["subject"])):
         await cancel_exposed_invites(call, stolen, is_dry_run=dry_run)
     return done
 
 
-async def _plan_without_handover(call: Call, name: str) -> Plan | None:
-    """Warns of all that `retire` would refuse or ask about. None for an agent."""
+async def _retire_despite_obstacles(
+    call: Call, name: str, subject: Member, keep: Sequence[str], wait_s: int, is_dry_run: bool
+) -> View:
+    """Runs the plan of `retire`, and warns of all that it would refuse, wait for or ask about."""
     node = call.node
-    record = revocations.find_member(node, name)
-    revocations.signer_for(node, record)
-    entry = node.roster.find(Inception(record.inception))
-    if entry is None or node.roster.without_own_exit(entry).is_removed:
-        return None
-    if name == record.name and any(other.is_retired for other in named(node, name)):
-        call.warnings.append(
-            f"an earlier {name} was already retired; this is the newer {label_of(entry.member)}"
+    record = revocations.find_member(node, subject.node.hex())
+    revocations.signer_for(node, record)  # raises before anybody is asked
+    warnings = remaining_access(node, record, RETIRED, clocks.now_ms())
+    if name == subject.name and any(other.is_retired for other in named(node, name)):
+        warnings.append(
+            f"an earlier {name} was already retired; this is the newer {label_of(subject)}"
         )
+    kept = clones.kept_clones(node, record, RETIRED, keep)
     await node.identity.head_collector.await_peers(WAIT_S / 2)
-    plan = Plan(node, entry.member, await node.holdings.survey([record.inception]), None)
-    try:
-        await plan.check()
-    except HiveError as error:
-        call.warnings.append(f"{plan.name} could not be checked: {error}")
-    call.warnings += [*plan.obstacles, *plan.losses()]
-    return plan
+    plan = Plan(node, subject, await node.holdings.survey([subject.node]), "", kept)
+    run = Handover(plan, is_best_effort=True, wait_s=wait_s)
+    await run.attempt(partial(plan.check, detection_s=0), "could not be checked")
+    warnings += [*plan.obstacles, *plan.losses(), *plan.history_losses()]
+    if plan.obstacles and plan.is_running and plan.issuers:
+        warnings.append(f"keep its home until `hive retire {label_of(subject)} --from` has read it")
+    actions = list(plan.steps())
+    if plan.is_voter and plan.can_move_vote and not is_dry_run:
+        consequence = f"stays a voter until `hive retire {label_of(subject)}` moves its vote"
+        await run.attempt(partial(_move_vote_now, plan), consequence)
+    done = await (run.preview() if is_dry_run else run.run())
+    call.warnings += dict.fromkeys([*warnings, *run.warnings])
+    return {**done, "actions": actions, "left_behind": plan.left_behind}
 
 
-async def _try_drain(call: Call, plan: Plan, wait_s: int) -> bool:
-    reason = f"that took over {wait_s} s"
-    with trio.move_on_after(wait_s):
-        try:
-            await handover.drain(plan)
-            await handover.move_state(plan)
-        except HiveError as error:
-            reason = str(error)
-        else:
-            return True
-    call.warnings.append(f"{plan.name} was not drained, so keep its home: {reason}")
-    return False
+async def _move_vote_now(plan: Plan) -> None:
+    if request := await move_vote(plan, "", 0):
+        holders = ", ".join(request.get("waiting_for", ()))
+        raise StateError(f"the request `voters` awaits approval by {holders}")

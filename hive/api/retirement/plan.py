@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from hive.api.retirement.names import clones_of, label_of, named
+from hive.api.retirement.names import label_of, named
 from hive.errors import ConfigError, StateError
 from hive.memory.durability import shortfall
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
 from hive.node.home import ISSUER, ORG, ROOT
+from hive.node.inventory.items import Retire
+from hive.node.inventory.stored import items_that
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.retirement.holdings import Holder, Survey
 from hive.node.retirement.messages import Action, Step
 from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.consensus.quorum import quorum_size
+from hive.trust.identity.clones import Source, clones_in, descends
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby
+from hive.trust.revocation import RETIRED
 from hive.wire.ids import Inception, PeerId, peer_id
 from hive.wire.version import POOLS
 
@@ -26,19 +30,25 @@ POLL_S: Final = 0.5
 
 
 class Plan:
-    """`to` names the successor; "" chooses one. With None, nothing is handed over."""
+    """`to` names the successor; "" chooses one. The subject's clones end too, except `kept`."""
 
-    def __init__(self, node: Node, subject: Member, survey: Survey, to: str | None) -> None:
+    def __init__(
+        self, node: Node, subject: Member, survey: Survey, to: str, kept: Sequence[bytes]
+    ) -> None:
         self.node = node
         self.subject = subject
         self.name = self.label(subject)
         self._survey = survey
         self._log = node.governance.status()
         self.target = self._log.target
+        source = Source(subject.node, subject.generation)
+        clones = clones_in(node.trust, subject.org)
+        ending = {clone.inception for clone in clones if descends(clone, source, RETIRED, kept)}
+        ending.add(subject.node)
         self._others = [
             holder
             for holder in survey.answered
-            if holder.member.node != subject.node and not holder.holdings.is_draining
+            if holder.member.node not in ending and not holder.holdings.is_draining
         ]
         answer = survey.find(subject.node)
         self.is_running = answer is not None
@@ -53,12 +63,14 @@ class Plan:
         self.successor = self._named_successor(to) if to else self._default_successor()
         self.moves_agents = False
         self.obstacles: list[str] = []
+        self.left_behind: list[str] = []
+        self.can_move_vote = not any(self._vote_obstacles())
         self.step = Step(
             attempt=clocks.entropy(16),
             subject=subject.node,
             successor=self.successor.node if self.successor else b"",
             running=tuple(member.node for member, _ in self._others),
-            kept=tuple(clones_of(node, subject)),
+            kept=tuple(kept),
         )
 
     def label(self, member: Member) -> str:
@@ -94,10 +106,12 @@ class Plan:
             # It prefers a node that can take the vote and, in a repeat, one that has taken it.
             is_misfit = self._votes(member) == self.is_voter
             is_remote = member.region != subject.region
+            if not (self.is_voter or self.is_standby):  # its histories may be bound to its region
+                return member.name != subject.name, is_remote, is_misfit, member.name
             return member.name != subject.name, is_misfit, is_remote, member.name
 
         candidates = (holder.member for holder in self._others if may_succeed(holder))
-        return None if self._to is None else min(candidates, key=rank, default=None)
+        return min(candidates, key=rank, default=None)
 
     def _votes(self, member: Member) -> bool:
         return any(voter.node == member.node for voter in self.target.voters)
@@ -125,9 +139,10 @@ class Plan:
 
     def steps(self) -> Iterator[str]:
         successor = self.label(self.successor) if self.successor else ""
-        if self.is_voter and len(self.new_voters) < len(self.target.voters):
+        moves_vote = self.is_voter and self.can_move_vote
+        if moves_vote and len(self.new_voters) < len(self.target.voters):
             yield f"Remove its vote, which leaves {len(self.new_voters)} voters"
-        elif self.is_voter:
+        elif moves_vote:
             yield f"Give its vote to {successor}"
         if (entry := self.node.roster.find(self.subject.node)) and entry.is_retired:
             return
@@ -146,7 +161,7 @@ class Plan:
 
     # Obstacles.
 
-    async def check(self) -> None:
+    async def check(self, detection_s: float = DETECTION_S) -> None:
         """Fills `obstacles`, also with those that only the retiring node knows."""
         node = self.node
         self.obstacles = [*self._key_obstacles(), *self._vote_obstacles()]
@@ -155,18 +170,17 @@ class Plan:
             self.obstacles += self._durability_gaps()
             found = await node.retirement.run(self.subject.node, Action.CHECK, self.step)
             self.obstacles += found.notes
-            has_agents = found.has_agents or bool(self._to)
+            has_agents = found.has_agents or bool(self._to) or self.step.successor in self.step.kept
             self.moves_agents = has_agents and not self.is_standby and self.successor is not None
-            if has_agents and self._to is None and not (self.is_standby or self.step.kept):
-                self.obstacles.append(
-                    f"the agents and tokens of {self.name} end with it; `hive retire` moves them"
-                )
-        elif await self._stays_connected(peer):
+            self.left_behind += (await node.retirement.contents_of(self.subject.node)).left_behind
+            return
+        self.left_behind += (f"{item.contents}, if any" for item in items_that(Retire.REFUSED))
+        if await self._stays_connected(peer, detection_s):
             is_old = node.network.is_older_than(peer, POOLS)
             remedy = "upgrade or stop it" if is_old else "try again in a minute, or stop it"
             self.obstacles.append(f"{self.name} is connected, but cannot be drained: {remedy}")
 
-    async def _stays_connected(self, peer: PeerId) -> bool:
+    async def _stays_connected(self, peer: PeerId, detection_s: float) -> bool:
         """A stream outlasts a network cut, so `retire` waits for the failure detector."""
         network = self.node.network
 
@@ -176,15 +190,14 @@ class Plan:
 
         if network.is_older_than(peer, POOLS):
             return network.is_connected(peer)
-        if self._to is not None:
-            await until(is_gone, POLL_S, DETECTION_S)
+        await until(is_gone, POLL_S, detection_s)
         return not is_gone()
 
     def _key_obstacles(self) -> Iterator[str]:
         invite = "start a standby or add one with `hive invite NAME --standby`"
         only = f"no other running node has these keys of {self.name}: {_key_names(self._sole_keys)}"
-        if self._sole_keys and (not self.is_own or self._to is None):
-            to = self._to or ("STANDBY" if self.is_own else self.label(self._others[0].member))
+        if self._sole_keys and not self.is_own:
+            to = self._to or self.label(self._others[0].member)
             command = f"hive retire {self.name} --to {to}"
             yield f"{only}. Only its own operator can hand them over: run `{command}` there"
         elif ISSUER in self._sole_keys and any(self._has_mark(other) for other, _ in self._others):
@@ -209,7 +222,7 @@ class Plan:
         ]
         start = f"start {listed_names(down)}, or " if down else ""
         voters = self.new_voters
-        needed = quorum_size(len(log.voters if self._to is None else voters), log.target.faults)
+        needed = quorum_size(len(voters), log.target.faults)
         if not log.configuration.is_quorum(up):
             yield f"the voters have no quorum: {start}recover it with `hive governance reset`"
         elif sum(map(self._is_up, voters)) < needed or len(voters) <= 3 * log.target.faults:
@@ -217,8 +230,6 @@ class Plan:
                 f"the running voters would be no quorum without {self.name}: {start}give its vote "
                 f"to a node that has none, with `hive retire {self.name} --to NODE`"
             )
-        elif self._to is None:
-            yield f"{self.name} stays a voter until `hive retire {self.name}` moves its vote"
 
     def _is_up(self, other: bytes) -> bool:
         node = self.node
@@ -269,6 +280,26 @@ class Plan:
             if self.subject.node in replicas and not any(map(self._is_up, replicas)):
                 yield f"no running node has the claims and the order of keys in {prefix}"
         yield from self._durability_gaps()
+
+    def history_losses(self) -> Iterator[str]:
+        """For a node that does not answer, and of which no backup was read."""
+        if self.is_running or self.step.kept:
+            return
+        access = self.node.access
+        regional = [
+            prefix
+            for prefix in access.rules.region_prefixes()
+            if self.subject.org in access.holders.of(prefix)
+            if access.may_be_in((self.subject.region,), prefix)
+        ]
+        if self.is_standby and not regional:
+            return
+        which = f"about {listed_names(regional)} " if self.is_standby else ""
+        yield (
+            f"the subject cases and import history {which}that only {self.name} has. Without "
+            "them, an import can bring erased people back. Pass its backup or home to `hive retire "
+            "--from`, or else repeat those erasures after the next import"
+        )
 
     def _missing_keys(self) -> set[str]:
         ledger = self.node.identity.org_requests.ledger

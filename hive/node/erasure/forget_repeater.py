@@ -54,6 +54,12 @@ async def repeat_forgets(node: Repeating) -> None:
             node.log.write("warning", "forget_not_repeated", reason=str(error), hint=error.hint)
 
 
+async def repeat_forgets_now(node: Repeating) -> None:
+    """One pass. Run it before cut-off writes are restored, because it may erase some of them."""
+    for id in await trio.to_thread.run_sync(_cut_off_forgets, node):
+        await _is_done_with(node, id)
+
+
 def _cut_off_forgets(node: Repeating) -> list[DeltaId]:
     deltas = (each.delta for each in all_cut_offs(node.store))
     return [each.id for each in deltas if each.header.kind == Kind.FORGET]

@@ -98,6 +98,18 @@ class History:
         is_open = self.is_restorable(kept) and not self.restored_reissues(delta.id, header)
         return is_open and bool(sealed_forgets.seals_of(core, delta))
 
+    def is_late_write(self, kept: CutOff) -> bool:
+        """Whether it is a retired node's write that may be restored without the operator.
+
+        It must have arrived within the keep period, because a discarded disk can sign any date.
+        """
+        delta = kept.delta
+        if not self.awaits_restore(kept) or self.is_held(delta):
+            return False
+        retired_ms = sealed_forgets.retired_at_ms(self._core, delta)
+        is_recent = kept.cut_at_ms <= retired_ms + self._keeper.keep_ms
+        return is_recent and sealed_forgets.is_late_write(self._core, delta)
+
     def open_targets(self, forget: Delta) -> dict[DeltaId, Header]:
         """The targets of a cut-off forget that some holders may still serve."""
         return sealed_forgets.open_targets(self._core, forget)

@@ -154,5 +154,9 @@ class AgentTable:
         rows = self.file.query("SELECT value FROM notes WHERE name = ?", name)
         return rows[0][0] if rows else b""
 
+    def note_names(self, prefix: str) -> list[str]:
+        rows = self.file.query("SELECT name FROM notes WHERE instr(name, ?) = 1", prefix)
+        return [name for (name,) in rows]
+
     async def set_note(self, name: str, value: bytes) -> None:
         await self.file.write(("INSERT OR REPLACE INTO notes VALUES (?, ?)", [(name, value)]))

@@ -529,12 +529,20 @@ class Agents:
             await self._sign_all_again(is_wanted, *issuer)
             await self.table.set_note(_UNDER_ISSUER, b"1")
 
-    async def adopt_from(self, node: bytes) -> None:
-        """Re-signs the agents that a retiring node issued, once their keys are here."""
+    async def adopt_from(self, node: bytes, taken: Container[bytes] = ()) -> None:
+        """Re-signs the agents that a retiring node issued, once their keys are here.
+
+        One of `taken` may have its newest record from the successor of an interrupted attempt.
+        """
 
         def is_wanted(chain: Chain) -> bool:
             is_revoked = self._core.trust.is_locally_revoked(chain)
-            return chain.subjects[-2].inception == node and not is_revoked
+            parent = chain.subjects[-2]
+            is_foreign = (
+                parent.kind == NodeRecord.LABEL and parent.inception != self._core.own.inception
+            )
+            is_moving = parent.inception == node or (is_foreign and chain.identity in taken)
+            return is_moving and not is_revoked
 
         async with self._adopting:
             await self._sign_all_again(is_wanted, *self._issuer.require_agent_parent())

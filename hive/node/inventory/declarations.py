@@ -1,15 +1,16 @@
 """The one list of a home's files and tables. Whatever stores anything in a home needs an entry.
 
-Backups, restores, moves and erasure work from this list, and the manual's table is made from it.
-The simulator requires a check of each shared item.
+Backups, restores, moves, retirements and erasure work from this list, and the manual's table is
+made from it. The simulator requires a check of each shared item.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from hive.node.inventory.items import Backup, Erasure, Item, Move, Restore, Scope
+from hive.node.inventory.items import Backup, Erasure, Item, Move, Restore, Retire, Scope
 
+CUT_OFF_ENTRIES: Final = "Cut-off entries"
 GOVERNANCE_LOG: Final = "The governance log, with its policies and approvals"
 INVITES: Final = Item(
     "Invites, and requests to join",
@@ -20,6 +21,7 @@ INVITES: Final = Item(
     Erasure.NO_TEXT,
     meta=("invites", "invite-makers", "org-requests", "org-request-notes"),
     kinds=("invites", "org-requests"),
+    retire=Retire.STANDBYS,
 )
 
 INVENTORY: Final = (
@@ -69,7 +71,7 @@ INVENTORY: Final = (
         meta=("withdrawal/*", "equivocation/*"),
     ),
     Item(
-        "Cut-off entries",
+        CUT_OFF_ENTRIES,
         Scope.OWN,
         Backup.COPIED,
         Restore.MERGED,
@@ -77,6 +79,7 @@ INVENTORY: Final = (
         Erasure.ERASED,
         meta=("\0cut-off/*", "dropped/*"),
         place="CutOffEntries",
+        retire=Retire.REFUSED,
     ),
     Item(
         "The outbox",
@@ -87,6 +90,7 @@ INVENTORY: Final = (
         Erasure.ERASED,
         meta=("queued-write/*",),
         place="QueuedWrites",
+        retire=Retire.REFUSED,
     ),
     Item(
         "Writes that await approval",
@@ -97,6 +101,7 @@ INVENTORY: Final = (
         Erasure.ERASED,
         meta=("held-write/*",),
         place="HeldDrafts",
+        retire=Retire.REFUSED,
     ),
     Item(
         "Subject cases, from which certificates are made",
@@ -107,6 +112,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("subject-case/*",),
         kinds=("subject-cases",),
+        retire=Retire.HISTORY,
     ),
     Item(
         "Erasure receipts",
@@ -117,6 +123,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("erasure-receipts/*",),
         kinds=("erasure-receipts",),
+        retire=Retire.HISTORY,
     ),
     Item(
         "The list of revoked and retired nodes",
@@ -127,6 +134,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("former-node/*",),
         kinds=("former-nodes",),
+        retire=Retire.STANDBYS,
     ),
     Item(
         "Subject requests between organisations, and their replies",
@@ -164,6 +172,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("workload-rules",),
         kinds=("workload-rules",),
+        retire=Retire.STANDBYS,
     ),
     INVITES,
     Item(
@@ -175,6 +184,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("issuer-schedule", "issuer-schedule-changed"),
         kinds=("issuer-schedule",),
+        retire=Retire.STANDBYS,
     ),
     Item(
         "The role of standby issuer",
@@ -183,7 +193,7 @@ INVENTORY: Final = (
         Restore.REVERTED,
         Move.DROPPED,
         Erasure.NO_TEXT,
-        meta=("standby-issuer", "standby-role"),
+        meta=("standby-issuer", "standby-role", "invite-chains"),
     ),
     Item(
         "Until when a retiring node refuses writes",
@@ -310,6 +320,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("former-holders",),
         kinds=("former-holders",),
+        retire=Retire.HISTORY,
     ),
     # Files.
     Item(
@@ -340,6 +351,7 @@ INVENTORY: Final = (
         Move.CONVERTED,
         Erasure.NO_TEXT,
         files=("config.toml",),
+        retire=Retire.NAMED,
     ),
     Item(
         "The settings that `hive up --join` or `hive init --if-missing` generated",
@@ -367,6 +379,7 @@ INVENTORY: Final = (
         Move.ARCHIVED,
         Erasure.NO_TEXT,
         files=("keys",),
+        retire=Retire.KEYS,
     ),
     Item(
         "Agents without a key file, and last uses",
@@ -377,6 +390,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         files=("agents.sqlite", "agents.sqlite-*"),
         kinds=("agents", "agent-records", "agent-keys", "agent-seeds", "agent-uses"),
+        retire=Retire.AGENTS,
     ),
     Item(
         "Hashes of bearer tokens, also of revoked ones",
@@ -387,6 +401,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         files=("tokens.sqlite", "tokens.sqlite-*", "tokens.json"),
         kinds=("tokens",),
+        retire=Retire.AGENTS,
     ),
     Item(
         "The idempotency keys of release 0.9 and older",
@@ -428,6 +443,7 @@ INVENTORY: Final = (
         files=("imports/taken.marks", "imports/history.log"),
         kinds=("imports",),
         place="ImportHistory",
+        retire=Retire.HISTORY,
     ),
     Item(
         "Projects: digests of their repositories, and where they are shared",
@@ -439,6 +455,7 @@ INVENTORY: Final = (
         meta=("projects",),
         kinds=("projects",),
         name_eraser="projects",
+        retire=Retire.HISTORY,
     ),
     Item(
         "The earlier personal namespaces of promoted machines",
@@ -449,6 +466,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("former-trees",),
         kinds=("former-trees",),
+        retire=Retire.HISTORY,
     ),
     Item(
         "When the projects were last restored without their later changes",
@@ -485,6 +503,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.NO_TEXT,
         files=("mcp/replaced-*.json",),
+        retire=Retire.NAMED,
     ),
     Item(
         "The ids that hooks gave to each conversation",
@@ -514,6 +533,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("captured/*",),
         kinds=("captures",),
+        retire=Retire.HISTORY,
     ),
     Item(
         "How far those digests cover each log",
@@ -533,6 +553,7 @@ INVENTORY: Final = (
         Erasure.NO_TEXT,
         meta=("captured-marks", "captured-marks/*"),
         kinds=("legacy-captures",),
+        retire=Retire.HISTORY,
     ),
     Item(
         "The probe vectors of your own embedding model",
@@ -577,6 +598,7 @@ INVENTORY: Final = (
         Move.ARCHIVED,
         Erasure.NO_TEXT,
         files=("originals-*.bundle",),
+        retire=Retire.NAMED,
     ),
     Item(
         "The keys and settings from before a move",
@@ -586,6 +608,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.NO_TEXT,
         files=("before-move*",),
+        retire=Retire.NAMED,
     ),
     Item(
         "The Postgres copy",
@@ -596,6 +619,7 @@ INVENTORY: Final = (
         Erasure.ERASED,
         meta=("postgres-*",),
         place="Postgres",
+        retire=Retire.NAMED,
     ),
     Item(
         "Stores that a restore, a repair or an interrupted command left",
@@ -606,6 +630,7 @@ INVENTORY: Final = (
         Erasure.MANUAL,
         files=("store.before-*", "store.restored*", "store.staging*", "move.partial"),
         place="OldStores",
+        retire=Retire.NAMED,
     ),
     Item(
         "Writes that a move left out because their authors were revoked",
@@ -616,5 +641,6 @@ INVENTORY: Final = (
         Erasure.MANUAL,
         files=("revoked-writes.jsonl",),
         place="OldStores",
+        retire=Retire.NAMED,
     ),
 )

@@ -50,6 +50,21 @@ class Move(Enum):
     """A home that has any cannot move."""
 
 
+class Retire(Enum):
+    NOTHING = "not needed"
+    """Other nodes have it once the node is drained, or it has no use without the node."""
+    HISTORY = "moves, also from a backup"
+    """Its kinds implement `Kind.saved_rows`. The plan stops if no successor may hold a row."""
+    AGENTS = "moves"
+    """From a running node: to the other standbys, or from a writer to its successor."""
+    STANDBYS = "moves between standbys"
+    KEYS = "the organisation's move"
+    REFUSED = "stops the plan"
+    """`Drain.obstacles` has the check."""
+    NAMED = "**stays**"
+    """The plan names it, because a user may miss it."""
+
+
 class Erasure(Enum):
     NO_TEXT = "has no text"
     """It holds no memory's text, key or source."""
@@ -84,6 +99,8 @@ class Item(NamedTuple):
     """For an item with text: the class in `text_places` that erases or reports it."""
     name_eraser: str = ""
     """For an item with names: its eraser in `hive.api.erasure.names`."""
+    retire: Retire = Retire.NOTHING
+    """What a retirement of the node does with it. A shared item must move."""
 
 
 class ErasedNames(NamedTuple):

@@ -1,4 +1,4 @@
-"""Applies the inventory to a store, and finds what a restore or a move would lose."""
+"""Applies the inventory to a store, and finds what a restore, a move or a retirement would lose."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import Final
 
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.files import files_of
-from hive.node.inventory.items import Item, Move, Restore
+from hive.node.inventory.items import Item, Move, Restore, Retire
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import TABLE_NAMES, meta_key
@@ -43,6 +43,21 @@ def lost_in_move(home: Path, store: LmdbReader) -> list[str]:
         for item in INVENTORY
         if item.move is Move.DROPPED and (files_of(item, home) or any(_state_of(item, store)))
     ]
+
+
+def items_that(treatment: Retire) -> list[Item]:
+    return [item for item in INVENTORY if item.retire is treatment]
+
+
+def left_in_retirement(home: Path, store: LmdbReader, *treatments: Retire) -> list[str]:
+    """Describes the items with these treatments that a home or a backup has, with their files."""
+    found = []
+    for item in (item for item in INVENTORY if item.retire in treatments):
+        if files := files_of(item, home):
+            found.append(f"{item.contents} ({files[0].relative_to(home)})")
+        elif any(_state_of(item, store)):
+            found.append(item.contents)
+    return found
 
 
 def is_declared_meta(name: str) -> bool:

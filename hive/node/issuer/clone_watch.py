@@ -101,7 +101,8 @@ class CloneWatch:
     ) -> RecordId:
         """Revokes a node or an agent without an operator here. The caller holds `lock`."""
         facades = self._facades
-        signer, key = self._issuer_service.require_issuer()
+        service = self._issuer_service
+        signer, key = service.signer_for(member) or service.require_issuer()
         collected = await self._heads.collect(member, reason, kept=kept)
         seal = await facades.seals.make(member, collected)
         draft = partial(

@@ -81,12 +81,15 @@ class StandbyKeys:
 
     def _require_recipient(self, letter: RenewalLetter) -> KeyRecipient:
         require_own_signature(letter)
-        for recipient in self._service.standby_role.stored.recipients:
+        for recipient in self._recipients():
             chain = self._trust.node_chain(Inception(recipient.node))
             if chain and chain.key == letter.key and not self._trust.is_locally_revoked(chain):
                 self._service.require_confirmed(chain.leaf)
                 return recipient
-        raise NotPermitted("the requester is not this node's standby or inviter, or was revoked")
+        raise NotPermitted("no chain of invites leads to the requester, or it was revoked")
+
+    def _recipients(self) -> list[KeyRecipient]:
+        return [chain.recipient for chain in self._service.standby_role.chains(self._own.org)]
 
     def _handover(self, recipient: KeyRecipient, issuer_key: PublicKey) -> Handover:
         if recipient.is_own_machine:
@@ -187,12 +190,10 @@ class StandbyKeys:
 
     def _routes(self) -> Iterator[str]:
         yield from self._org_addresses()
-        for recipient in self._service.standby_role.stored.recipients:
-            chain = self._trust.node_chain(Inception(recipient.node))
-            if chain is None or not self._trust.is_locally_revoked(chain):
-                peer = peer_id(Inception(recipient.node), self._own.org)
-                for relay in ("", *self._router.relays.best()):
-                    yield str(Route.to_node(relay, peer))
+        for recipient in self._recipients():
+            peer = peer_id(Inception(recipient.node), self._own.org)
+            for relay in ("", *self._router.relays.best()):
+                yield str(Route.to_node(relay, peer))
 
     def _records(self) -> dict[str, Proposable]:
         """The newest record for each key that this node should have."""

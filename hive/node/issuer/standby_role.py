@@ -1,8 +1,8 @@
 """What a full standby stores about its role, and the rights in its own node record.
 
-Keys pass only between a node and those that it invited, in both directions. A mark in a node record
-is not enough, because a thief of the issuer key can mark any node and would then get the next key
-too. For the same reason, the role passes only to the successor of a retiring first node.
+Keys pass only between nodes that a chain of invites connects, in both directions. A mark in a node
+record is not enough, because a thief of the issuer key can mark any node and would then get the
+next key too. For the same reason, a chain ends at a node that was revoked and not merely retired.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.node.issuer.own_machines import marked, personal_namespace
 from hive.node.issuer.standby import STANDBY_META
+from hive.protocol.core import OwnNode
 from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.trust.capability import (
     CAPABILITY_COUNT_MAX,
@@ -22,13 +23,17 @@ from hive.trust.capability import (
     Capability,
 )
 from hive.trust.identity.standbys import has_standby_mark, marked_nodes, standby_mark
-from hive.trust.records import IssuerRecord, NodeRecord
+from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord
+from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Octets, Text
-from hive.wire.ids import DIGEST_BYTES
+from hive.wire.ids import DIGEST_BYTES, Inception
 from hive.wire.schema import Many, Part, Record, part, record
 
 ROLE_META: Final = "standby-role"
+CHAINS_META: Final = "invite-chains"
+CHAIN_COUNT_MAX: Final = 128
+CHAIN_LENGTH_MAX: Final = 64
 ENTRY_COUNT_MAX: Final = 1_024
 """Of invites and of key recipients. The oldest are dropped."""
 _MARK_COUNT: Final = 2
@@ -61,6 +66,23 @@ class StoredRole(Record):
         return PutMeta(ROLE_META, self.to_body())
 
 
+@part
+@dataclass(frozen=True, slots=True)
+class InviteChain(Part):
+    """If this node invited B, and B invited C, then C is a recipient `via` B."""
+
+    recipient: KeyRecipient
+    via: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), CHAIN_LENGTH_MAX)]
+
+
+@record("invite-chains", 1, bytes_max=320 * 1_024)
+@dataclass(frozen=True, slots=True)
+class InviteChains(Record):
+    """Stored, and sent to another standby. Its request has no chains."""
+
+    chains: Annotated[tuple[InviteChain, ...], Many(CHAIN_COUNT_MAX)] = ()
+
+
 class StandbyRole:
     """The caller commits the writes that its methods return."""
 
@@ -68,6 +90,39 @@ class StandbyRole:
         self._trust = trust
         self._reader = reader
         self.stored = noted(reader, ROLE_META, StoredRole.from_body_untrusted) or StoredRole()
+        self._learned = (
+            noted(reader, CHAINS_META, InviteChains.from_body_untrusted) or InviteChains()
+        )
+
+    def chains(self, org: bytes) -> list[InviteChain]:
+        """One for each unrevoked node that may fetch this node's keys."""
+        stolen = {
+            revocation.subject
+            for signed in self._trust.records_of(RevocationRecord)
+            if isinstance(revocation := signed.record, RevocationRecord)
+            if revocation.org == org and revocation.reason not in (RETIRED, ROTATED)
+        }
+        direct = (InviteChain(recipient, ()) for recipient in self.stored.recipients)
+        found: dict[bytes, InviteChain] = {}
+        for chain in (*direct, *self._learned.chains):
+            known = self._trust.node_chain(Inception(chain.recipient.node))
+            is_revoked = known is not None and self._trust.is_locally_revoked(known)
+            if stolen.isdisjoint(chain.via) and not is_revoked:
+                found.setdefault(chain.recipient.node, chain)
+        return list(found.values())
+
+    def extend(self, own: OwnNode, first: InviteChain, reported: Sequence[InviteChain]) -> PutMeta:
+        """Adds the chains that the recipient of `first` has reported."""
+        known = {chain.recipient.node: chain for chain in self.chains(own.org)}
+        for chain in reported:
+            node = chain.recipient.node
+            via = (*first.via, first.recipient.node, *chain.via)
+            is_own_machine = first.recipient.is_own_machine and chain.recipient.is_own_machine
+            if own.inception not in (node, *via) and len(via) <= CHAIN_LENGTH_MAX:
+                known.setdefault(node, InviteChain(KeyRecipient(node, is_own_machine), via))
+        learned = tuple(chain for chain in known.values() if chain.via)
+        self._learned = InviteChains(learned[:CHAIN_COUNT_MAX])
+        return PutMeta(CHAINS_META, self._learned.to_body())
 
     def add_invite(self, invite: bytes, personal: str) -> PutMeta:
         invites = (*self.stored.invites, invite)[-ENTRY_COUNT_MAX:]

@@ -100,7 +100,7 @@ def _alone(node: Node) -> list[Finding]:
         "addresses changed, set `bootstrap` in config.toml or run `hive up --bootstrap HOST:PORT`. "
         "Where UDP is blocked, both nodes need a version that falls back to TCP. If this network "
         "requires a proxy, set `proxy`. Peers also ignore a retired node, which must join again in "
-        "a new home, and take its last writes with `hive repair --from OLD_HOME/store`."
+        "a new home. `hive retire NAME --from OLD_HOME` takes its last writes."
     )
     hosts = [each.rpartition(":")[0].strip("[]") for each in greeted]
     hosts = list(filter(is_numeric, hosts)) or hosts

@@ -39,8 +39,8 @@ COPIED_STORE: Final = Reason(
     Fault.OURSELVES,
     "This store was restored or copied; the original may have signed later entries.",
     "Run `hive up` while your organisation's issuer is reachable. If the original node was "
-    "revoked, the issuer refuses: `hive join` with a new invite in a new home, and run `hive "
-    "repair --from` there with this home's `store` folder.",
+    "revoked, the issuer refuses: `hive join` with a new invite in a new home, and give this home "
+    "to `hive retire NAME --from HOME` on the first node or a standby.",
 )
 INTENDED: Final = (
     refusals.NOT_COVERED,

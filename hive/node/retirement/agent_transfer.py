@@ -1,34 +1,34 @@
 """Takes over the agents, tokens and histories of a retiring node that is no standby.
 
-That node has fewer rights than its successor. So a token is accepted only for an agent that is new
-here, and whose key or record comes from that node. Device locations are never accepted.
+That node has fewer rights than its successor. So a token is accepted only for an agent whose key or
+record comes from that node. Device locations are never accepted.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 
-from hive.errors import NotPermitted, StateError
-from hive.node.identity.agent_table import DERIVED, AgentFilter
+import trio
+
+from hive.custody.derived import derive
+from hive.errors import NotPermitted
+from hive.node.identity.agent_table import CLIENT, DERIVED, AgentFilter
 from hive.node.presentation.labels import listed_names
+from hive.node.retirement.contents import HISTORY_KINDS
 from hive.node.retirement.holdings import REPLY_S
 from hive.node.retirement.host import Host
 from hive.node.retirement.messages import WantRows
+from hive.node.retirement.moved_agents import MovedAgents
 from hive.node.standbys.agents.identities import SharedAgents, custody_in
-from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds, has_secrets
+from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds, has_secrets, has_secrets_of
 from hive.node.standbys.agents.tokens import SharedTokens, agent_of
 from hive.node.standbys.channel import Session
 from hive.node.standbys.kind import Row
+from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.standbys.messages import Rows
 from hive.node.standbys.replica import admit_all
-from hive.trust.records import RevocationRecord
-from hive.trust.revocation import ROTATED
-from hive.wire.ids import DIGEST_BYTES, Inception
-
-
-def _histories(node: Host) -> tuple[str, ...]:
-    kinds = node.kinds
-    return kinds.cases.name, kinds.receipts.name, kinds.captures.name, kinds.imports.name
+from hive.trust.records import AgentRecord
+from hive.wire.ids import Inception, RecordId
 
 
 async def has_state_to_move(node: Host) -> bool:
@@ -36,7 +36,7 @@ async def has_state_to_move(node: Host) -> bool:
     agents, _ = await node.agents.page(AgentFilter(), 2)
     if len(agents) > 1 or node.tokens.all(count=1):
         return True
-    for name in _histories(node):
+    for name in HISTORY_KINDS:
         kind = node.standbys.kinds[name]
         await kind.revision()
         if any(kind.rows()):
@@ -60,7 +60,7 @@ async def unmovable_agents(node: Host) -> list[str]:
 async def answer_rows(node: Host, session: Session, request: WantRows) -> Rows:
     """The caller has checked that the peer is the successor."""
     credentials = SharedSeeds.name, SharedKeyFiles.name, SharedAgents.name, SharedTokens.name
-    if request.kind not in (*credentials, *_histories(node)):
+    if request.kind not in (*credentials, *HISTORY_KINDS, WorkloadRules.name):
         raise NotPermitted("this state is not handed over")
     kind = node.standbys.kinds[request.kind]
     await kind.revision()
@@ -70,31 +70,33 @@ async def answer_rows(node: Host, session: Session, request: WantRows) -> Rows:
 
 
 class AgentTransfer:
-    def __init__(self, node: Host, session: Session) -> None:
+    def __init__(self, node: Host, session: Session, moved: MovedAgents) -> None:
+        self._moved = moved
         self._node = node
         self._session = session
 
-    async def run(self) -> list[str]:
+    async def run(self, other_kinds: Sequence[str]) -> list[str]:
         """Returns warnings. It can be repeated after an interruption."""
         agents = self._node.agents
         files = await self._fetch(SharedKeyFiles.name)
         rows = await self._fetch(SharedAgents.name)
         offered = [row.key for row in (*files, *rows)]
-        self._require_revocations(set(offered))
-        names = await self._new_agents(offered)
+        seeds = await self._fetch(SharedSeeds.name) if rows else []
+        names = await self._moving_agents(offered, await self._proven(files, rows, seeds))
         rows = [row for row in rows if row.key in names and self._may_take(row)]
         if rows:
-            await self._merge(SharedSeeds.name, await self._fetch(SharedSeeds.name))
+            await self._merge(SharedSeeds.name, seeds)
         files = [row for row in files if row.key in names and has_secrets(row)]
         await self._merge(SharedKeyFiles.name, files)
         await self._merge(SharedAgents.name, rows)
         taken = {agent for agent in names if agents.record_of(agent)}
-        await agents.adopt_from(self._session.peer.identity)
+        await agents.adopt_from(self._session.peer.identity, taken)
+        await self._moved.repeat_revocations(taken)
         tokens = await self._fetch(SharedTokens.name)
         await self._merge(
             SharedTokens.name, [row for row in tokens if not row.value or agent_of(row) in taken]
         )
-        for kind in _histories(self._node):
+        for kind in other_kinds:
             await self._merge(kind, await self._fetch(kind))
         await self._node.standbys.flush()
         warnings = []
@@ -104,8 +106,8 @@ class AgentTransfer:
             )
         if known := list(self._lacking_tokens(tokens, set(offered).difference(names))):
             warnings.append(
-                f"the successor already had {listed_names(known)}, so some of their tokens did not "
-                "move: see `hive token list` there"
+                f"the successor has other keys for {listed_names(known)}, so some of their tokens "
+                "did not move: see `hive token list` there"
             )
         return warnings
 
@@ -119,39 +121,59 @@ class AgentTransfer:
             if signed and not node.records.is_revoked(signed.id):
                 yield signed.record.name
 
-    def _require_revocations(self, offered: set[bytes]) -> None:
-        """A writer's revocation does not reach the record that an earlier attempt signed here."""
-        node = self._node
-        for revocation in (signed.record for signed in node.trust.records_of(RevocationRecord)):
-            if not isinstance(revocation, RevocationRecord) or revocation.subject not in offered:
-                continue
-            if revocation.org != node.own.org or revocation.reason == ROTATED:
-                continue
-            agent = node.agents.newest_record(Inception(revocation.subject))
-            if agent is None or node.records.is_revoked(agent.id):
-                continue
-            if agent.record.generation <= revocation.generation:
-                raise StateError(
-                    f"{agent.record.name} was revoked after an earlier attempt had moved it, and "
-                    "is still valid on the successor",
-                    hint=f"run `hive revoke {revocation.subject.hex()}` there",
-                )
+    async def _proven(
+        self, files: Sequence[Row], rows: Sequence[Row], seeds: Sequence[Row]
+    ) -> set[bytes]:
+        """The agents as which that node can act anyway, so that its tokens give it nothing new."""
+        newest = self._node.agents.newest_record
+        found = {
+            row.key
+            for row in files
+            if (signed := newest(Inception(row.key))) and has_secrets_of(row, signed.record)
+        }
+        for row in rows:
+            await trio.lowlevel.checkpoint()
+            if signed := newest(Inception(row.key)):
+                record = signed.record
+                keys = (derive(seed.key, record.name, record.generation).public for seed in seeds)
+                if record.key in keys or self._has_issued_client(record):
+                    found.add(row.key)
+        return found
 
-    async def _new_agents(self, offered: Sequence[bytes]) -> dict[Inception, str]:
-        """The unrevoked agents that this node lacked before its first attempt, with their names."""
+    def _has_issued_client(self, record: AgentRecord) -> bool:
+        """An agent that keeps its own key: did that node sign its first record, with its rights?"""
         node = self._node
-        note = f"taken-from/{self._session.peer.identity.hex()}"
-        stored = node.agents.table.note(note)
-        earlier = {stored[at : at + DIGEST_BYTES] for at in range(0, len(stored), DIGEST_BYTES)}
-        names = {
-            agent: signed.record.name
+        row = node.agents.table.of(record.inception)
+        if row is None or row.custody != CLIENT or node.trust.stored is None:
+            return False
+        return any(
+            parent.identity == self._session.peer.identity
+            for series in node.agent_directory.series_of(record.inception)
+            if (first := node.trust.stored.oldest(series))
+            if isinstance(first.record, AgentRecord)
+            if first.record.capabilities == record.capabilities
+            if (parent := node.trust.chain_of(RecordId(first.record.parent_record)))
+        )
+
+    async def _moving_agents(
+        self, offered: Sequence[bytes], proven: set[bytes]
+    ) -> dict[Inception, str]:
+        """The unrevoked agents that are `proven`, or were new here at any attempt, with names."""
+        node = self._node
+        writer = self._session.peer.identity
+        known = proven | self._moved.taken_from(writer)
+        moving = [
+            agent
             for agent in map(Inception, offered)
-            if agent in earlier or not node.agents.record_of(agent)
+            if agent in known or not node.agents.record_of(agent)
+        ]
+        await self._moved.add(writer, moving)
+        return {
+            agent: signed.record.name
+            for agent in moving
             if (signed := node.agents.newest_record(agent))
             if not node.records.is_revoked(signed.id)
         }
-        await node.agents.table.set_note(note, b"".join(names))
-        return names
 
     def _may_take(self, row: Row) -> bool:
         """A derived key works only with its seed. Any other agent must be that node's own."""

@@ -18,6 +18,7 @@ from hive.node.concurrency.waiting import until
 from hive.node.coordination.requests import Ordering
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.agent_transfer import unmovable_agents
+from hive.node.retirement.contents import stranded_histories
 from hive.node.retirement.holdings import REPLY_S, Survey, SurveyingHost, name_for
 from hive.node.retirement.messages import LogLengths
 from hive.node.standbys.channel import Session
@@ -25,6 +26,7 @@ from hive.node.trust.signing import now_ms
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import all_cut_offs
+from hive.trust.identity.standbys import is_full_standby
 from hive.wire.ids import Digest
 
 PAGE_COUNT: Final = 1_024
@@ -52,7 +54,7 @@ class Drain:
         self._leaving.add(node.own.inception)
         self._sessions: dict[bytes, Session] = {}
 
-    async def obstacles(self) -> list[str]:
+    async def obstacles(self, successor: bytes) -> list[str]:
         found = list(self._local_obstacles())
         if agents := await unmovable_agents(self._node):
             found.append(
@@ -67,7 +69,34 @@ class Drain:
                 f"{self._node.own.name} has the last running copy of {self._listed(last)}: {start}"
                 f"add a node with `hive invite NAME --standby --region {self._node.own.region}`"
             )
-        return found
+        return found + await self._history_obstacles(successor)
+
+    async def _history_obstacles(self, successor: bytes) -> list[str]:
+        """A standby's histories go to the other standbys, and a writer's to its successor."""
+        node = self._node
+        staying = [
+            member for member, _ in self._survey.answered if member.node not in self._leaving
+        ]
+        invite = f"`hive invite NAME --standby --region {node.own.region}`"
+        if node.standbys.is_member:
+            takers = [one for one in staying if is_full_standby(node.trust, one.org, one.node)]
+            remedy = f"start a standby in its region, or add or promote one with {invite}"
+        else:
+            takers = [member for member in staying if member.node == successor]
+            remedy = f"name a node in its region with --to, or add one with {invite}"
+        if not takers:  # the plan reports that
+            return []
+        if node.access.policies.is_incomplete():
+            return [f"{node.own.name} is still fetching policies: try again in a minute"]
+        stranded = await stranded_histories(node, {member.region for member in takers})
+        if not stranded:
+            return []
+        names = sorted(name for names in stranded.values() for name in names)
+        items = "; ".join(item.contents for item in stranded)
+        return [
+            f"no successor may hold what {node.own.name} keeps about {self._listed(names)} "
+            f"({items}): {remedy}"
+        ]
 
     def _local_obstacles(self) -> Iterator[str]:
         node = self._node

@@ -16,9 +16,11 @@ from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Many, Record, record
 
 NOTE_COUNT_MAX: Final = 32
+DIGEST_COUNT_MAX: Final = 8_192
 _TEXT: Final = Text(8_192)
 _Id = Annotated[bytes, Octets(0, DIGEST_BYTES)]
 _Ids = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), 1_024)]
+_Digests = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), DIGEST_COUNT_MAX)]
 _Signature = Annotated[bytes, Octets(0, SIGNATURE_BYTES)]
 
 
@@ -80,6 +82,27 @@ class WantRows(Record):
 
     kind: Annotated[str, Text(64)]
     start: Annotated[bytes, Octets(0, KEY_BYTES_MAX)]
+
+
+@record("retiring-contents", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Contents(Record):
+    """What a retiring node has. A request is empty."""
+
+    histories: Annotated[tuple[str, ...], Array(Text(64), 64)] = ()
+    """The kinds that `WantRows` may name besides agents and tokens."""
+    left_behind: Annotated[tuple[str, ...], Array(_TEXT, NOTE_COUNT_MAX)] = ()
+    revocations: _Digests = ()
+    lists_all_revocations: Annotated[bool, Flag()] = False
+    """False if it has too many, or may itself lack some after a restore."""
+
+
+@record("revoked-tokens", 1, bytes_max=SEAL_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class RevokedTokens(Record):
+    """A page of sorted hashes. A request has the last hash of the previous page, or none."""
+
+    hashes: _Digests = ()
 
 
 @record("retiring-keys", 1, bytes_max=SEAL_BYTES_MAX)

@@ -12,20 +12,43 @@ from typing import Final
 
 import trio
 
-from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError, TransportError
+from hive.errors import (
+    HiveError,
+    MalformedFrame,
+    NotPermitted,
+    StateError,
+    StoreError,
+    TransportError,
+)
+from hive.node.concurrency.waiting import until
 from hive.node.home import ISSUER
 from hive.node.retirement.agent_transfer import AgentTransfer, answer_rows, has_state_to_move
+from hive.node.retirement.contents import HISTORY_KINDS, ask_contents, own_contents
 from hive.node.retirement.draining import Drain, answer_lengths
 from hive.node.retirement.gate import WriteGate
 from hive.node.retirement.holdings import REPLY_S, SurveyingHost
+from hive.node.retirement.invite_chains import InviteChainExchange
 from hive.node.retirement.key_transfer import receive_keys
 from hive.node.retirement.keys import newest_record
-from hive.node.retirement.messages import Action, KeyTransfer, LogLengths, Progress, Step, WantRows
+from hive.node.retirement.messages import (
+    Action,
+    Contents,
+    KeyTransfer,
+    LogLengths,
+    Progress,
+    Step,
+    WantRows,
+)
+from hive.node.retirement.moved_agents import MovedAgents
 from hive.node.standbys.channel import Session
+from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.standbys.messages import Rows
 from hive.node.trust import signing
+from hive.protocol.commands import Done
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.recovery.revocation_check import ConfirmRevocations
 from hive.trust.crypto.keys import verify
+from hive.trust.identity.clones import sources_of
 from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.links import keys_of
 from hive.trust.records import NodeRecord
@@ -34,6 +57,8 @@ from hive.wire.ids import Inception, digest
 
 JOB_COUNT_MAX: Final = 64
 POLL_S: Final = 2
+NEWS_S: Final = 15
+NEWS_POLL_S: Final = 0.2
 AGE_MS_MAX: Final = 300_000
 """A relay could otherwise repeat a request much later."""
 ERROR_CHARACTERS_MAX: Final = 2_000
@@ -51,12 +76,15 @@ class RetirementService:
     def __init__(self, node: SurveyingHost) -> None:
         self._node = node
         self.gate = WriteGate(node)
+        self.invite_chains = InviteChainExchange(node)
+        self.moved_agents = MovedAgents(node)
         self._jobs: BoundedMap[tuple[bytes, str], _Job] = BoundedMap(JOB_COUNT_MAX)
         self._drain: Step | None = None
         """The latest request to drain this node."""
         handlers = node.standbys.channel.handlers
         handlers[Step.LABEL] = self._answer_step
         handlers[LogLengths.LABEL] = self._answer_lengths
+        handlers[Contents.LABEL] = self._answer_contents
         handlers[WantRows.LABEL] = self._answer_rows
         handlers[KeyTransfer.LABEL] = self._answer_keys
 
@@ -88,6 +116,12 @@ class RetirementService:
             progress = Progress.from_body_untrusted(reply)
         return progress
 
+    async def contents_of(self, subject: bytes) -> Contents:
+        node = self._node
+        if subject == node.own.inception:
+            return own_contents(node)
+        return await ask_contents(node, await node.holdings.connect(subject))
+
     async def take_over_rotations(self) -> None:
         """Call it before revoking a node, which may have begun to rotate a shared agent's key."""
         node = self._node
@@ -111,6 +145,9 @@ class RetirementService:
 
     async def _answer_lengths(self, session: Session, untrusted: bytes) -> LogLengths:
         return answer_lengths(self._node, untrusted)
+
+    async def _answer_contents(self, session: Session, untrusted: bytes) -> Contents:
+        return own_contents(self._node)
 
     async def _answer_rows(self, session: Session, untrusted: bytes) -> Rows:
         successor = self._drain.successor if self._drain and self.gate.is_closed else b""
@@ -156,13 +193,15 @@ class RetirementService:
             case Action.CHECK:
                 drain = Drain(node, await node.holdings.survey(among=step.running), region)
                 has_agents = await has_state_to_move(node)
-                return Progress(notes=tuple(await drain.obstacles()), has_agents=has_agents)
+                return Progress(
+                    notes=tuple(await drain.obstacles(step.successor)), has_agents=has_agents
+                )
             case Action.DRAIN:
                 await self.gate.close()
                 drain = Drain(node, await node.holdings.survey(among=step.running), region)
                 await drain.await_copies(step.successor)
                 await drain.await_backup_orderers()
-                return Progress(notes=tuple(await drain.obstacles()))
+                return Progress(notes=tuple(await drain.obstacles(step.successor)))
             case Action.RELEASE:
                 if self._drain is None or self._drain.attempt == step.attempt:
                     await self.gate.open()
@@ -182,11 +221,44 @@ class RetirementService:
     async def _take_state(self, subject: bytes) -> list[str]:
         node = self._node
         self._require_staying()
+        if not await until(lambda: not node.access.policies.is_incomplete(), NEWS_POLL_S, NEWS_S):
+            raise StateError("it is still fetching policies")  # it would drop the rows of regions
         session = await node.holdings.connect(subject)
-        if not has_standby_mark(session.peer.capabilities):
-            return await AgentTransfer(node, session).run()
-        await node.standbys.pull_from([session.route])
-        return []
+        contents = await ask_contents(node, session)
+        is_informed = await self._await_revocations(contents)
+        is_original = is_informed and self._was_copied_from(subject)
+        if has_standby_mark(session.peer.capabilities):
+            if is_original:  # first, because standbys in doubt exchange nothing
+                await self._confirm_revocations()
+            await node.standbys.pull_from([session.route])
+            await self.invite_chains.learn()
+            return []
+        kinds = [kind for kind in HISTORY_KINDS if kind in contents.histories]
+        kinds += [WorkloadRules.name] if is_original else []
+        warnings = await AgentTransfer(node, session, self.moved_agents).run(kinds)
+        if is_original:
+            await self._confirm_revocations()
+        return warnings
+
+    async def _await_revocations(self, contents: Contents) -> bool:
+        """Whether gossip has brought every revocation that the retiring node should know."""
+        trust = self._node.trust
+        wanted = set(contents.revocations)
+        has_all = await until(lambda: wanted.issubset(trust.revocation_ids()), NEWS_POLL_S, NEWS_S)
+        return has_all and contents.lists_all_revocations
+
+    def _was_copied_from(self, subject: bytes) -> bool:
+        own = self._node.trust.signed(self._node.own.record)
+        sources = sources_of(own.record) if own and isinstance(own.record, NodeRecord) else []
+        return bool(sources) and sources[-1].inception == subject
+
+    async def _confirm_revocations(self) -> None:
+        """A copy that has all revocations of its drained original has lost none in its restore."""
+        node = self._node
+        if not node.access.confirmation.restored_ms:
+            return
+        if not isinstance(await node.driver.ask(ConfirmRevocations()), Done):
+            raise StoreError("the confirmation could not be stored", hint="run `hive doctor`")
 
     async def _revoke(self, step: Step) -> None:
         node = self._node

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from collections.abc import Iterable, Sequence
+from pathlib import Path
 from typing import Final, NamedTuple
 
+from hive.protocol.ports import StoreReader
 from hive.wire.ids import RecordId
 
 KEY_BYTES_MAX: Final = 512
@@ -19,6 +21,16 @@ class Row(NamedTuple):
     value: bytes
     namespaces: tuple[str, ...] = ()
     """The row goes only to nodes in a region that may hold all of these."""
+
+
+class SavedNode(NamedTuple):
+    """A backup, or the home of a stopped node."""
+
+    store: StoreReader
+    imports: Path
+    """The folder with the files of the import history."""
+    namespace: str
+    """Its setting of that name; empty if its settings are missing."""
 
 
 class Kind(ABC):
@@ -42,6 +54,10 @@ class Kind(ABC):
         ending, such as a revocation, is a value that wins. A row that is not taken is offered again
         at each comparison.
         """
+
+    def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
+        """The rows of a lost node, without their `namespaces`. Only a history has any."""
+        return ()
 
     def records(self, key: bytes) -> Iterable[RecordId]:
         """The trust records that a receiver admits before it merges this row."""

@@ -16,6 +16,7 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, StoreError
+from hive.node.concurrency.signal import Signal
 from hive.node.facades.all import Facades
 from hive.node.relay.relays import Relays
 from hive.node.relay.routes import Route
@@ -60,6 +61,8 @@ class Standbys:
         self._remotes: dict[bytes, Remote] = {}
         self._nursery: trio.Nursery | None = None
         self._trust_changed = trio.Event()
+        self.members_changed = Signal()
+        """Notified when a member is new, renewed, revoked or linked again."""
         channel.handlers[Compare.LABEL] = self._answer_compare
         channel.handlers[Fetch.LABEL] = self._answer_fetch
         channel.handlers[Rows.LABEL] = self._answer_rows
@@ -178,6 +181,7 @@ class Standbys:
         for remote in self._remotes.values():
             if _peer_of(remote.chain) in peers:
                 remote.reconnect()
+                self.members_changed.notify()
             elif peers and remote.failure:  # the new peer may be a relay
                 remote.pulls.request()
 
@@ -192,6 +196,8 @@ class Standbys:
         if self._nursery is None:
             return
         members = {bytes(chain.identity): chain for chain in self.members()}
+        if members != {node: remote.chain for node, remote in self._remotes.items()}:
+            self.members_changed.notify()
         for node in [node for node in self._remotes if node not in members]:
             self._remotes.pop(node).scope.cancel()
         if not self._remotes:  # `changed` does not maintain them then

@@ -1,4 +1,4 @@
-"""Decides which forgets beyond a seal their organisation repeats without its operator.
+"""Decides which forgets and writes beyond a seal their organisation repeats without its operator.
 
 Such a forget holds on the nodes that saw it before the revocation, and the others refuse it.
 Repeating it under a valid key makes them agree. But a thief can sign one at any later time and pass
@@ -18,7 +18,8 @@ from hive.protocol.core import Core
 from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.persistence.cut_off import header_of
 from hive.protocol.ports import Forget, PutForget
-from hive.trust.revocation import RETIRED
+from hive.trust.records import RevocationRecord
+from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.verdicts import Sealed
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.checks import begins_ms
@@ -63,7 +64,7 @@ def open_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
 
 def repeatable_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
     """The `open_targets` that this node may forget again unasked."""
-    retired_ms = _retired_at_ms(core, forget)
+    retired_ms = retired_at_ms(core, forget)
     return {
         id: header
         for id, header in open_targets(core, forget).items()
@@ -72,15 +73,33 @@ def repeatable_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
     }
 
 
-def _retired_at_ms(core: Core, forget: Delta) -> int:
-    """When the writer was retired, if nothing else speaks against the forget; otherwise 0."""
-    (author, writer, at_ms), seals = _signers(core, forget), seals_of(core, forget)
+def retired_at_ms(core: Core, delta: Delta) -> int:
+    """When the writer was retired, if nothing else speaks against the delta; otherwise 0."""
+    author, writer, at_ms = _signers(core, delta)
+    seals = seals_of(core, delta)
     if not (author and writer and core.trust.is_locally_revoked(writer)):
         return 0
-    name = forget.header.namespace
-    effect, _ = core.access.decide_write(author, Kind.FORGET, name, writer.region, at_ms, ())
+    name = delta.header.namespace
+    effect, _ = core.access.decide_write(author, delta.header.kind, name, writer.region, at_ms, ())
     if effect != ALLOW or any(each.reason != RETIRED for each in seals):
         return 0
     records = filter(None, (core.trust.signed(each.revocation) for each in seals))
     retired_ms = min((begins_ms(each.record) for each in records), default=0)
     return retired_ms if at_ms <= retired_ms else 0
+
+
+def is_late_write(core: Core, delta: Delta) -> bool:
+    """Whether its node acknowledged a write before its retirement, and only that excludes it."""
+    header = delta.header
+    author, _, _ = _signers(core, delta)
+    if author is None or header.kind == Kind.FORGET or not retired_at_ms(core, delta):
+        return False
+    revocations = map(core.trust.signed, core.trust.revocations_of(author))
+    is_suspect = any(
+        signed
+        and isinstance(signed.record, RevocationRecord)
+        and signed.record.reason not in (RETIRED, ROTATED)
+        for signed in revocations
+    )
+    is_forked = core.quarantine.excludes(header.chain, header.sequence, author.generation)
+    return not (is_suspect or is_forked)

@@ -47,14 +47,9 @@ def findings(node: Node) -> list[Finding]:
 
 
 def _remedy(old: str, new: str, *, is_original_up: bool) -> str:
-    """A running original was probably not replaced, so removing only the copy comes first.
-
-    A copy that tested a backup has no roles to hand over, so a revocation is enough.
-    """
+    """A running original was probably not replaced, so removing only the copy comes first."""
     replaced = f"If it replaces the original, run `hive retire {old}`."
-    tried = (
-        f"If it only tested a backup, run `hive revoke {new} --reason retired` and delete its home."
-    )
+    tried = f"If it only tested a backup, run `hive retire {new}` and delete its home."
     steps = f"{tried} {replaced}" if is_original_up else f"{replaced} {tried}"
     return (
         f"Go to the issuer's node. {steps} If you did not expect it, run `hive revoke {old}`, "

@@ -64,9 +64,15 @@ def _restored_issuer_remedy(node: Node, namespace: str) -> str:
         return ""
     for each in sources_of(own.record):
         if not node.trust.is_ever_revoked(node.own.org, each.inception):
-            return (
+            label = full_label(node.own.name, each.inception)
+            remedy = (
                 " To write private memories without the voters, retire this home's former "
-                f"identity: `hive revoke {full_label(node.own.name, each.inception)} --reason "
-                "retired`."
+                f"identity: `hive retire {label}`."
             )
+            if any(voter.node == each.inception for voter in node.governance.status().voters):
+                remedy += (
+                    f" While its vote cannot move, `hive revoke {label} --reason retired` takes "
+                    "the other steps."
+                )
+            return remedy
     return ""

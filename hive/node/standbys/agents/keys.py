@@ -144,6 +144,10 @@ def has_secrets(row: Row) -> bool:
     return series is not None and all(isinstance(key, bytes) for key in series.keys)
 
 
+def has_secrets_of(row: Row, record: AgentRecord) -> bool:
+    return has_secrets(row) and _are_keys_of(record, _decode(row.value)[1])
+
+
 def _decode(untrusted: bytes) -> tuple[KeySeries | None, list[PublicKey]]:
     in_keyring, outside = decode_untrusted(untrusted, _VALUE, bytes_max=16_384)
     if not in_keyring:

@@ -16,7 +16,7 @@ from hive.node.config import NodeConfig
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.hosts.projects import Projects
-from hive.node.standbys.kind import Kind, Row
+from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.service import Standbys
 from hive.protocol.core import OwnNode
 from hive.protocol.ports import PutMeta, StoreReader
@@ -124,6 +124,11 @@ class MetaKind(Kind):
             yield row
         names = meta_names(self._node.store, self.prefix)
         yield from filter(None, (self.read(name.encode()) for name in names))
+
+    def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
+        for name in (self.prefix, *meta_names(saved.store, self.prefix)):
+            if value := saved.store.meta(name):
+                yield Row(name.encode(), value)
 
     def read(self, key: bytes) -> Row | None:
         name = key.decode(errors="replace")

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.erasure.case_notes import GAP, MARK, CaseNotes, case_key, marks_key
-from hive.node.standbys.kind import Kind, Row
+from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, canonical_json, parsing
 from hive.node.standbys.kinds.residency import Residency
 from hive.policy.actions import Proposal
@@ -142,6 +142,13 @@ class SubjectCases(Kind):
     def rows(self) -> Iterable[Row]:
         for number in range(len(self._case_numbers())):
             yield from self._rows_of(number).values()
+
+    def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
+        number = 0
+        while saved.store.meta(case_key(number)):
+            case = SharedCase.load(saved.store, number)
+            yield Row(case.id.encode(), canonical_json(case))
+            number += 1
 
     def read(self, key: bytes) -> Row | None:
         if row := self._recent.get(key):

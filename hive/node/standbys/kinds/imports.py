@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 import trio
 
 from hive.errors import MalformedFrame
-from hive.node.standbys.kind import Kind, Row
+from hive.node.standbys.kind import Kind, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode
 from hive.store.errors import fault_of
-from hive.store.import_log import Block, ImportLog
+from hive.store.import_log import Block, ImportLog, saved_blocks
 
 
 class ImportHistory(Kind):
@@ -49,6 +49,13 @@ class ImportHistory(Kind):
 
     def rows(self) -> Iterable[Row]:
         return filter(None, map(self.read, list(self._offsets)))
+
+    def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
+        try:
+            blocks = saved_blocks(saved.imports)
+        except OSError as error:
+            raise fault_of(error) from None
+        return [Row(block.digest.encode(), " ".join(block).encode()) for block in blocks]
 
     def read(self, key: bytes) -> Row | None:
         try:

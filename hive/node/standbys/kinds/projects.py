@@ -15,8 +15,9 @@ from contextlib import contextmanager
 from hive.memory.sharing import have_same_bindings, reconcile, stop_first
 from hive.node.hosts.former_trees import FORMER_TREES_META, encode_trees, parse_trees
 from hive.node.hosts.off_periods import shared_times
-from hive.node.hosts.project_table import Entry, merged
-from hive.node.standbys.kind import Row
+from hive.node.hosts.project_table import Entry, decode_entries, merged
+from hive.node.hosts.projects import META
+from hive.node.standbys.kind import Row, SavedNode
 from hive.node.standbys.kinds.base import (
     MetaKind,
     SharingNode,
@@ -24,6 +25,7 @@ from hive.node.standbys.kinds.base import (
     canonical_json,
     parsing,
 )
+from hive.protocol.ports import noted
 
 
 class ProjectChoices(SnapshotKind):
@@ -49,9 +51,18 @@ class ProjectChoices(SnapshotKind):
             super()._refresh()
 
     def _compute_rows(self) -> Iterable[Row]:
+        return self._rows_of(self._node.projects.entries)
+
+    def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
+        """Project names are relative to a personal namespace, so that must be this node's."""
+        if saved.namespace != self._node.settings.namespace:
+            return ()
+        return self._rows_of(noted(saved.store, META, decode_entries) or [])
+
+    def _rows_of(self, entries: Iterable[Entry]) -> Iterable[Row]:
         personal = self._node.settings.namespace
         by_origin: dict[str, list[Entry]] = defaultdict(list)
-        for entry in filter(_is_shared, self._node.projects.entries):
+        for entry in filter(_is_shared, entries):
             by_origin[entry.identity.key].append(entry)
         for entry in map(_combined, by_origin.values()):
             shared = entry.announced._replace(switch=shared_times([entry.switch]))

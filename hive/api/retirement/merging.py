@@ -1,0 +1,122 @@
+"""Merges a lost node's backup or home into this node.
+
+A restore keeps the histories of both its stores, and so does this: the inventory lists them for
+both. The node is running here, so entries pass ingress, and histories merge as between standbys.
+"""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from itertools import islice
+from pathlib import Path
+from typing import Final, NamedTuple
+
+from hive.api.admin.repair import recover_from
+from hive.api.calls.call import Call
+from hive.errors import ConfigError
+from hive.node import config
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.home import ORG, Home
+from hive.node.inventory.declarations import CUT_OFF_ENTRIES
+from hive.node.inventory.items import Retire
+from hive.node.inventory.stored import items_that, left_in_retirement
+from hive.node.issuer.standby import STANDBY_META
+from hive.node.issuer.standby_role import InviteChain, KeyRecipient, StandbyRole
+from hive.node.node import Node
+from hive.node.presentation.labels import listed_names
+from hive.node.retirement.keys import held_keys
+from hive.node.standbys.kind import SavedNode
+from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.ports import StoreReader
+from hive.store.backups.backup import blaming_backup, opened_backup
+from hive.store.import_log import ImportLog
+from hive.trust.identity.standbys import has_standby_mark
+from hive.wire.ids import RecordId
+
+ROWS_PER_COMMIT: Final = 256
+
+
+class Merged(NamedTuple):
+    lines: list[str]
+    cut_off_count: int
+    is_complete: bool
+
+
+async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool) -> Merged:
+    """`store` is a backup, or the folder of that name in a home. It can be repeated."""
+    node = call.node
+    is_home = Home(store.parent).store == store and not Home(store).exists
+    folder = store.parent if is_home else store
+    with ExitStack() as stack:
+        with blaming_backup():
+            reader = stack.enter_context(opened_backup(store))
+        if reader.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
+            hint = "pass the lost node's own backup to --from"
+            raise ConfigError("the backup belongs to another federation", hint=hint)
+        imports = ImportLog(folder).path.parent if is_home else folder
+        saved = SavedNode(reader, imports, _personal_namespace(call, Home(folder)))
+        recovered = await recover_from(call, reader, takes_all_records=True)
+        lines = [f"{recovered.admitted_count:,} entries from the backup"]
+        if refused := _refused_namespaces(node, reader):
+            call.warnings.append(
+                "the backup's subject cases and import history were not taken, because this node "
+                f"may not hold {listed_names(refused)}"
+            )
+        else:
+            lines += await _merge_histories(node, saved)
+        await _inherit_standbys(node, lost, reader, has_keys=has_keys)
+        own_items = left_in_retirement(folder, reader, Retire.REFUSED, Retire.NAMED)
+        if left := [contents for contents in own_items if contents != CUT_OFF_ENTRIES]:
+            call.warnings.append(f"these stay in that copy of {lost.name}: {'; '.join(left)}")
+    return Merged(
+        lines, recovered.cut_off_count, is_complete=not (recovered.refused_count or refused)
+    )
+
+
+def _personal_namespace(call: Call, home: Home) -> str:
+    try:
+        return config.load(home.config_file, environment={}).namespace if home.exists else ""
+    except ConfigError as error:
+        call.warnings.append(f"the backup's projects were not taken: {error}")
+        return ""
+
+
+def _refused_namespaces(node: Node, backup: StoreReader) -> list[str]:
+    """One case can be about several namespaces, so this node must be able to hold them all."""
+    access = node.access
+    return [
+        name
+        for name in backup.namespaces()
+        if backup.heads(name, 1) and not access.policies.is_retired(name)
+        if not access.may_be_in((node.own.region,), name)
+    ]
+
+
+async def _merge_histories(node: Node, saved: SavedNode) -> list[str]:
+    """Describes the items of which the backup had any."""
+    found: dict[str, None] = {}
+    for item in items_that(Retire.HISTORY):
+        for kind in (node.standbys.kinds[name] for name in item.kinds):
+            rows = iter(kind.saved_rows(saved))
+            while page := list(islice(rows, ROWS_PER_COMMIT)):
+                await kind.merge(page)
+                node.standbys.changed(kind.name, [row.key for row in page])
+                found[item.contents[0].lower() + item.contents[1:]] = None
+    await node.standbys.flush()
+    return list(found)
+
+
+async def _inherit_standbys(
+    node: Node, lost: Member, backup: StoreReader, *, has_keys: bool
+) -> None:
+    """The standbys that the lost node invited may fetch rotated keys here from now on."""
+    role = node.identity.issuer_service.standby_role
+    theirs = StandbyRole(node.trust, backup)
+    chain = node.trust.node_chain(lost.node)
+    if not (theirs.stored.recipients and chain and has_standby_mark(chain.capabilities)):
+        return
+    first = InviteChain(KeyRecipient(lost.node, bool(role.stored.personal)), ())
+    writes = [role.extend(node.own, first, theirs.chains(node.own.org))]
+    if has_keys and not backup.meta(STANDBY_META) and ORG in held_keys(node):
+        writes.append(role.add_recipients(theirs.stored.recipients, node.own.inception))
+    await commit_in_order(node.store, writes)
