@@ -109,6 +109,11 @@ class Refused(RemoteError):
         self.is_retryable = reason in RETRYABLE_REFUSALS
         self.ids: list[str] = []
 
+    @property
+    def is_node_removed(self) -> bool:
+        """Whether the node is retired or revoked. No other node would serve a revoked agent."""
+        return self.reason == "revoked" and self.is_retryable
+
     def __reduce__(self) -> tuple[object, ...]:
         """Exceptions are copied by their message; this one is made of its reason and step."""
         return type(self), (self.reason, self.step), {**self.__dict__, "args": self.args}

@@ -31,6 +31,7 @@ MAIN_SCENARIOS = (
     "test_a_key_backup_covers_derived_agents_that_are_issued_after_it",
     "test_a_large_contradiction_is_marked_as_truncated",
     "test_a_memory_is_updated_listed_and_forgotten_by_filter",
+    "test_a_terminal_asks_once_and_revokes_the_chosen_member",
     "test_a_voter_keeps_voting_through_key_rotations",
     "test_aliases_merges_and_splits",
     "test_an_export_warns_of_a_damaged_link[subject export Schmidt -o -]",

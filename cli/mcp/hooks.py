@@ -8,7 +8,7 @@ import re
 import zlib
 from typing import Any, BinaryIO, Final
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, Refused
 from hive.node.layout import CONFIG_FILE
 from hive.server.mcp.excerpts import BYTES_PER_TOKEN
 
@@ -25,6 +25,10 @@ PROMPT_END_LENGTH: Final = 2_000
 """Of a longer prompt, the node gets this many characters from each end."""
 OUTPUT_LENGTH_MAX: Final = 10_000
 """Above it, Claude Code and Cursor give the model only a preview or a path."""
+REMOVED_NOTICE: Final = (
+    "This node was retired or revoked, so it no longer recalls or stores memories. "
+    "`hive doctor` on its machine says how to go on."
+)
 _CURSOR_EVENTS: Final = ("sessionStart", "beforeSubmitPrompt")
 _HOOK_CONTEXT: Final = re.compile(r"\A<hook_context>[^<]*</hook_context>")
 """`gemini -p` puts the output of the first hook in front of the prompt."""
@@ -66,7 +70,12 @@ def memories_for(
         if len(query) > 2 * PROMPT_END_LENGTH:
             query = f"{query[:PROMPT_END_LENGTH]}\n{query[-PROMPT_END_LENGTH:]}"
         asked["prompt"] = query = query.encode(errors="replace").decode()
-    found, notice = briefing.fetch(session, agent, url, budget_tokens, **asked)
+    try:
+        found, notice = briefing.fetch(session, agent, url, budget_tokens, **asked)
+    except Refused as error:
+        if not error.is_node_removed:
+            raise
+        return briefing.notice_line(REMOVED_NOTICE)  # hosts do not show a hook's stderr
     notice = briefing.notice_line(notice) if event.prompt is None else ""
     budget_tokens -= math.ceil(len(notice) / BYTES_PER_TOKEN)
     if event.prompt is None:  # first, or each resumed session would get the next best memories

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import trio
 
+from hive.api.admin.namesakes import namesake_warnings
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
@@ -83,6 +84,7 @@ class Api:
 
     def authenticate(self, token: str) -> Caller:
         """The agent that a bearer token names; raises `Unauthenticated`."""
+        self.node.identity.removal.require_member()
         if (token := token.strip()).startswith(TASK_TOKEN_PREFIX):
             return self._task_caller(token)
         found = self._shared.tokens.require(token_hash(token))
@@ -90,11 +92,17 @@ class Api:
 
     async def sign_in(self, token: str) -> Caller:
         """Like `authenticate`, but also accepts a workload's JWT, which may create its agent."""
-        await self.node.standbys.settled()
+        await self._await_revocations()
         if token.count(".") != 2:
             return self.authenticate(token)
+        self.node.identity.removal.require_member()
         found = await self.node.workloads.authenticate(token.strip())
         return Caller(found.agent, expires_at_ms=found.expires_at_ms, rule=found.rule)
+
+    async def _await_revocations(self) -> None:
+        """A token, or this node itself, may have been revoked while the node was away."""
+        await self.node.standbys.settled()
+        await self.node.identity.removal.settled()
 
     def _task_caller(self, token: str) -> Caller:
         claims, signer = self._shared.task_tokens.open(token)
@@ -142,9 +150,17 @@ class Api:
             raise ConfigError(
                 f"unknown operation {str(verb)[:ECHO_MAX]!r}", hint=f"one of {', '.join(known)}"
             )
-        if self.router and not caller.pool_term:
-            return await self.router.call(found, arguments, caller, patience)
-        return await self.call_here(found, arguments, caller, patience)
+        removal = self.node.identity.removal
+        if not caller.is_operator:
+            removal.require_member()
+        # A removed node has left its pool, and its operator reads what it has.
+        if self.router and not (caller.pool_term or removal.own):
+            result = await self.router.call(found, arguments, caller, patience)
+        else:
+            result = await self.call_here(found, arguments, caller, patience)
+        if caller.is_operator and (others := namesake_warnings(self.node, verb, arguments, result)):
+            return {**result, "warnings": [*result.get("warnings", ()), *others]}
+        return result
 
     async def call_here(
         self,
@@ -266,7 +282,8 @@ class Api:
             return await self._run(found, arguments, caller, calls.append)
         except HiveError as error:
             is_revoked = isinstance(error, Refused) and error.reason == refusals.REVOKED.code
-            if is_revoked and (departure := self.node.identity.departure.own):
+            departure = self.node.identity.departure.own if is_revoked else None
+            if departure and not self.node.identity.removal.own:
                 error.hint = (
                     f"{departure}. Agents that it has not revoked can still use its private "
                     "namespaces, and `hive init --move` makes this home independent again"
@@ -294,8 +311,8 @@ class Api:
         if found.destructive and isinstance(arguments, Mapping):
             require_unambiguous(arguments)  # first, because its hint also suits a float
         await validate(found, arguments)
-        if caller.token_hash or caller.rule:  # a standby may have revoked it in this node's absence
-            await self.node.standbys.settled()
+        if caller.token_hash or caller.rule or caller.task:
+            await self._await_revocations()
         if self.node.store.is_read_only and not (found.read_only or verb in _COPYING):
             raise read_only.refusal()
         if verb == "signing_renew":

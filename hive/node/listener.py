@@ -368,6 +368,9 @@ class Listener:
                 self._maintenance_due.set()
             if has_jumped:
                 node.standbys.resumed()
+                node.identity.removal.resumed()
+            elif is_alone and not was_alone:
+                node.identity.removal.ask_now()
             was_linked = {} if has_jumped else linked
             linked = self._complete_links(links)
             if linked != was_linked:

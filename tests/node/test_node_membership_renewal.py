@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from hive.errors import HiveError, TransportError
+from hive.errors import HiveError, NotPermitted, TransportError
 from hive.federation.requests import GRANT, RENEW, ROOT
 from hive.federation.rights import Rights
 from hive.node.orgs.messages import RenewalQuery
@@ -214,7 +214,7 @@ def test_a_revoked_node_gets_no_records(in_world):
         assert (await ask(world.machines["bell-1"].listen, query))[1].records
         await world.revoke_node("acme-2")
         await world.advance(2)
-        with pytest.raises(TransportError):
+        with pytest.raises(NotPermitted, match="was revoked"):
             await ask(world.machines["bell-1"].listen, query)
 
 

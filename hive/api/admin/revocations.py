@@ -348,6 +348,7 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
 
     A revoked member counts only if no other has the name, and so does another node's reader.
     A name that a node shares only with its clones means the original, unless this node is one.
+    `namesake_warnings` reports the members that these rules pass over.
     """
     trust, own = node.trust, node.own
     found: dict[bytes, AgentRecord | NodeRecord] = {}

@@ -164,7 +164,12 @@ class SharedState:
         """By subject case, the marks that `hive.api.erasure.late_entries` does not store."""
 
     def require_valid(self, node: Node, caller: Caller, now_ms: int) -> None:
-        """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked."""
+        """Raises `Unauthenticated` if the credential, or its parent, expired or was revoked.
+
+        A retired or revoked node raises `Refused` for every caller but its operator.
+        """
+        if not caller.is_operator:
+            node.identity.removal.require_member()
         if 0 < caller.expires_at_ms <= now_ms:
             raise Unauthenticated("the token has expired", hint="get a new one from its source")
         if caller.token_hash:
@@ -273,7 +278,8 @@ class Call:
         if self.sees_everything:
             return
         chain = self.chain
-        if self._named and self._named not in (chain.name, self.agent.hex()):
+        named = self._named
+        if named and named != chain.name and self.node.agents.find(named) != self.agent:
             raise NotPermitted(
                 f"agent {chain.name!r} may not act as another agent", hint="leave `agent` out"
             )
@@ -304,10 +310,16 @@ class Call:
             found = self.node.records.agent_chain(record, self._now, reads=reads)
             if record and self.caller.may_be_expired and not self.node.records.is_revoked(record):
                 found = self.node.trust.chain_of(record) or found
+            elif record and self._is_operator_reading_removed_node():
+                found = self.node.trust.chain_of(record) or found
             if isinstance(found, Refusal):
                 raise refused(Declined(found))
             self._chain = found
         return self._chain
+
+    def _is_operator_reading_removed_node(self) -> bool:
+        """The default agent may have ended with the node, but the operator's recall needs it."""
+        return self.sees_everything and self._read_only and bool(self.node.identity.removal.own)
 
     def reload_agent(self) -> None:
         """Makes the rest of the call use a record that it has just renewed."""

@@ -12,6 +12,7 @@ from hive.node.identity.agent_table import AgentTable
 from hive.node.identity.agents import Agents
 from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.devices import DeviceMonitor
+from hive.node.identity.removal import RemovalWatch
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.sessions import Sessions
@@ -106,6 +107,12 @@ def build_membership(node: NodeParts) -> None:
     root_signer = RootSigner(ledger.founded, node.keyring, node.store, node.access.confirmation)
     node.identity.org_renewal = MembershipRenewal(
         node.facades, node.identity.org_requests, root_signer, node.log
+    )
+    node.identity.removal = RemovalWatch(
+        node.facades,
+        node.identity.org_requests,
+        lambda: node.networking.org_peers.addresses(node.tls_address),
+        node.log,
     )
     node.identity.departure = DepartureWatch(
         node.facades.departure,

@@ -168,6 +168,15 @@ class Agents:
                 if (inception := getattr(signed.record, "inception", None)) in self._current:
                     yield inception
 
+    def name_of(self, agent: Inception) -> str:
+        """The name under which `find` returns it; empty for an agent of another node."""
+        for name, key in self._signers.publics(AGENT_PREFIX).items():
+            records = (signed.record for signed in self._core.trust.bearers_of(key))
+            if any(getattr(record, "inception", None) == agent for record in records):
+                return name
+        row = self.table.of(agent)
+        return row.name if row else ""
+
     def has_key_file(self, agent: Inception) -> bool:
         return agent in self._current and agent not in self._active
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from hive.node.identity.certificate import NodeCertificate
 from hive.node.identity.devices import DeviceMonitor
+from hive.node.identity.removal import RemovalWatch
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.issuer.clone_watch import CloneWatch
 from hive.node.issuer.head_collector import HeadCollector
@@ -34,4 +35,5 @@ class IdentityServices:
     org_requests: RequestExchange
     org_renewal: MembershipRenewal
     departure: DepartureWatch
+    removal: RemovalWatch
     last_contact: LastContact

@@ -1,7 +1,7 @@
 """Carries requests and votes between the node that collects the votes and the root holders.
 
 Nothing is gossiped: a root holder's node asks the other nodes when its operator runs a command.
-A former member gets its own revocation as the answer to anything that it asks.
+A former member or a revoked node gets its own revocation as the answer to anything that it asks.
 """
 
 from __future__ import annotations
@@ -44,7 +44,7 @@ from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.limits.bounded import SharedMap
 from hive.trust.crypto.keys import verify
 from hive.trust.envelope import parse_untrusted
-from hive.trust.identity.departures import Departure, departures
+from hive.trust.identity.departures import Departure, departures, removal_of
 from hive.trust.records import NodeRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import PeerId, RecordId, peer_id
@@ -194,12 +194,17 @@ class RequestExchange:
         return chain
 
     def _evidence_for(self, signer: Chain) -> tuple[bytes, ...]:
-        """The proof that the signer's organisation has departed, if it has.
+        """The proof that the signer's organisation has departed, or else that it was removed.
 
-        A node of that organisation gives none, so the proof also shows that a member knows.
+        A node of that organisation proves no departure, so such a proof shows that a member knows.
         """
-        departure = departures(self._trust).get(signer.org) if signer.org != self._own.org else None
-        return self._proof(departure) if departure else ()
+        trust = self._trust
+        if signer.org != self._own.org and (departure := departures(trust).get(signer.org)):
+            return self._proof(departure)
+        if removal := removal_of(trust, signer):
+            signers = what_rests_under(trust, trust.dependencies_of(removal.record))
+            return *signers, removal.to_bytes()
+        return ()
 
     def _proof(self, departure: Departure) -> tuple[bytes, ...]:
         signed = departure.revocation
@@ -212,7 +217,7 @@ class RequestExchange:
         untrusted = await self._send(address, asked.to_body())
         if label_of_untrusted(untrusted) == Departed.LABEL:
             await self.admit(Departed.from_body_untrusted(untrusted).records)
-            raise NotPermitted(f"{address} says that this organisation has departed")
+            raise NotPermitted(f"{address} says that this node or its organisation was revoked")
         reply = MemberMessage.from_body_untrusted(untrusted)
         signer = await self._replier(address, reply, asked)
         return signer, RenewalAnswer.from_body_untrusted(reply.body)
@@ -225,8 +230,8 @@ class RequestExchange:
         reply = await self._send(address, asked.to_body())
         if label_of_untrusted(reply) != Departed.LABEL:
             return False
-        is_valid = await self.admit(Departed.from_body_untrusted(reply).records) is not None
-        return is_valid and self._own.org in departures(self._trust)
+        revocation = await self.admit(Departed.from_body_untrusted(reply).records)
+        return revocation in self._trust.own_exits()
 
     async def ask(self, address: str, vote: Vote | None = None) -> list[Located]:
         """One node's pending requests, or the request as it stands after a vote."""

@@ -64,7 +64,7 @@ def message_subject(at_ms: int, body: bytes, question: bytes) -> Digest:
 @record("org-departed", 1, bytes_max=SEAL_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class Departed(Record):
-    """The reply to a `MemberMessage` from a former member: its revocation, after its signers."""
+    """The reply to a `MemberMessage` from a revoked node: its revocation, after its signers."""
 
     records: Annotated[tuple[bytes, ...], Array(Octets(1, ENVELOPE_BYTES_MAX), 128)]
 

@@ -32,6 +32,7 @@ def routes(api: Api) -> list[Route]:
 
     async def readyz(request: Request) -> Response:
         for_reads = request.query_params.get("for") == "reads"
+        await node.identity.removal.settled()
         if not for_reads:
             await health.retry_disk(node)
         if outages := health.outages(node, for_reads=for_reads):

@@ -1,4 +1,4 @@
-"""Which organisations have left the federation or were expelled from it."""
+"""Which organisations have left the federation or were expelled, and which nodes were removed."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ from hive.lazy_dataclass import dataclass
 from hive.trust.envelope import Signed
 from hive.trust.records import OrgRecord, RevocationRecord, RootRecord
 from hive.trust.revocation import RETIRED, ROTATED
+from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
 
@@ -47,6 +48,18 @@ def departures(trust: TrustState) -> dict[Inception, Departure]:
             newest[org.record.inception] = org
     found = (_departure(trust, org) for org in newest.values())
     return {each.org: each for each in found if each}
+
+
+def removal_of(trust: TrustState, node: Chain) -> Signed[RevocationRecord] | None:
+    """A revocation that ends a node. Key rotations and our own organisation's exit do not."""
+    if not trust.is_locally_revoked(node):
+        return None
+    exits = trust.own_exits()
+    for id in sorted(trust.revocations_of(node)):
+        revocation = cast("Signed[RevocationRecord]", trust.signed(id))
+        if id not in exits and revocation.record.reason != ROTATED:
+            return revocation
+    return None
 
 
 def _departure(trust: TrustState, org: Signed[OrgRecord]) -> Departure | None:

@@ -112,7 +112,7 @@ def test_those_whom_their_own_organisation_revoked_stay_out(in_world):
         await world.revoke_agent("bell-1", "after")
         await world.revoke_node("bell-2")
         await world.advance(10)
-        for node, agent in (("bell-1", "before"), ("bell-1", "after"), ("bell-2", None)):
+        for node, agent in (("bell-1", "before"), ("bell-1", "after"), ("bell-2", "")):
             for operation in ("recall", "remember"):
                 with pytest.raises(Refused, match="revoked"):
                     await world.call(node, operation, agent, text="kept", namespace="bell")

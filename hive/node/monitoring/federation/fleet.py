@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from hive.federation.file import newest, orgs_of
 from hive.node import clocks
+from hive.node.identity import removal
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
@@ -59,8 +60,7 @@ def absent(node: Node) -> list[View]:
 
 def is_removed(node: Node) -> bool:
     """Whether this node knows that it is retired or revoked, and so receives nothing more."""
-    entry = node.roster.find(node.own.inception)
-    return entry is not None and node.roster.without_own_exit(entry).is_removed
+    return node.identity.removal.own is not None
 
 
 def _is_watching(node: Node) -> bool:
@@ -138,9 +138,9 @@ def outage_findings(node: Node) -> list[Finding]:
     """Reports a replica that is not complete yet, or is no longer kept up to date."""
     if is_removed(node):
         found = Code.NODE_REMOVED.finding(
-            "This node is retired or revoked, so it receives no more writes or forgets.",
-            "Use another node. To return, run `hive join` with a new invite in a new home. Keep "
-            "this one until `hive repair --from` has read its `store` folder there.",
+            "This node is retired or revoked. It receives no more writes or forgets, and serves "
+            "no agent.",
+            removal.REMEDY,
         )
         return [stopping(found, READS, WRITES)]
     if not node.networking.first_catch_up.is_pending():
