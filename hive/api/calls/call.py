@@ -17,7 +17,7 @@ from hive.api.calls.admission import require_repeatable, require_storable
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, digits_of, require_namespace
 from hive.api.calls.cursors import Cursors
 from hive.api.calls.drafts import refused, written
-from hive.api.calls.idempotency import LogLocks
+from hive.api.calls.idempotency import LogLocks, RecentWrites
 from hive.api.calls.journal import EarlierWrites, WriteJournal
 from hive.api.calls.queueing import (
     NO_OUTBOX,
@@ -156,6 +156,7 @@ class SharedState:
         self.task_tokens = TaskTokens(node.keyring, node.trust, node.own)
         self.cursors = Cursors()
         self.locks = LogLocks()
+        self.recent_writes = RecentWrites(node.store, node.retention)
         self.watches = WatchStates()
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
@@ -308,9 +309,9 @@ class Call:
             record = self.node.agents.record_of(self.agent)
             reads = self._read_only or self._outbox.is_visible  # ingress still needs a valid record
             found = self.node.records.agent_chain(record, self._now, reads=reads)
-            if record and self.caller.may_be_expired and not self.node.records.is_revoked(record):
-                found = self.node.trust.chain_of(record) or found
-            elif record and self._is_operator_reading_removed_node():
+            if (
+                record and self.caller.may_be_expired and not self.node.records.is_revoked(record)
+            ) or (record and self._is_operator_reading_removed_node()):
                 found = self.node.trust.chain_of(record) or found
             if isinstance(found, Refusal):
                 raise refused(Declined(found))

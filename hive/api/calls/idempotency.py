@@ -1,32 +1,53 @@
-"""Makes retries idempotent by finding an identical memory near the end of the agent's log."""
+"""Makes retries idempotent by finding an identical memory near the end of the agent's log.
+
+Nearly every such write is no retry. `RecentWrites` therefore keeps a 16-bit hash for each recent
+position of a log, reads each delta once to compute it, and afterwards reads only those that match.
+The store decides whether a match is an equal, live memory. A hash is too short to identify a text.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import zlib
+from array import array
+from collections.abc import AsyncIterator, Callable, Iterable, Sequence
+from contextlib import asynccontextmanager
 from dataclasses import replace
-from typing import Final
+from functools import partial
+from typing import Final, NamedTuple, TypeVar
 from weakref import WeakValueDictionary
 
 import trio
 
 from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import without_marker
-from hive.memory.deltas.log import Held, State
+from hive.memory.deltas.log import Head, Held, State
 from hive.memory.reissue import cited_parents, first_signed_ms, origins_of
+from hive.node.concurrency.signal import Signal
 from hive.node.presentation.views import Expiries, as_of_now, content_in
+from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import Digest
 
+T = TypeVar("T")
+
 LOOK_BACK_COUNT: Final = 256
-"""Deltas of a log among which a memory is found again; each costs some 10 microseconds."""
+"""Deltas of a log among which a memory is found again."""
 BATCH_LOOK_BACK_COUNT: Final = 16_384
 """The same for a batch: four of the largest."""
+LOG_COUNT_MAX: Final = 8_192
+"""The logs whose hashes are kept."""
+INLINE_COUNT_MAX: Final = 32
+"""So many deltas are read on the event loop, because a thread would cost more."""
+_NO_MEMORY: Final = 0
+_UNREADABLE: Final = 1
+"""In place of a hash. An unreadable delta may be repaired, so it matches every memory."""
 
 Statement = tuple[Content, tuple[bytes, ...]]
 
 
 class LogLocks:
-    """Serialises the writes to one log that first look for an equal memory."""
+    """Serialises the writes that first look for an equal entry."""
 
     def __init__(self) -> None:
         self._locks: WeakValueDictionary[Digest, trio.Lock] = WeakValueDictionary()
@@ -47,6 +68,10 @@ def recent_memories(
     """The live memories among the last `count` deltas of a log; of equal ones, the newest."""
     head = reader.head(log)
     newest = reader.chain_slice(log, max(1, head.sequence - count + 1), count) if head else ()
+    return _by_statement(expiry, newest)
+
+
+def _by_statement(expiry: Expiries, newest: Iterable[Held]) -> dict[Statement, Held]:
     found = {}
     for held in newest:
         if held.state is State.LIVE and (content := content_in(as_of_now(expiry, held).delta)):
@@ -56,3 +81,93 @@ def recent_memories(
                 undated = replace(content, created_at_ms=0)  # as it was before it was queued
                 found[statement_of(undated, cited_parents(header))] = held
     return found
+
+
+def short_hash(content: Content) -> int:
+    """The same for equal statements."""
+    fields = "".join((content.text, content.source, content.metadata, *content.tags))
+    return max(zlib.crc32(fields.encode(errors="replace")) & 0xFFFF, _UNREADABLE + 1)
+
+
+class _Tail(NamedTuple):
+    """The hashes of a log's last positions, which end at `head`."""
+
+    head: Head
+    hashes: array[int]
+
+
+class RecentWrites:
+    """Finds what `recent_memories` would, for the statements with certain hashes."""
+
+    def __init__(self, reader: StoreReader, expiry: Expiries) -> None:
+        self._reader = reader
+        self._expiry = expiry
+        self._tails: BoundedMap[Digest, _Tail] = BoundedMap(LOG_COUNT_MAX)
+        self._in_progress: set[tuple[Digest, int]] = set()
+        self._finished = Signal()
+
+    @asynccontextmanager
+    async def writing(self, log: Digest, hashes: set[int]) -> AsyncIterator[None]:
+        """Serialises the writes that may be equal. Others run together, and share a commit."""
+        own = {(log, value) for value in hashes}
+        while not own.isdisjoint(self._in_progress):
+            await self._finished.wait()
+        self._in_progress |= own
+        try:
+            yield
+        finally:
+            self._in_progress -= own
+            self._finished.notify()
+
+    async def find(self, log: Digest, hashes: set[int], count: int) -> dict[Statement, Held]:
+        """The live memories with one of the hashes, among the last `count` deltas of a log."""
+        head = self._reader.head(log)
+        if head is None:
+            return {}
+        count = min(count, head.sequence)
+        recent = (await self._tail(head, count)).hashes[-count:]
+        wanted = hashes | {_UNREADABLE}
+        if wanted.isdisjoint(recent):
+            return {}
+        numbered = enumerate(recent, head.sequence - count + 1)
+        matches = [sequence for sequence, value in numbered if value in wanted]
+        deltas = (held for at in matches for held in self._reader.chain_slice(log, at, 1))
+        return await _reading(len(matches), partial(_by_statement, self._expiry, deltas))
+
+    async def _tail(self, head: Head, count: int) -> _Tail:
+        """At least `count` hashes. It reads only the new deltas, if they continue the known."""
+        hashes = None
+        if known := self._tails.get(head.chain):
+            if known.head == head and len(known.hashes) >= count:
+                return known
+            new_count = head.sequence - known.head.sequence
+            if 0 < new_count < count <= new_count + len(known.hashes):
+                previous, new = await _reading(new_count, partial(self._hashes, head, new_count))
+                if previous == known.head.delta:  # otherwise the log was truncated meanwhile
+                    hashes = (known.hashes + new)[-max(count, len(known.hashes)) :]
+        if hashes is None:
+            _, hashes = await _reading(count, partial(self._hashes, head, count))
+        tail = _Tail(head, hashes)
+        self._tails.put(head.chain, tail)
+        return tail
+
+    def _hashes(self, head: Head, count: int) -> tuple[bytes, array[int]]:
+        """The id that precedes a log's last `count` deltas, and their hashes."""
+        first = head.sequence - count + 1
+        hashes = array("H", [_UNREADABLE]) * count
+        deltas = self._reader.chain_slice(head.chain, first, count)
+        for held in deltas:
+            if 0 <= (position := held.delta.header.sequence - first) < count:  # else it is damaged
+                hashes[position] = _hash_of(held)
+        return deltas[0].delta.header.previous if deltas else b"", hashes
+
+
+def _hash_of(held: Held) -> int:
+    if held.state is State.FORGOTTEN or held.delta.header.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
+        return _NO_MEMORY
+    content = content_in(held.delta)
+    return short_hash(content) if content else _UNREADABLE
+
+
+async def _reading(delta_count: int, read: Callable[[], T]) -> T:
+    return read() if delta_count <= INLINE_COUNT_MAX else await trio.to_thread.run_sync(read)

@@ -20,7 +20,7 @@ from hive.api.calls.admission import decide
 from hive.api.calls.arguments import Item
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import checked_content, memory_draft
-from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, recent_memories, statement_of
+from hive.api.calls.idempotency import LOOK_BACK_COUNT, Statement, short_hash, statement_of
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.schema import ECHO_MAX
@@ -95,6 +95,7 @@ class Batch:
         call, left, self._ordered = self._call, list[Put](), None
         has_keys = any(put.content.key is not None for put in puts)
         log = chain_digest(call.agent, call.node.own.inception, self._namespace)
+        hashes = {short_hash(put.content) for put in puts if self._once}
         if has_keys or self._once:
             await call.node.writes.wait_for_log(call.agent, self._namespace)
         async with AsyncExitStack() as locks:
@@ -103,7 +104,7 @@ class Batch:
             if has_keys or (self._once and call.memories.writes):  # the outbox is sent under it
                 await locks.enter_async_context(self._editing(puts))
             if self._once:
-                await locks.enter_async_context(call.shared.locks.of(log))
+                await locks.enter_async_context(call.shared.recent_writes.writing(log, hashes))
             if has_keys or self._once:
                 await call.node.driver.wait_for_writes()
             if call.earlier:
@@ -112,7 +113,7 @@ class Batch:
                 await self._apply_keys(puts)
             unkeyed = [put for put in puts if put.draft and put.content.key is None]
             if self._once and unkeyed:
-                stored = await self._recent(look_back_count)
+                stored = await self._recent(hashes, look_back_count)
                 await self._drop_repeats(unkeyed, stored | self._queued())
             if self._ordered:
                 self._ordered.require_may_put((x.content, x.draft) for x in puts if x.draft)
@@ -145,15 +146,13 @@ class Batch:
             return pool.key_groups.editing(keys)
         return self._call.shared.editing
 
-    async def _recent(self, look_back_count: int) -> dict[Statement, Held]:
+    async def _recent(self, hashes: set[int], look_back_count: int) -> dict[Statement, Held]:
         """In a pool, an earlier primary may have taken the first attempt."""
         node = self._call.node
         found: dict[Statement, Held] = {}
         for writer in node.own_writers():
             log = chain_digest(self._call.agent, writer, self._namespace)
-            recent = await trio.to_thread.run_sync(
-                recent_memories, node.store, node.retention, log, look_back_count
-            )
+            recent = await self._call.shared.recent_writes.find(log, hashes, look_back_count)
             for said, held in recent.items():
                 if said not in found or held.delta.header.hlc > found[said].delta.header.hlc:
                     found[said] = held
