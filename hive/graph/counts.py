@@ -7,113 +7,33 @@ the organisations in turn. So one that writes many links or relations hides noth
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable, Sequence
 from contextlib import suppress
-from typing import Final, Generic, NamedTuple, TypeVar
+from itertools import islice
+from operator import itemgetter
+from typing import Any, Final, Generic, TypeVar
 
 from hive.graph.marks import in_turns, stance_of
-from hive.graph.model import Direction, Link, Origin, Scope
+from hive.graph.model import Direction, Link, Origin
 from hive.graph.queries import Graph
+from hive.graph.sample import LinkRow, Quota, Sample
 from hive.graph.shapes import EntityCount, RelationCount, Summary
-from hive.graph.view import AFTER_POSITION, End, View, WorkLimitReached
+from hive.graph.view import End, View, WorkLimitReached
 from hive.graph.words import ID, plain_spelling, relation_spelling
 
 K = TypeVar("K", bound=Hashable)
 
 RELATION_COUNT_MAX: Final = 60
 ENTITY_COUNT_MAX: Final = 20
-OTHER_TIMES_COUNT_MAX: Final = 1_000
 SECOND_LEVEL_STEP_COUNT_MAX: Final = 20_000
 DEEP_LINK_COUNT_MAX: Final = 500
 """For a depth above 2: each organisation's quota after the first level, beyond the page."""
 EXAMPLES_PER_ORG: Final = 3
-
-
-class Quota(NamedTuple):
-    """The most links that are counted for one organisation."""
-
-    per_relation: int
-    total: int
-
-
 ENTITY_QUOTA: Final = Quota(10_000, 30_000)
 GRAPH_QUOTA: Final = Quota(150_000, 200_000)
-
-
-class Sample(View):
-    """A view of each organisation's oldest links, up to a quota."""
-
-    def __init__(self, parent: View, scope: Scope, quota: Quota) -> None:
-        super().__init__(parent._index, scope, parent.steps_left)
-        self.share_index(parent.sharing)
-        self._quota = quota
-        self._taken: dict[str, Counter[str]] = defaultdict(Counter)
-        self._totals = Counter[str]()
-        self._within_quota = ""
-        """An SQL condition that excludes what has used up its quota."""
-        self.cut_relations: set[str] = set()
-        self._cut_orgs: set[str] = set()
-        self.is_first_level_cut: bool | None = None
-        """`is_org_cut` before `limit_later_levels`, or None if that was not called."""
-        self.at_other_times: set[bytes] = set()
-        """Some of the links that were left out because they do not hold at the scope's time."""
-
-    @property
-    def is_org_cut(self) -> bool:
-        return bool(self._cut_orgs)
-
-    def links_at(
-        self, end: End, name: str, org: str | None, *, by_validity: bool = False
-    ) -> Iterator[Link]:
-        assert not by_validity
-        return self._sample(f"{end} = :name", self._of_org(org), name)
-
-    def all_links(self) -> Iterator[Link]:
-        return self._sample("1", "", "")
-
-    def limit_later_levels(self, link_count: int) -> None:
-        """Lets each organisation that is within its quota have only so many more links."""
-        self.is_first_level_cut = self.is_org_cut
-        self._quota = self._quota._replace(total=link_count)
-        self._totals.clear()
-
-    def _sample(self, lookup: str, condition: str, name: str) -> Iterator[Link]:
-        """Continues with a narrower condition whenever a quota runs out."""
-        lookup += f" AND {AFTER_POSITION}"
-        values: dict[str, object] = {"name": name, "hlc": 0, "id": b""}
-        while len(self._cut_orgs) < len(self._index.orgs):
-            self.charge()
-            any_time = len(self.at_other_times) < OTHER_TIMES_COUNT_MAX
-            rows = self._scan(lookup, values, condition + self._within_quota, any_time=any_time)
-            for link, holds in rows:
-                if not holds:
-                    self.at_other_times.add(link.id)
-                    if len(self.at_other_times) == OTHER_TIMES_COUNT_MAX:
-                        break
-                elif self._take(link):
-                    self.charge()
-                    yield link
-                else:
-                    break
-            else:
-                return
-            values |= {"hlc": link.hlc, "id": link.id}
-
-    def _take(self, link: Link) -> bool:
-        org = link.origin.org
-        if self._totals[org] == self._quota.total:
-            self._cut_orgs.add(org)
-            self._within_quota += f" AND l.org != {self._index.orgs[org]}"
-            return False
-        if self._taken[org][link.relation] == self._quota.per_relation:
-            self.cut_relations.add(link.relation)
-            name = f"cut_{len(self._values)}"
-            self._values[name] = link.relation
-            self._within_quota += f" AND (l.org, relation) != ({self._index.orgs[org]}, :{name})"
-            return False
-        self._taken[org][link.relation] += 1
-        self._totals[org] += 1
-        return True
+NAMES_PER_STEP: Final = 4
+"""Comparing so many spellings takes about as long as one step of a query."""
+_FAR_NAME: Final = itemgetter(3)
 
 
 class _Ranking(Generic[K]):
@@ -123,11 +43,11 @@ class _Ranking(Generic[K]):
         self._counts: dict[str, Counter[K]] = {}
         self._origins: dict[str, Origin] = {}
 
-    def add(self, key: K, origin: Origin) -> None:
+    def add(self, key: K, origin: Origin, count: int = 1) -> None:
         if origin.org not in self._counts:
             self._counts[origin.org] = Counter()
             self._origins[origin.org] = origin
-        self._counts[origin.org][key] += 1
+        self._counts[origin.org][key] += count
 
     def top(self, count: int | None = None) -> list[tuple[K, int, Origin]]:
         """Each organisation's most frequent keys in turn, with their totals and one user."""
@@ -160,22 +80,27 @@ class Tally:
         self.examples: dict[str, list[tuple[Link, int]]] = defaultdict(list)
         """The first links of each organisation, with their depths."""
 
-    def add(
-        self,
-        link: Link,
-        direction: str = "",
-        depth: int = 0,
-        fact: object = None,
-        relation: str = "",
-    ) -> None:
-        """Links with an equal `fact` count once under `distinct`. `relation` replaces its own."""
-        group = (relation or link.relation, direction, depth)
-        self._groups.add(group, link.origin)
-        self._link_count += 1
-        if fact is not None:
-            self._facts[group].add(fact)
+    def add(self, group: _Group, origin: Origin, count: int, facts: set[Any] | None) -> None:
+        """Adds links of one origin. Each of their `facts` counts once under `distinct`."""
+        self._groups.add(group, origin, count)
+        self._link_count += count
+        if facts:
+            self._facts[group].update(facts)
+
+    def add_example(self, link: Link, depth: int = 0) -> None:
         if len(examples := self.examples[link.origin.org]) < EXAMPLES_PER_ORG:
             examples.append((link, depth))
+
+    def add_examples(self, rows: Sequence[LinkRow], depth: int = 0) -> None:
+        """Loads the links of a batch that are among their organisation's first."""
+        origins = self._view.index.origins
+        wanted: list[int] = []
+        for org in {origins[number].org for number in set(map(itemgetter(1), rows))}:
+            if missing_count := EXAMPLES_PER_ORG - len(self.examples.get(org, ())):
+                own = (row[0] for row in rows if origins[row[1]].org == org)
+                wanted += islice(own, missing_count)
+        for link in sorted(self._view.links_in(wanted)) if wanted else ():
+            self.add_example(link, depth)
 
     def relations(self, count: int) -> list[RelationCount]:
         spellings: dict[_Group, list[set[object]]] = defaultdict(list)
@@ -243,48 +168,117 @@ def count_around(
     Three hops can reach much of a graph, so there it stops after the `shown_count` of the page.
     The total is then a lower bound anyway, so the second hop gets only a small quota.
     """
-    graph = Graph(sample)
-    tally = Tally(sample)
-
-    def end_level() -> None:
-        tally.whole_depth += 1
-        if depth > 2 and tally.whole_depth == 1:
-            sample.limit_later_levels(shown_count + DEEP_LINK_COUNT_MAX)
-        elif depth > 2 and sample.is_org_cut:
-            sample.steps_left = 0
-        sample.steps_left = min(sample.steps_left, SECOND_LEVEL_STEP_COUNT_MAX)
-
+    walk = _CountingWalk(sample, entity, direction, shown_count)
     with suppress(WorkLimitReached):  # the tally then says that it is incomplete
-        steps = graph.walk(entity, depth, direction, end_level)
-        for number, ((link, near, far), distance) in enumerate(steps, 1):
-            reached = plain_spelling(graph.entities.canonical(link.origin.org, far))
-            tally.add(link, "out" if near == link.subject else "in", distance, reached)
-            if distance > 2 and number > shown_count:
-                sample.steps_left = 0
-    return tally
+        for distance in range(1, depth + 1):
+            walk.count_level(distance, is_last=distance == depth)
+            walk.tally.whole_depth = distance
+            if depth > 2 and distance == 1:
+                sample.limit_later_levels(shown_count + DEEP_LINK_COUNT_MAX)
+            elif depth > 2 and sample.is_org_cut:
+                break
+            sample.steps_left = min(sample.steps_left, SECOND_LEVEL_STEP_COUNT_MAX)
+    return walk.tally
+
+
+class _CountingWalk:
+    """Makes the lookups of `Graph.traverse` in a sample, and counts their rows by the batch."""
+
+    def __init__(self, sample: Sample, start: str, direction: Direction, shown_count: int) -> None:
+        self.tally = Tally(sample)
+        self._sample = sample
+        self._graph = Graph(sample)
+        self._direction = direction
+        self._shown_count = shown_count
+        self._reached = [start]
+        """The names that the last level led to, in order and with repeats."""
+        self._expanded: set[str] = set()
+        self._counted: set[int] = set()
+        self._far_names: dict[tuple[int, str, bool], list[str]] = defaultdict(list)
+        """Where this level's links lead, by origin, relation and whether they are outgoing."""
+
+    def count_level(self, distance: int, *, is_last: bool) -> None:
+        sample = self._sample
+        frontier = [name for name in dict.fromkeys(self._reached) if name not in self._expanded]
+        self._reached = []
+        self._limit_batch(distance)
+        try:
+            for end, name, org, _ in self._graph.level(frontier, self._expanded, self._direction):
+                for rows in sample.rows_at(end, name, org):
+                    aliased = sample.with_namings(map(_FAR_NAME, rows))
+                    self._count(rows, end, name, aliased, distance)
+                    if not is_last:
+                        self._reach(rows, aliased)
+                if sample.is_exhausted:
+                    break
+        except WorkLimitReached:
+            self._add_to_tally(distance)
+            raise
+        self._add_to_tally(distance)
+
+    def _limit_batch(self, distance: int) -> None:
+        """Beyond the second level, no batch goes further than one link past the page."""
+        if distance > 2:
+            self._sample.batch_count = self._shown_count + 1 - len(self._counted)
+
+    def _count(
+        self, rows: Sequence[LinkRow], end: End, near: str, aliased: set[str], distance: int
+    ) -> None:
+        counted = self._counted
+        new = [row for row in rows if row[0] not in counted]
+        counted.update(map(itemgetter(0), new))
+        self.tally.add_examples(new, distance)
+        far_names = self._far_names
+        is_outgoing = end == "subject"
+        for _, origin, relation, far in new:
+            name = self._graph.entities.canonical(self._org(origin), far) if far in aliased else far
+            far_names[origin, relation, is_outgoing or far == near].append(name)
+        self._limit_batch(distance)
+        if new and distance > 2 and len(counted) > self._shown_count:
+            self._sample.steps_left = 0
+
+    def _reach(self, rows: Sequence[LinkRow], aliased: set[str]) -> None:
+        if not aliased:
+            self._reached += map(_FAR_NAME, rows)
+            return
+        names_of = self._graph.entities.names
+        for _, origin, _, far in rows:
+            self._reached += names_of(self._org(origin), far) if far in aliased else (far,)
+
+    def _org(self, origin: int) -> str:
+        return self._sample.index.origins[origin].org
+
+    def _add_to_tally(self, distance: int) -> None:
+        origins = self._sample.index.origins
+        for (origin, relation, is_outgoing), names in self._far_names.items():
+            self._sample.note_work(1 + len(names) // NAMES_PER_STEP)
+            group = (relation, "out" if is_outgoing else "in", distance)
+            self.tally.add(group, origins[origin], len(names), set(map(plain_spelling, names)))
+        self._far_names.clear()
 
 
 def count_graph(sample: Sample) -> tuple[Tally, list[EntityCount]]:
     """Counts all links, and finds the names with the most. Names count as they were signed."""
     tally = Tally(sample)
     names = _Ranking[str]()
+    counts_pairs = sample.scope.relation is not None
     with suppress(WorkLimitReached):
-        for link in sample.all_links():
-            tally.add(link, fact=None if sample.scope.relation is None else _ends(link))
-            for name in _entity_names(link):
-                names.add(name, link.origin)
+        for rows in sample.all_rows():
+            tally.add_examples(rows)
+            for _, number, relation, subject, object in rows:
+                origin = sample.index.origins[number]
+                pair = {(plain_spelling(subject), plain_spelling(object))} if counts_pairs else None
+                tally.add((relation, "", 0), origin, 1, pair)
+                for name in _entity_names(subject, relation, object):
+                    names.add(name, origin)
     return tally, [
         EntityCount(name=name, count=total, org=origin.org, org_name=origin.org_name)
         for name, total, origin in names.top(ENTITY_COUNT_MAX)
     ]
 
 
-def _ends(link: Link) -> tuple[str, str]:
-    return plain_spelling(link.subject), plain_spelling(link.object)
-
-
-def _entity_names(link: Link) -> Iterable[str]:
-    """Its ends, without ids and the reason of a dispute or confirmation."""
-    if stance_of(link.relation, link.object) is not None:
+def _entity_names(subject: str, relation: str, object: str) -> Iterable[str]:
+    """A link's ends, without ids and the reason of a dispute or confirmation."""
+    if stance_of(relation, object) is not None:
         return ()
-    return [name for name in dict.fromkeys((link.subject, link.object)) if not ID.fullmatch(name)]
+    return [name for name in dict.fromkeys((subject, object)) if not ID.fullmatch(name)]

@@ -45,6 +45,15 @@ class Step(NamedTuple):
     far: str
 
 
+class LinkLookup(NamedTuple):
+    """The arguments of `View.links_at`, and the `via` of the links that it finds."""
+
+    end: End
+    name: str
+    org: str | None
+    via: str
+
+
 class Contradiction(NamedTuple):
     """Links that give one subject and relation different objects at the same time."""
 
@@ -148,34 +157,31 @@ class Graph:
 
     def traverse(self, start: str, depth: int, direction: Direction) -> Iterator[tuple[Link, int]]:
         """Breadth-first: each link within `depth` hops once, with its distance from the start."""
-        return ((step.link, distance) for step, distance in self.walk(start, depth, direction))
-
-    def walk(
-        self,
-        start: str,
-        depth: int,
-        direction: Direction,
-        after_level: Callable[[], None] = lambda: None,
-    ) -> Iterator[tuple[Step, int]]:
-        """`traverse`, with the way in which each link was followed."""
         frontier = [start]
-        visited = {start}
         expanded: set[str] = set()
         returned: set[bytes] = set()
         for distance in range(1, depth + 1):
-            following = []
-            crossed = self._crossed(frontier if distance > 1 else (), expanded)
-            expanded.update(frontier)
-            for step in chain(self._steps(frontier, direction), self._across(crossed, direction)):
-                if step.link.id not in returned:
-                    returned.add(step.link.id)
-                    yield step, distance
-                for name in self._reached(step) if distance < depth else ():
-                    if name not in visited:
-                        visited.add(name)
-                        following.append(name)
-            frontier = following
-            after_level()
+            reached: list[str] = []
+            for end, name, org, via in self.level(frontier, expanded, direction):
+                for link in _marked(self.view.links_at(end, name, org), via):
+                    if link.id not in returned:
+                        returned.add(link.id)
+                        yield link, distance
+                    if distance < depth:
+                        far = link.object if end == "subject" else link.subject
+                        reached += self.entities.names(link.origin.org, far)
+            frontier = [name for name in dict.fromkeys(reached) if name not in expanded]
+
+    def level(
+        self, frontier: Sequence[str], expanded: set[str], direction: Direction
+    ) -> Iterator[LinkLookup]:
+        """The lookups of one level of a traversal. Adds the frontier to the `expanded` names."""
+        is_first = not expanded
+        expanded.update(frontier)
+        yield from self._lookups(frontier, direction)
+        if not is_first:
+            for lookup in self._lookups(self._crossed(frontier, expanded), direction):
+                yield lookup._replace(via="spelling")
 
     def timeline(self, entity: str, direction: Direction) -> Iterator[Link]:
         """An entity's links in order of the start of their intervals."""
@@ -310,6 +316,11 @@ class Graph:
 
     def _steps(self, names: Iterable[str], direction: Direction) -> Iterator[Step]:
         """The steps from these names: name by name, outgoing before incoming, oldest first."""
+        for end, name, org, via in self._lookups(names, direction):
+            for link in _marked(self.view.links_at(end, name, org), via):
+                yield Step(link, name, link.object if end == "subject" else link.subject)
+
+    def _lookups(self, names: Iterable[str], direction: Direction) -> Iterator[LinkLookup]:
         done: set[tuple[str, str | None]] = set()
         for entity in names:
             for name, org, via in self._spellings(entity):
@@ -317,8 +328,7 @@ class Graph:
                     continue
                 done.add((name, org))
                 for end in _NEAR_ENDS[direction]:
-                    for link in _marked(self.view.links_at(end, name, org), via):
-                        yield Step(link, name, link.object if end == "subject" else link.subject)
+                    yield LinkLookup(end, name, org, via)
 
     def _crossed(self, names: Iterable[str], excluded: Container[str]) -> Iterator[str]:
         """The further names at which a chain continues that has reached these."""

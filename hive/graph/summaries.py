@@ -10,13 +10,14 @@ from dataclasses import replace
 from typing import Any, Final
 
 from hive.graph import counts
-from hive.graph.counts import Quota, Sample, Tally
+from hive.graph.counts import Tally
 from hive.graph.disagreements import Disagreements, hidden_by_spelling
 from hive.graph.marks import in_turns
 from hive.graph.model import Direction
 from hive.graph.paging import Page
 from hive.graph.queries import Graph
 from hive.graph.results import link_item
+from hive.graph.sample import Quota, Sample
 from hive.graph.shapes import LinkView, RelationCount, Summary
 from hive.graph.view import WorkLimitReached
 from hive.graph.words import likeness, plain_spelling, relation_words
@@ -54,7 +55,8 @@ def of_disagreements(
         graph.view.note_work(len(group))
         for link in group:
             # The links of one disagreement may spell its relation differently.
-            tally.add(link, fact=number, relation=group[0].relation)
+            tally.add((group[0].relation, "", 0), link.origin, 1, {number})
+            tally.add_example(link)
     found = tally.summary() if search.is_complete else counts.as_lower_bounds(tally.summary())
     if not page.items:
         return found | _unknown_relation(entity, graph)

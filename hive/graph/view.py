@@ -111,11 +111,12 @@ class View:
         self._heartbeat_count = 0
         self._sparse_lookups: dict[tuple[End, str, str | None], list[Link]] = {}
         """The results of lookups that passed over many rows, such as a hub's ended links."""
-        self._prepare_links(scope)
+        self._is_heartbeat = f"l.row % {HEARTBEAT_ROW_COUNT} = 0"
         self._names_sql = f"FROM names n WHERE {self._in_scope('n')}"
         self.has_names, self.has_links = index.db.execute(
             "SELECT EXISTS (SELECT 1 FROM names), EXISTS (SELECT 1 FROM links)"
         ).fetchone()
+        self._prepare_links(scope)
 
     @property
     def index(self) -> GraphIndex:
@@ -169,13 +170,16 @@ class View:
         self._is_wanted = self._in_scope("l")
         if scope.relation is not None:
             self._is_wanted += " AND relation = :relation"
+        # SQLite runs the first subquery once for a statement, and the second for each row.
+        is_ended_by = f"""(EXISTS (SELECT 1 FROM invalidations)
+            AND EXISTS (SELECT 1 {binding} AND i.valid_until <= {{}}))""".format
         if scope.valid_at_ms is not None:
-            self._holds = f"valid_from <= :valid_at AND :valid_at < {_VALID_UNTIL}"
+            self._holds = f"""(valid_from <= :valid_at AND :valid_at < l.valid_until
+                AND NOT {is_ended_by(":valid_at")})"""
         elif scope.include_invalidated:
             self._holds = "1"
         else:
-            self._holds = f"""(e.row IS NULL OR (e.valid_until > (e.hlc >> 16)
-                AND NOT EXISTS (SELECT 1 {binding} AND i.valid_until <= (i.hlc >> 16))))"""
+            self._holds = f"NOT {is_ended_by('(i.hlc >> 16)')}"
         self._links_sql = f"""SELECT {_LINK_COLUMNS} FROM {self._link_tables}
             WHERE {self._is_wanted} AND {self._holds}"""
 
@@ -212,7 +216,7 @@ class View:
             return
         found = []
         heartbeats_before = self._heartbeat_count
-        for link, _ in self._scan(f"{end} = :name", {"name": name}, self._of_org(org)):
+        for link in self._scan(f"{end} = :name", {"name": name}, self._of_org(org)):
             found.append(link)
             yield link
         if (self._heartbeat_count - heartbeats_before) * HEARTBEAT_ROW_COUNT > len(found):
@@ -226,7 +230,7 @@ class View:
             self.note_work()
             starts.append(row)
         for _, number, *_ in sorted(starts, key=itemgetter(0)):
-            yield from (link for link, _ in self._scan("l.row = :row", {"row": number}))
+            yield from self._scan("l.row = :row", {"row": number})
 
     def _of_org(self, org: str | None) -> str:
         return "" if org is None else f" AND l.org = {self._index.orgs[org]}"
@@ -234,11 +238,11 @@ class View:
     def links_after(self, hlc: int = 0, id: bytes = b"") -> Iterator[Link]:
         """All links in order of their stamps, after a position."""
         found = self._scan(AFTER_POSITION, {"hlc": hlc, "id": id})
-        return self._charged(link for link, _ in found)
+        return self._charged(found)
 
     def links_by_subject(self) -> Iterator[Link]:
         found = self._scan("1", {}, order=f"subject, {_STAMP_ORDER}")
-        return self._charged(link for link, _ in found)
+        return self._charged(found)
 
     def _scan(
         self,
@@ -246,12 +250,10 @@ class View:
         values: Mapping[str, object],
         condition: str = "",
         order: str = _STAMP_ORDER,
-        any_time: bool = False,
-    ) -> Iterator[tuple[Link, bool]]:
-        """Links, each with whether it holds at the scope's time. Without `any_time`, all do."""
+    ) -> Iterator[Link]:
         origins = self._index.origins
-        for row in self._scan_rows(_LINK_COLUMNS, lookup, values, condition, order, any_time):
-            yield Link._make((*row[:-3], origins[row[-3]], "")), row[-1]
+        for row in self._scan_rows(_LINK_COLUMNS, lookup, values, condition, order):
+            yield Link._make((*row[:-2], origins[row[-2]], ""))
 
     def _scan_rows(
         self,
@@ -260,20 +262,21 @@ class View:
         values: Mapping[str, object],
         condition: str = "",
         order: str = _STAMP_ORDER,
-        any_time: bool = False,
     ) -> Iterator[tuple[Any, ...]]:
-        """`lookup` must use an index in this order. Two flags follow the columns of each row."""
-        is_wanted = self._is_wanted + condition
-        is_heartbeat = f"l.row % {HEARTBEAT_ROW_COUNT} = 0"
-        sql = f"""SELECT {columns}, {is_wanted}, {self._holds} FROM {self._link_tables}
-            WHERE {lookup} AND ({is_wanted} OR {is_heartbeat})
-            AND ({"1" if any_time else self._holds} OR {is_heartbeat}) ORDER BY {order}"""
+        """`lookup` must use an index in this order. A flag follows the columns of each row."""
+        is_wanted = f"{self._is_wanted}{condition} AND {self._holds}"
+        sql = f"""SELECT {columns}, CASE WHEN {self._is_heartbeat} THEN {is_wanted} ELSE 1 END
+            FROM {self._link_tables}
+            WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat}) ORDER BY {order}"""
         for row in self._execute(sql, values):
-            if row[-2] and (any_time or row[-1]):
+            if row[-1]:
                 yield row
             else:
-                self._heartbeat_count += 1
-                self.note_work(_HEARTBEAT_STEP_COUNT)
+                self._note_heartbeat()
+
+    def _note_heartbeat(self) -> None:
+        self._heartbeat_count += 1
+        self.note_work(_HEARTBEAT_STEP_COUNT)
 
     def _charged(self, links: Iterable[Link]) -> Iterator[Link]:
         self.charge()
@@ -294,6 +297,13 @@ class View:
             self.charge()
             found.append(Naming(entity, id, self._index.origins[origin]))
         return found
+
+    def with_namings(self, names: Iterable[str]) -> set[str]:
+        """Those of a batch of names that have entity statements, in or out of scope."""
+        if not self.has_names:
+            return set()
+        sql = "SELECT value FROM json_each(?) WHERE EXISTS (SELECT 1 FROM names WHERE name = value)"
+        return {name for (name,) in self._index.db.execute(sql, (json.dumps(list(names)),))}
 
     def naming_ids(self, name: str) -> Iterator[bytes]:
         """The statements about a name, and those that make another name refer to it."""

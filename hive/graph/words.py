@@ -25,6 +25,8 @@ ID: Final = re.compile("[0-9a-f]{64}")
 """A name of this form is the id of a memory or link."""
 
 _SPACING: Final = re.compile(r"[\s_-]+")
+_KEPT_SPACING: Final = re.compile(r"(?<![a-z\s_-])[\s_-]+\d")
+"""Where `_space_between_digits` keeps a space in lower-case ASCII."""
 _CAMEL_CASE: Final = re.compile("(?<=[a-z])(?=[A-Z])")
 _AUXILIARY: Final = re.compile(r"^(?:is|are|was|were|has|have|had)[\s_-]+(?=\w)", re.IGNORECASE)
 _ACCENT: Final = re.compile("[\u0300-\u036f]")
@@ -43,6 +45,8 @@ _STOP_WORDS: Final = frozenset(_STOP_TEXT.split())
 def spelling(name: str) -> str:
     """What names have in common that differ only in case, spaces, hyphens or underscores."""
     caseless = unicodedata.normalize("NFKC", name).casefold()
+    if caseless.isascii() and not _KEPT_SPACING.search(caseless):
+        return _SPACING.sub("", caseless)
     return _SPACING.sub(_space_between_digits, caseless)
 
 

@@ -7,7 +7,7 @@ from functools import partial
 
 import pytest
 
-from hive.graph import counts, results, summaries, view, words
+from hive.graph import counts, results, sample, summaries, view, words
 from hive.graph.disagreements import Disagreements
 from hive.graph.index import GraphIndex
 from hive.graph.model import Scope
@@ -69,7 +69,7 @@ def objects(page):
 @pytest.mark.parametrize("seed", range(6))
 def test_counts_match_the_oracle_beyond_the_page(index, seed, monkeypatch):
     monkeypatch.setattr(view, "HEARTBEAT_ROW_COUNT", 2)
-    monkeypatch.setattr(counts, "OTHER_TIMES_COUNT_MAX", 2)
+    monkeypatch.setattr(sample, "OTHER_TIMES_COUNT_MAX", 2)
     stream = Stream(seed.to_bytes(4), "counts")
     statements = history(stream, 80)
     feed(index, statements)

@@ -1,0 +1,155 @@
+"""Reads the links that a query counts beyond its page.
+
+Each organisation has its own quota, so one that writes many links hides nothing of another. A count
+needs few columns, so a sample returns plain rows in batches, and builds no `Link`.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from typing import Any, Final, NamedTuple, TypeAlias
+
+from hive.graph.model import Scope
+from hive.graph.view import AFTER_POSITION, PAUSE_STEP_COUNT, End, View
+
+OTHER_TIMES_COUNT_MAX: Final = 1_000
+_AT_OTHER_TIME: Final = -1
+_OUT_OF_SCOPE: Final = -2
+"""A scan returns these two in place of the origin of a row that is not counted."""
+
+LinkRow: TypeAlias = tuple[Any, ...]
+"""A link's row number, the number of its origin, its relation, and the names that were selected."""
+
+
+class Quota(NamedTuple):
+    """The most links that are counted for one organisation."""
+
+    per_relation: int
+    total: int
+
+
+class Sample(View):
+    """A view of each organisation's oldest links, up to a quota."""
+
+    def __init__(self, parent: View, scope: Scope, quota: Quota) -> None:
+        super().__init__(parent._index, scope, parent.steps_left)
+        self.share_index(parent.sharing)
+        self._quota = quota
+        self._taken: dict[str, dict[str, int]] = defaultdict(lambda: defaultdict(int))
+        """By organisation and relation."""
+        self._totals: dict[str, int] = defaultdict(int)
+        self._within_quota = ""
+        """An SQL condition that excludes what has used up its quota."""
+        self.cut_relations: set[str] = set()
+        self._cut_orgs: set[str] = set()
+        self._open_lanes = ""
+        """Once an organisation is cut: the others' lanes in scope, as an SQL list."""
+        self.is_first_level_cut: bool | None = None
+        """`is_org_cut` before `limit_later_levels`, or None if that was not called."""
+        self.at_other_times: set[int] = set()
+        """The rows of some links that were left out as they do not hold at the scope's time."""
+        self.batch_count = PAUSE_STEP_COUNT
+        """The most rows in the next batch."""
+
+    @property
+    def is_org_cut(self) -> bool:
+        return bool(self._cut_orgs)
+
+    @property
+    def is_exhausted(self) -> bool:
+        """Whether every organisation in scope has used up its quota."""
+        return bool(self._cut_orgs) and not self._open_lanes
+
+    def rows_at(self, end: End, name: str, org: str | None) -> Iterator[list[LinkRow]]:
+        """The links that `links_at` would return, each with the name at its other end."""
+        if self._open_lanes:  # a scan would pass over all links of the organisations that are cut
+            sql = f"SELECT 1 FROM links WHERE {end} = ? AND lane IN ({self._open_lanes}) LIMIT 1"
+            if not self._index.db.execute(sql, (name,)).fetchall():
+                self.charge()
+                return iter(())
+        far = "object" if end == "subject" else "subject"
+        return self._sample(far, f"{end} = :name", self._of_org(org), name)
+
+    def all_rows(self) -> Iterator[list[LinkRow]]:
+        """All links, each with its subject and object."""
+        return self._sample("subject, object", "1", "", "")
+
+    def limit_later_levels(self, link_count: int) -> None:
+        """Lets each organisation that is within its quota have only so many more links."""
+        self.is_first_level_cut = self.is_org_cut
+        self._quota = self._quota._replace(total=link_count)
+        self._totals.clear()
+
+    def _sample(self, ends: str, lookup: str, condition: str, name: str) -> Iterator[list[LinkRow]]:
+        """Continues with a narrower condition whenever a quota runs out."""
+        values: dict[str, object] = {"name": name}
+        after = ""
+        while not self.is_exhausted:
+            self.charge()
+            rows = self._execute(self._scan_sql(ends, lookup + after, condition), values)
+            while True:
+                count = max(1, min(self.batch_count, self.steps_left))
+                batch, stop_row = self._take(rows, count)
+                if batch:
+                    self.charge(len(batch))
+                    yield batch
+                if len(batch) < count:
+                    break
+            if stop_row is None:
+                return
+            position = self._index.db.execute("SELECT hlc, id FROM links WHERE row = ?", [stop_row])
+            values["hlc"], values["id"] = position.fetchone()
+            after = f" AND {AFTER_POSITION}"
+
+    def _scan_sql(self, ends: str, lookup: str, condition: str) -> str:
+        is_wanted = self._is_wanted + condition + self._within_quota
+        if len(self.at_other_times) >= OTHER_TIMES_COUNT_MAX:
+            is_wanted += f" AND {self._holds}"
+        origin = f"""CASE WHEN {self._is_heartbeat} AND NOT ({is_wanted}) THEN {_OUT_OF_SCOPE}
+            WHEN {self._holds} THEN l.origin ELSE {_AT_OTHER_TIME} END"""
+        return f"""SELECT l.row, {origin}, relation, {ends} FROM links l
+            WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat}) ORDER BY l.hlc, l.id"""
+
+    def _take(self, rows: Iterator[LinkRow], count: int) -> tuple[list[LinkRow], int | None]:
+        """Up to `count` links, and the row at which a quota ran out, if one did."""
+        batch: list[LinkRow] = []
+        origins = self._index.origins
+        totals = self._totals
+        per_relation_max, total_max = self._quota
+        for row in rows:
+            if (origin := row[1]) >= 0:
+                org = origins[origin].org
+                taken = self._taken[org]
+                if totals[org] == total_max or taken[row[2]] == per_relation_max:
+                    self._cut(org, row[2])
+                    return batch, row[0]
+                totals[org] += 1
+                taken[row[2]] += 1
+                batch.append(row)
+                if len(batch) == count:
+                    break
+            elif origin == _AT_OTHER_TIME:
+                self.at_other_times.add(row[0])
+                if len(self.at_other_times) == OTHER_TIMES_COUNT_MAX:
+                    return batch, row[0]
+            else:
+                self._note_heartbeat()
+        return batch, None
+
+    def _cut(self, org: str, relation: str) -> None:
+        """Excludes the organisation from later scans, or only its links with this relation."""
+        if self._totals[org] == self._quota.total:
+            self._cut_orgs.add(org)
+            self._within_quota += f" AND l.org != {self._index.orgs[org]}"
+            self._open_lanes = ",".join(
+                str(number)
+                for namespace in self.readable
+                for lane, number in self._index.lanes.get(namespace, {}).items()
+                if lane.org not in self._cut_orgs
+            )
+        else:
+            self.cut_relations.add(relation)
+            name = f"cut_{len(self._values)}"
+            self._values[name] = relation
+            self._within_quota += f" AND (l.org, relation) != ({self._index.orgs[org]}, :{name})"
