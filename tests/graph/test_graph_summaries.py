@@ -287,6 +287,27 @@ def test_a_large_relation_leaves_the_other_counts_exact(index, monkeypatch):
     assert columns(relations, "count", "at_least") == [(10, True), (1, None)]
 
 
+@pytest.mark.parametrize("with_alias", [False, True])
+def test_a_deep_query_at_a_hub_loads_only_its_page_and_counts_in_batches(
+    index, monkeypatch, with_alias
+):
+    monkeypatch.setattr(counts, "DEEP_LINK_COUNT_MAX", 20)
+    feed(index, [fact(f"Hub|r|n{number}", at_ms=1 + number) for number in range(300)])
+    feed(index, [fact(f"n0|s|m{number}") for number in range(100)])
+    if with_alias:
+        feed(index, [alias("n8", "n9", "acme")])
+    statements = []
+    widths = []
+    index.db.set_trace_callback(statements.append)
+    index.db.row_factory = lambda _, row: widths.append(len(row)) or row
+    relations = ask(index, around("Hub", 3, "out"), 10).summary["relations"]
+    entries = columns(relations, "count", "distinct", "at_least")
+    assert entries == [(300, 300 - with_alias, None), (30, 30, True)]
+    assert sum(width > 5 for width in widths) <= 11 + counts.EXAMPLES_PER_ORG
+    assert len(widths) <= 330 + 50
+    assert len(statements) <= 50
+
+
 def test_a_query_passes_over_a_hubs_ended_links_once(index):
     """Thirty paths lead through the hub. SQLite's instructions measure the work."""
     old = [fact(f"Hub|r|old {number}", at_ms=1 + number) for number in range(1_000)]
@@ -312,7 +333,7 @@ def test_a_query_pauses_among_ended_links_and_ignores_new_rows(index, query, mon
     old = [fact(f"Hub|r|{number}", at_ms=1 + number) for number in range(120)]
     live = fact("Hub|r|live", at_ms=500)
     feed(index, [*old, *map(ended, old), live])
-    monkeypatch.setattr(counts, "OTHER_TIMES_COUNT_MAX", 1)
+    monkeypatch.setattr(sample, "OTHER_TIMES_COUNT_MAX", 1)
     expected = ask(index, query)
     last_row = index.last_row
 

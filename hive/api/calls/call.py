@@ -309,17 +309,18 @@ class Call:
             record = self.node.agents.record_of(self.agent)
             reads = self._read_only or self._outbox.is_visible  # ingress still needs a valid record
             found = self.node.records.agent_chain(record, self._now, reads=reads)
-            if (
-                record and self.caller.may_be_expired and not self.node.records.is_revoked(record)
-            ) or (record and self._is_operator_reading_removed_node()):
+            if record and self._accepts_invalid(record):
                 found = self.node.trust.chain_of(record) or found
             if isinstance(found, Refusal):
                 raise refused(Declined(found))
             self._chain = found
         return self._chain
 
-    def _is_operator_reading_removed_node(self) -> bool:
-        """The default agent may have ended with the node, but the operator's recall needs it."""
+    def _accepts_invalid(self, record: RecordId) -> bool:
+        """Whether the call goes on although the acting agent's record has ended."""
+        if self.caller.may_be_expired:
+            return not self.node.records.is_revoked(record)
+        # The default agent may have ended with its node, but the operator's recall needs it.
         return self.sees_everything and self._read_only and bool(self.node.identity.removal.own)
 
     def reload_agent(self) -> None:

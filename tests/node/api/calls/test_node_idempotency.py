@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
 import trio
 import trio.testing
+from row_counts import counting_rows
 
-from hive.api.calls.idempotency import LOOK_BACK_COUNT
+from hive.api.calls.idempotency import LOOK_BACK_COUNT, RecentWrites, short_hash
 from hive.api.service import Api
+from hive.memory.deltas.bodies import Content
 from hive.node.home import Home, initialise
 from hive.node.node import running
 
@@ -106,6 +110,59 @@ def test_a_forgotten_or_old_memory_is_written_again(opened: Opened) -> None:
             assert await said(api, once=True) == second
             await said(api, text="one more")
             assert await said(api, once=True) != second
+
+    trio.run(main)
+
+
+def test_a_write_with_once_reads_only_the_deltas_since_the_last(opened: Opened) -> None:
+    async def main() -> None:
+        async with opened() as api:
+            others = [{"text": str(each)} for each in range(LOOK_BACK_COUNT)]
+            ids = (await api.call("remember_many", {"items": others}))["ids"]
+            await said(api, once=True)
+            row_counts = []
+            for once in (True, False):
+                with counting_rows() as rows:
+                    for number in range(5):
+                        await said(api, text=f"{once} {number}", once=once)
+                row_counts.append(len(rows))
+            assert row_counts[0] <= row_counts[1] + 10
+            assert await said(api, text="100", once=True) == ids[100]
+            again = await api.call("remember_many", {"items": others[:2], "once": True})
+            assert again["ids"] == ids[:2]  # a batch looks further back
+
+    trio.run(main)
+
+
+def test_different_memories_with_the_same_hash_are_both_stored(opened: Opened, monkeypatch) -> None:
+    monkeypatch.setattr("hive.api.calls.idempotency.zlib", Mock(crc32=lambda _: 7))
+
+    async def main() -> None:
+        async with opened() as api:
+            ids = [await said(api, text=text, once=True) for text in "abab"]
+            assert ids[0] == ids[2] != ids[1] == ids[3]
+
+    trio.run(main)
+
+
+@pytest.mark.parametrize("length", [2, 3, 4])
+def test_hashes_are_read_again_after_a_log_was_rewritten(opened: Opened, length: int) -> None:
+    async def main() -> None:
+        async with opened() as api:
+            store = api.node.store
+            heads = []
+            for text, count in (("old", 3), ("new", length)):
+                items = [{"text": f"{text} {number}"} for number in range(count)]
+                await api.call("remember_many", {"items": items, "namespace": f"home/{text}"})
+                heads += store.heads(f"home/{text}")
+            reader = Mock()
+            recent = RecentWrites(reader, api.node.retention)
+            found = []
+            for head in heads:  # two branches that pass for one log
+                reader.head.return_value = replace(head, chain=b"log")
+                reader.chain_slice = lambda _, *span, log=head.chain: store.chain_slice(log, *span)
+                found.append(len(await recent.find(b"log", {short_hash(Content("new 0"))}, 10)))
+            assert found == [0, 1]
 
     trio.run(main)
 
