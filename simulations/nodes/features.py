@@ -13,13 +13,17 @@ FAULTS: Final = (
     *("crash", "partition", "revert", "revoke", "skew", "away", "jump"),
     *("join", "replace", "rotate"),
 )
-OTHER_FAULTS: Final = ("absent-founder", "offline", "restore-backup", "retire-node")
-"""A run counts these too, but they are no features of their own."""
+OTHER_FAULTS: Final = (
+    *("absent-founder", "offline", "restore-backup", "retire-node", "hand-over"),
+    *("rotate-issuer", "roll-setting", "full-disk", "hung-disk"),
+)
+"""A run counts these too."""
+DEPLOYMENT_FEATURES: Final = ("pool", "standby", "sync", "token", "residency", "full-disk")
 FEATURES: Final = (
     *("put", "ttl", "scope", "update", "tag", "remove", "invalidate", "dispute", "link"),
     *("forget", "forget-key", "forget-tag", "forget-scope", "erase-subject", "prove"),
     *("policy", "approve", "reach", "outbox", "coordinate", "claim", "export", "backup"),
-    *("retire", "quota", "refusal", "audit", *FAULTS, "move-org"),
+    *("retire", "quota", "refusal", "audit", *FAULTS, "move-org", *DEPLOYMENT_FEATURES),
 )
 SHARING: Final = "sharing"
 """It has scripts and a model of its own, and so no row in the table of pairs."""
@@ -28,6 +32,7 @@ COMPLETE_ROWS: Final = ("outbox", "coordinate")
 """In a long sweep, these features must meet all others."""
 LONG_SWEEP_RUN_COUNT: Final = 200
 CANNOT_MEET: Final = {
+    "reach + residency": "no node without a copy may read the regional namespace",
     "link + coordinate": "an orderer orders only keys, and a link has none",
     "link + claim": "a claim counts for the key of the same name, and a link has none",
 }

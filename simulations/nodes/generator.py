@@ -1,19 +1,33 @@
 """Draws the script of a seed.
 
-Each seed uses a random subset of the features (swarm testing), and most steps return to a recent
-memory. Both make features meet on one memory far more often than uniform choices would.
+Each seed draws a deployment and a subset of the features (swarm testing), and most steps return to
+a recent memory. That makes features meet on one memory far more often than uniform choices would.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
 from typing import Final, TypeVar
 
 from hive.wire.randomness import Stream
 
+from .deployments.shapes import Deployment, draw_deployment
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
-from .script import BACKED_UP, CHOICES, COMMON, DAY_S, FOUNDER, GRANTED, NODES, VERBS, Step
+from .script import (
+    BACKED_UP,
+    CHOICES,
+    COMMON,
+    DAY_S,
+    DEPLOYMENT_VERBS,
+    FOUNDER,
+    GRANTED,
+    NODES,
+    REGIONAL,
+    VERBS,
+    Step,
+)
 from .sharing.generator import draw_sharing_script
 
 T = TypeVar("T")
@@ -65,6 +79,18 @@ WEIGHTS: Final = {
     "join": 2,
     "replace": 2,
     "rotate": 3,
+    "sync": 10,
+    "order": 6,
+    "erase-order": 5,
+    "token": 2,
+    "residency": 3,
+    "token-revoke": 4,
+    "disrupt": 3,
+    "hand-over": 4,
+    "rotate-issuer": 2,
+    "roll-setting": 1,
+    "state-add": 3,
+    "state-end": 3,
 }
 FEATURE_OF: Final = {
     "answer-requests": "erase-subject",
@@ -79,6 +105,12 @@ FEATURE_OF: Final = {
     "bundle": "export",
     "size": "quota",
     "snoop": "audit",
+    "token-revoke": "token",
+    "erase-order": "erase-subject",
+    "hand-over": "replace",
+    "rotate-issuer": "rotate",
+    "hung-disk": "full-disk",
+    "area": "residency",
 }
 """The verbs and options that belong to a feature of another name."""
 OPTION_PERCENT: Final = {
@@ -93,9 +125,11 @@ OPTION_PERCENT: Final = {
     "queue": 15,
     "via": 15,
     "size": 2,
+    "strike": 4,
+    "after": 70,
 }
 """How often a step has each option that it can take. The default is 50."""
-RARE_FEATURES: Final = (*FAULTS, "backup", "retire", "audit")
+RARE_FEATURES: Final = (*FAULTS, "backup", "retire", "audit", "residency")
 """Half of the seeds leave out each of these, and a quarter each of the others."""
 PLANNED: Final = {
     "policy": (4, 4, 60),
@@ -106,7 +140,10 @@ PLANNED: Final = {
 """The first and last step at which each of these verbs is planned, and the percentage of seeds."""
 OFFLINE_STEP_COUNT: Final = 12
 """After `offline`, this many steps mostly queue writes on that node."""
-ONCE: Final = ("jump", "away", "coordinate", "retire", "join", "replace")
+ONCE: Final = (
+    *("jump", "away", "coordinate", "retire", "join", "replace"),
+    *("disrupt", "hand-over", "rotate-issuer", "roll-setting", "residency"),
+)
 """The verbs that a script has at most once, because each can cost as much as a whole run."""
 AFTER: Final = {
     "outbox-retry": "offline",
@@ -114,9 +151,14 @@ AFTER: Final = {
     "drop": "revoke",
     "snoop": "audit",
     "claim": "coordinate",
+    "erase-order": "order",
+    "state-end": "state-add",
 }
 """Verbs that are drawn only after a step with another verb or option."""
-SETTLING_VERBS: Final = ("settle", "skew", "jump", "away", "coordinate", "replace")
+SETTLING_VERBS: Final = (
+    *("settle", "skew", "jump", "away", "coordinate", "replace"),
+    *("disrupt", "hand-over", "rotate-issuer", "roll-setting"),
+)
 MOVE_PERCENT: Final = 40
 SHARING_PERCENT: Final = 33
 KEY_VERBS: Final = ("put", "forget-key", "forget", "claim", "coordinate")
@@ -125,9 +167,34 @@ NUMBERS: Final = {
     "ttl": ("1", "2", "4", "2592000"),
     "seconds": ("1", "2", "4"),
     "days": ("2", "45", "120"),
+    "us": ("100", "300", "1000", "3000", "6000", "10000"),
+    "ms": tuple(map(str, range(25))),
 }
+OUTAGES_S: Final = (1, 2, 4, 7, 12, 12)
+"""The longest outlasts a policy's lease."""
 ABSENCES_S: Final = (60, 365 * DAY_S, 2 * DAY_S, 100 * DAY_S)
 """Longer than a freshness statement, the rest of a root, a node's record and an organisation's."""
+
+
+@dataclass(frozen=True, slots=True)
+class Focus:
+    """A setting that fixes the deployment, and draws only some verbs."""
+
+    deployment: Deployment
+    weights: Mapping[str, int]
+    last_verb: str = ""
+
+
+def focus_of(settings: ClientSettings) -> Focus | None:
+    if settings.pool:
+        weights = {"disrupt": 8, "order": 2, "rotate-issuer": 1, "roll-setting": 1}
+        return Focus(Deployment("pool", has_writer=False, partners="none"), weights)
+    if settings.standbys:
+        weights = {"state-add": 4, "state-end": 3, "disturb": 2}
+        return Focus(Deployment("standby", has_writer=False, partners="vote"), weights, "destroy")
+    if settings.retirements:
+        return Focus(Deployment("remote", has_writer=True, partners="share"), {"hand-over": 1})
+    return None
 
 
 def _draw_unattended(stream: Stream, settings: ClientSettings) -> tuple[Step, ...]:
@@ -158,19 +225,38 @@ def _draw_unattended(stream: Stream, settings: ClientSettings) -> tuple[Step, ..
 def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     if settings.unattended_days:
         return _draw_unattended(Stream(seed, "script"), settings)
+    if focus := focus_of(settings):
+        return _draw_focused(Stream(seed, "script"), focus, settings.length)
     if SHARING not in settings.without and Stream(seed, "kind").below(100) < SHARING_PERCENT:
         return draw_sharing_script(seed, settings.length, settings.without)
-    generator = _Generator(Stream(seed, "script"), settings.without)
+    deployment = draw_deployment(Stream(seed, "deployment"), settings.without)
+    stream = Stream(seed, "script")
+    generator = _Generator(stream, deployment, {*_draw_unused(stream), *settings.without})
     steps = [generator.step(number) for number in range(1, settings.length + 1)]
-    if set(settings.without) <= {SHARING}:
-        ending = draw_ending(Stream(seed, "ending"), steps)
+    has_outbox = BACKED_UP in deployment.nodes and not deployment.pool
+    if set(settings.without) <= {SHARING} and has_outbox:
+        ending = draw_ending(Stream(seed, "ending"), steps, generator.namespaces)
         steps[len(steps) - len(ending) :] = ending
     if "move-org" not in settings.without:
-        _add_move(Stream(seed, "move"), steps)
-    return tuple(steps)
+        _add_move(Stream(seed, "move"), steps, deployment.own_nodes[:2])
+    return (deployment.step(), *steps)
 
 
-def _add_move(stream: Stream, steps: list[Step]) -> None:
+def _draw_unused(stream: Stream) -> list[str]:
+    drawn = (name for name in FEATURES if name != "move-org")  # see `_add_move`
+    return [name for name in drawn if stream.below(100) < (50 if name in RARE_FEATURES else 25)]
+
+
+def _draw_focused(stream: Stream, focus: Focus, length: int) -> tuple[Step, ...]:
+    generator = _Generator(stream, focus.deployment, set())
+    choices = [verb for verb, weight in focus.weights.items() for _ in range(weight)]
+    verbs = [stream.sample(choices, 1)[0] for _ in range(length)]
+    verbs[-1] = focus.last_verb or verbs[-1]
+    steps = (generator.deployment_step(number, verb) for number, verb in enumerate(verbs, 1))
+    return (focus.deployment.step(), *steps)
+
+
+def _add_move(stream: Stream, steps: list[Step], nodes: Sequence[str]) -> None:
     """Puts it at the end of acme's longest outage, where its two nodes differ most."""
     if stream.below(100) >= MOVE_PERCENT:
         return
@@ -181,16 +267,19 @@ def _add_move(stream: Stream, steps: list[Step]) -> None:
         elif step.org == "acme" and step.verb in ("offline", "partition", "crash"):
             since = min(since, at)
         best = max(best, (at - since, at + 1))
-    steps.insert(best[1], Step(len(steps) + 1, NODES[stream.below(4) == 0], "move-org"))
+    steps.insert(best[1], Step(len(steps) + 1, nodes[0 if stream.below(4) else -1], "move-org"))
 
 
 class _Generator:
-    def __init__(self, stream: Stream, without: Sequence[str]) -> None:
+    def __init__(self, stream: Stream, deployment: Deployment, unused: set[str]) -> None:
         self._stream = stream
-        drawn = (each for each in FEATURES if each != "move-org")  # see `_add_move`
-        self._unused = {x for x in drawn if self._chance(50 if x in RARE_FEATURES else 25)}
-        self._unused.update(without)
+        self._deployment = deployment
+        self._nodes = deployment.nodes
+        self._unused = unused if BACKED_UP in self._nodes else {*unused, "backup"}
+        self.namespaces = [COMMON, GRANTED, *[REGIONAL] * 3 * self._uses("residency")]
         self._verbs = [x for x, weight in WEIGHTS.items() if self._uses(x) for _ in range(weight)]
+        self._topics: list[str] = []
+        """Those of the `state-add` steps that have not been ended."""
         self._written: list[tuple[Step, dict[str, str]]] = []
         """Each step that writes an id, with the options that its memory has had."""
         self._down: list[str] = []
@@ -218,7 +307,10 @@ class _Generator:
 
     def step(self, number: int) -> Step:
         verb, is_offline = self._verb(number), number <= self._offline_until and self._chance(70)
-        node, known = self._choose((*NODES, *NODES[:2])), dict[str, str]()
+        if verb in (*DEPLOYMENT_VERBS, "hand-over", "state-add", "state-end"):
+            return self.deployment_step(number, verb)
+        node = self._choose((*self._nodes, *self._deployment.own_nodes))
+        known: dict[str, str] = {}
         written = self._written
         if number <= self._offline_until:
             written = [x for x in written if self._offline.startswith(x[0].org)] or written
@@ -226,7 +318,7 @@ class _Generator:
             earlier, known = self._choose(written[-4 if self._chance(75) else 0 :])
             known = {**known, "of": str(earlier.number)}
             if self._chance(30 if verb in ("dispute", "read", "answer-requests") else 85):
-                colleagues = [each for each in NODES if each.startswith(earlier.org)]
+                colleagues = [each for each in self._nodes if each.startswith(earlier.org)]
                 node = self._choose([x for x in colleagues if x not in self._down] or colleagues)
         if self._shares_keys and verb in KEY_VERBS and self._chance(70):
             puts = [
@@ -236,7 +328,7 @@ class _Generator:
                 known = {"in": SHARED_KEY[0], "key": SHARED_KEY[1]}
                 known |= {"of": str(puts[-1].number)} if puts else {}
                 is_writer = puts and self._chance(35 if verb == "put" else 70)
-                node = puts[-1].node if is_writer else self._choose(NODES)
+                node = puts[-1].node if is_writer else self._choose(self._nodes)
                 is_offline &= verb == "forget" or self._chance(20)  # it would wait for the orderer
         if verb == "retire" and self._coordinated and self._uses("put"):
             # The shared key has no scope, so a put first gives the retired scope a key.
@@ -244,7 +336,36 @@ class _Generator:
             if number not in self._planned and self._uses("scope"):
                 verb, node, is_offline, self._planned[number + 1] = "put", FOUNDER, False, "retire"
         node = self._node(verb, self._offline if is_offline else node)
-        return self._note(Step(number, node, verb, self._options(verb, node, known)), known)
+        if verb == "sync":
+            node = self._choose(self._deployment.issuers)
+        options = self._options(verb, node, known)
+        namespace = known.get("in") if "of" in options else options.get("in")
+        if namespace == REGIONAL and not self._deployment.may_write(node, REGIONAL):
+            node = self._choose(self._deployment.owners(REGIONAL))
+        return self._note(Step(number, node, verb, options), known)
+
+    def deployment_step(self, number: int, verb: str) -> Step:
+        """A step that concerns acme's nodes, and no earlier memory."""
+        deployment = self._deployment
+        has_any_node = verb in DEPLOYMENT_VERBS and self._chance(60)
+        node = self._choose(deployment.own_nodes if has_any_node else deployment.issuers)
+        options = self._options(verb, node, {})
+        if verb == "disrupt":
+            options["seconds"] = str(self._choose(OUTAGES_S))
+        elif verb == "hand-over":
+            posts = ["first", *["standby"] * 2 * (deployment.shape != "lone")]
+            posts += ["writer"] * deployment.has_writer + ["partner"] * deployment.has_partners
+            options["post"] = self._choose(posts)
+            options["ms"] = str(self._stream.below(self._choose((150, 1_500))))
+        elif verb == "state-add":
+            self._topics.append(options["topic"])
+        elif verb == "state-end" and self._topics:
+            options["topic"] = self._topics.pop(self._stream.below(len(self._topics)))
+        elif verb == "order" and "strike" not in options:
+            options = {name: options[name] for name in ("area", "durability") if name in options}
+        if not options.get("outage", options.get("strike", "")).endswith("-disk"):
+            options.pop("files", None)
+        return self._note(Step(number, node, verb, options), {})
 
     def _verb(self, number: int) -> str:
         if number in self._planned:
@@ -266,16 +387,18 @@ class _Generator:
         if verb == "away" and self._chance(50):
             return FOUNDER
         if verb == "join":
-            drawn = self._choose(NODES[:3])  # cora holds only one of the namespaces
+            drawn = self._choose([node for node in self._nodes if node != "cora-1"])
         if verb == "restart" and self._down:
             return self._down.pop()
-        if drawn in self._down and (running := [x for x in NODES if x not in self._down]):
+        if drawn in self._down and (running := [x for x in self._nodes if x not in self._down]):
             drawn = self._choose(running)
         if verb.startswith("outbox-") and self._offline:
             return self._offline
         # The voter never lacks a lease. Only its colleague can meet conflicts in its organisation.
         is_laptop = verb == "offline" and (drawn == FOUNDER or self._chance(40))
-        return BACKED_UP if is_laptop or verb in ("backup", "restore-backup", "replace") else drawn
+        if is_laptop:
+            return self._deployment.own_nodes[-1]
+        return BACKED_UP if verb in ("backup", "restore-backup", "replace") else drawn
 
     def _options(self, verb: str, node: str, known: dict[str, str]) -> dict[str, str]:
         required, optional = (each.split() for each in VERBS[verb])
@@ -283,6 +406,10 @@ class _Generator:
         percent = OPTION_PERCENT | ({"queue": 90} if node == self._offline else {})
         if "queue" in known and node == self._offline:  # only its author sees a queued write
             percent["by"] = 85 if "by" in known else 10
+        if verb == "order":
+            percent["strike"] = 60
+        if not any(map(self._uses, CHOICES["strike"])):
+            percent["strike"] = 0
         if verb == "offline":
             percent["at"] = 75  # a start costs less than the end of a lease
         if verb in ("put", "forget-key") and options["in"] in self._coordinated:
@@ -307,6 +434,12 @@ class _Generator:
         return options
 
     def _value(self, option: str) -> str:
+        if option == "in":
+            return self._choose(self.namespaces)
+        if option in ("strike", "outage"):
+            return self._choose([*filter(self._uses, CHOICES[option])])
+        if option == "victim" and self._chance(25):
+            return "primary"
         return self._choose(CHOICES.get(option) or NUMBERS[option])
 
     def _plan(self, verb: str, number: int) -> None:
@@ -317,7 +450,7 @@ class _Generator:
     def _note(self, step: Step, known: dict[str, str]) -> Step:
         if {"secret", "size"} & {*step.options} or {"outsider", "stale"} & {*step.options.values()}:
             pass  # it will be refused
-        elif step.verb in ("remember", "put", "link"):
+        elif step.verb in ("remember", "put", "link", "sync"):
             self._written.append((step, dict(step.options)))
         elif step.verb in ("update", "tag", "remove"):
             self._written.append((step, {**known, **step.options}))

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import io
 import json
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from contextlib import contextmanager
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import trio
 
@@ -23,6 +23,8 @@ from .network import Host, Network
 
 PORT: Final = 7440
 CALL_S_MAX: Final = 900
+
+T = TypeVar("T")
 
 
 class NodeDown(TransportError):
@@ -171,12 +173,21 @@ class Machine:
         bearer: str | None = None,
     ) -> dict[str, Any]:
         """Calls an operation as the control socket does, with JSON in both directions."""
-        api, scope = self.api, trio.move_on_after(CALL_S_MAX)
+
+        async def run(api: Api) -> Mapping[str, Any]:
+            return await api.call(operation, _as_json(arguments), api.identify(bearer, agent))
+
+        return _as_json(await self.serve(operation, run))
+
+    async def serve(self, operation: str, run: Callable[[Api], Awaitable[T]]) -> T:
+        """Runs a request within the node's process, which may end meanwhile."""
+        api = self.api
+        scope = trio.move_on_after(CALL_S_MAX)
         self._calls[scope], token = trio.Event(), SOCKETS.set(self._host.sockets)
         clock_token = clocks.SIMULATED.set(self.clock)
         try:
             with scope:
-                result = await api.call(operation, _as_json(arguments), api.identify(bearer, agent))
+                result = await run(api)
         finally:
             clocks.SIMULATED.reset(clock_token)
             SOCKETS.reset(token)
@@ -185,7 +196,7 @@ class Machine:
             raise NodeDown(f"{self.name} stopped during {operation}", hint="restart it")
         if scope.cancelled_caught:
             raise AssertionError(f"{self.name} did not answer {operation} in {CALL_S_MAX} s")
-        return _as_json(result)
+        return result
 
 
 def _as_json(value: Mapping[str, Any]) -> dict[str, Any]:

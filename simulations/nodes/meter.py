@@ -25,17 +25,19 @@ class Meter:
     def __init__(self, world: World) -> None:
         self._world, self._began_us = world, world.awake_us
         self._tracker = WriteTracker(self._holders_of)
-        self._numbers: dict[str, int] = {}
-        self._holders: dict[bytes, list[str]] = {}
+        self._numbers: dict[Machine, int] = {}
+        self._holders: dict[bytes, list[Machine]] = {}
         """By a write's last id, the members that were running and might hold it."""
         self._faults: list[FaultSpan] = []
-        self._bytes_before = world.sent_bytes()
+        self._bytes_before = {
+            world.machines[name]: count for name, count in world.sent_bytes().items()
+        }
         world.on_add.append(self._watch)
         for machine in world.machines.values():
             self._watch(machine)
 
     def _watch(self, machine: Machine) -> None:
-        number = self._numbers.setdefault(machine.name, len(self._numbers))
+        number = self._numbers.setdefault(machine, len(self._numbers))
         machine.home.watchers.append(partial(self._stored, number))
         machine.on_start.append(lambda: self._tracker.started(number, self._world.awake_us))
 
@@ -49,7 +51,9 @@ class Meter:
 
     async def write(self, node: str, call: Awaitable[dict[str, Any]]) -> dict[str, Any]:
         """Awaits one of `WRITE_OPERATIONS`, and records its result."""
-        write = TrackedWrite(self._world.awake_us, self._numbers[node], b"", "")
+        write = TrackedWrite(
+            self._world.awake_us, self._numbers[self._world.machines[node]], b"", ""
+        )
         self._tracker.writes.append(write)
         try:
             result = await call
@@ -69,7 +73,9 @@ class Meter:
             return
         write.author, write.namespace = held.delta.header.author, held.delta.header.namespace
         write.accept(id)
-        self._holders[id] = [name for name in world.members if self._may_hold(name, write)]
+        self._holders[id] = [
+            world.machines[name] for name in world.members if self._may_hold(name, write)
+        ]
 
     def _may_hold(self, name: str, write: TrackedWrite) -> bool:
         node = self._world.node(name)
@@ -79,9 +85,9 @@ class Meter:
         """A node that has left since then counts only if the write had reached it."""
         members, id = self._world.members, write.last_id
         return [
-            self._numbers[name]
-            for name in self._holders[id]
-            if name in members or self._tracker.has_reached(id, self._numbers[name])
+            self._numbers[machine]
+            for machine in self._holders[id]
+            if machine.name in members or self._tracker.has_reached(id, self._numbers[machine])
         ]
 
     def measurements(self, converged_us: int | None) -> Measurements:
@@ -91,7 +97,10 @@ class Meter:
             writes=self._tracker.results(self._began_us) or None,
             faults=self._faults,
             converged_us=converged_us,
-            bytes_per_node={name: sent[name] - self._bytes_before.get(name, 0) for name in sent},
+            bytes_per_node={
+                name: sent[name] - self._bytes_before.get(self._world.machines[name], 0)
+                for name in sent
+            },
         )
 
 

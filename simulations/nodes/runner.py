@@ -8,14 +8,20 @@ from __future__ import annotations
 
 import traceback
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, replace
+from itertools import chain, islice
 from pathlib import Path
 from typing import Final
 from unittest.mock import patch
 
 from hive.errors import HiveError
+from hive.node import config
 from hive.search.storage.segments import columns
 
 from ..peers.invariants.guarantees import Violation
+from .deployments.setup import add_nodes, first_nodes
+from .deployments.shapes import Deployment
+from .deployments.steps import DeploymentSteps
 from .features import FAULTS
 from .life_cycle import properties
 from .life_cycle.absence import Absences
@@ -27,12 +33,24 @@ from .life_cycle.moves import Moves, check_inventory
 from .life_cycle.operator_steps import OPERATOR_VERBS, OperatorSteps
 from .life_cycle.outboxes import Outboxes
 from .life_cycle.proofs import check_files, check_proofs
-from .life_cycle.reads import Reader, compare_replicas
+from .life_cycle.reads import Reader, compare_replicas, is_modelled
 from .life_cycle.settling import SWEEP_S, Settler
+from .life_cycle.sources import Sources
 from .reference.model import Write
 from .reference.policies import Policy
-from .script import FOUNDER, GRANTED, NODES, Step, agent_name
+from .retirements.steps import HandOvers
+from .script import (
+    BACKED_UP,
+    DEPLOYMENT_VERBS,
+    FOUNDER,
+    GRANTED,
+    NODES,
+    RESTRICTED,
+    Step,
+    agent_name,
+)
 from .session import Mismatch, Report, Session
+from .standbys.steps import STATE_VERBS, SharedState
 from .unattended import UnattendedRunner
 from .world import NotSettled, Scenario, World, run_world
 
@@ -43,18 +61,33 @@ SKEW_S: Final = 12
 SHORT_TTL_S: Final = 5
 ORDERER_RETRY_S: Final = 8
 """The longest pause before a node asks an orderer again. Until then, expiries erase no history."""
-SETTINGS: Final = 'quota_namespace_mib_max = 1\nrefuse_credentials = ["*"]\n'
-"""Of every node."""
 SHORT_TAIL_ROWS: Final = 4
 """With an odd seed, the search index puts even a script's few memories into segments."""
 FEATURE_OF_FAULT: Final = {"offline": "partition", "restore-backup": "backup"}
+ENDS_INVITES: Final = ("jump", "away", "skew", "rotate", "rotate-issuer")
+"""After these verbs, an invite or a task token may rightly have ended."""
 
 
-def run_script(seed: int, script: Iterable[Step], *, is_unattended: bool = False) -> Report:
-    runner, setup = (UnattendedRunner, None) if is_unattended else (Runner, _set_up)
+def run_script(
+    seed: int,
+    script: Iterable[Step],
+    *,
+    is_unattended: bool = False,
+    default: Deployment | None = None,
+) -> Report:
+    """`default` is the deployment of a script that names none."""
+    rest = iter(script)
+    first = list(islice(rest, 1))
+    steps = chain(first, rest)
+    deployment = Deployment.of(first, default)
+    runner = UnattendedRunner if is_unattended else Runner
+    setup = None if is_unattended else _SetUp(deployment)
+    names = first_nodes(deployment)
     tail_rows = SHORT_TAIL_ROWS if seed % 2 else columns.TAIL_ROWS_MAX
     with patch.object(columns, "TAIL_ROWS_MAX", tail_rows):
-        return run_checked(seed, lambda session: runner(session).run(script), setup)
+        return run_checked(
+            seed, lambda session: runner(session).run(steps), setup, names, deployment
+        )
 
 
 def run_checked(
@@ -62,12 +95,14 @@ def run_checked(
     run: Callable[[Session], Awaitable[None]],
     setup: Scenario[object] | None,
     names: tuple[str, ...] = NODES,
+    deployment: Deployment | None = None,
 ) -> Report:
     """The seed decides the keys, the delays and the order of tasks."""
     report = Report()
 
     async def scenario(world: World) -> None:
-        session, began_ms = Session(world, report), world.now_ms
+        session = Session(world, report, deployment)
+        began_ms = world.now_ms
         converged_us = None
         try:
             await run(session)
@@ -79,8 +114,9 @@ def run_checked(
             report.virtual_us = (world.now_ms - began_ms) * 1_000
             report.counts.update(session.pairs())
 
+    is_governed = deployment is None or deployment.has_partners
     try:
-        run_world(seed, scenario, setup=setup, names=names)
+        run_world(seed, scenario, setup=setup, names=names, is_governed=is_governed)
     except Mismatch as error:
         promise, node, text = error.promise, error.node, str(error)
     except NotSettled as error:
@@ -95,13 +131,27 @@ def run_checked(
     return report
 
 
-async def _set_up(world: World) -> None:
-    for node in NODES:
-        await _set_up_node(world, node)
-    await world.call(FOUNDER, "policy_propose", source=Policy().text(GRANTED), approve=True)
+@dataclass(frozen=True, slots=True)
+class _SetUp:
+    deployment: Deployment
+
+    async def __call__(self, world: World) -> None:
+        await add_nodes(world, self.deployment)
+        for node in self.deployment.nodes:
+            await _set_up_node(world, node)
+        if self.deployment.has_partners:
+            await world.settle()
+            await world.call(FOUNDER, "policy_propose", source=Policy().text(GRANTED), approve=True)
 
 
 async def _set_up_node(world: World, node: str) -> None:
+    await _issue_agents(world, node)
+    _configure(world, node)
+
+
+async def _issue_agents(world: World, node: str) -> None:
+    """A replacement may already have them from the standbys or from its predecessor."""
+    await world.node(node).standbys.catch_up()
     grants = (await world.call(node, "capabilities", agent=""))["grants"]
     roles = {
         "temp": grants,
@@ -110,9 +160,13 @@ async def _set_up_node(world: World, node: str) -> None:
     }
     for role, capabilities in roles.items():
         name = agent_name(role, node)
-        await world.call(node, "agent_issue", name=name, capabilities=capabilities)
+        if not world.node(node).agents.find(name):
+            await world.call(node, "agent_issue", name=name, capabilities=capabilities)
+
+
+def _configure(world: World, node: str) -> None:
     file = world.machines[node].home.config_file
-    file.write_text(SETTINGS + file.read_text())
+    config.amend(file, quota_namespace_mib_max=1, refuse_credentials=("*",))
 
 
 class Runner:
@@ -123,23 +177,74 @@ class Runner:
         self._operator = OperatorSteps(session, self._settler, self._outboxes, self._backups)
         self._churn = Churn(session, self._settler, self._backups, _set_up_node)
         self._moves = Moves(session, self._clients.revoked)
+        self._nodes = session.deployment.nodes
+        self._deployment = DeploymentSteps(session, self._settler.settle)
+        self._hand_overs = HandOvers(session, self._settler, _configure)
+        self._shared = SharedState(session, self._settler.settle)
+        self._sources = Sources(session)
+        self._settler.on_settled.append(self._deployment.guarantees.check_settled)
+        session.observer.follows = is_modelled
         self._at_risk: set[Write] = set()
         """Writes of which a revert, a restore or a replacement destroyed the only copy."""
 
     async def run(self, script: Iterable[Step]) -> None:
         counts = self._session.report.counts
-        for step in script:
+        await self._begin()
+        for drawn in script:
             counts["steps"] += 1
+            step = await self._route(drawn)
             with self._outboxes.following(step):
                 counts[f"steps {await self._step(step)}"] += 1
             await self._world.advance(STEP_S)
             self._clients.check_commits()
         await self._conclude()
+        await self._shared.conclude()
         await self._moves.run()
 
+    async def _begin(self) -> None:
+        deployment = self._session.deployment
+        if deployment.pool:
+            await self._settler.settle()
+        if deployment.partners == "vote":  # so either issuer can be restored, and destroyed
+            await self._shared.prepare()
+        elif deployment.partners == "share":
+            await self._deployment.restrict_region()
+
+    async def _route(self, step: Step) -> Step:
+        """Sends a client's call to a node that can take it."""
+        deployment = self._session.deployment
+        if step.namespace.startswith(RESTRICTED):
+            await self._deployment.restrict_region()
+            if not deployment.may_write(step.node, RESTRICTED):
+                step = replace(step, node=deployment.owners(RESTRICTED)[0])
+        return self._session.balanced(step) if {"in", "of", "about"} & {*step.options} else step
+
+    def _note_losses(self, step: Step) -> None:
+        """Tells the checks what a step is about to destroy."""
+        if step.verb in ENDS_INVITES:
+            self._shared.doubt_additions()
+        is_restore = step.verb == "restore-backup"
+        if is_restore or step.verb == "revert" or (step.verb, step.node) == ("replace", BACKED_UP):
+            self._deployment.guarantees.note_lost_disk(step.node, is_restored_in_place=is_restore)
+            self._shared.note_lost_disk(step.node)
+            self._sources.note_lost_disk(step.node)
+
     async def _step(self, step: Step) -> str:
-        session, world, node = self._session, self._world, step.node
+        session = self._session
+        world = self._world
+        node = step.node
+        if node not in self._nodes:
+            return "skipped"
+        self._note_losses(step)
         match step.verb:
+            case verb if verb in DEPLOYMENT_VERBS:
+                return await self._deployment.run(step)
+            case verb if verb in STATE_VERBS:
+                return await self._shared.run(step)
+            case "hand-over":
+                return await self._hand_over(step)
+            case "sync":
+                return await self._sources.run(step)
             case "settle":
                 await self._settler.settle()
                 await compare_replicas(session)
@@ -163,6 +268,10 @@ class Runner:
                 return await self._churn.run(step)
             case verb if verb in (*FAULTS, "offline", "restore-backup"):
                 return await self._fault(step)
+            case verb if verb in OPERATOR_VERBS:
+                return await self._operator.run(step)
+            case _ if not session.is_serving(node):
+                return "skipped"
             case "read":
                 await Reader(session, node).check_all()
             case "export":
@@ -175,10 +284,26 @@ class Runner:
                 return await properties.check_denied_reads(session, step)
             case "claim":
                 return await self._claims.run(step)
-            case verb if verb in OPERATOR_VERBS:
-                return await self._operator.run(step)
             case _:
                 return await self._clients.run(step)
+        return "done"
+
+    async def _hand_over(self, step: Step) -> str:
+        """The operator first clears what would stop the retirement, as its plan asks."""
+        if (node := self._hand_overs.node_of(step)) is None:
+            return "skipped"
+        await self._settler.settle()
+        await self._settler.approve_all()
+        await self._outboxes.discard_refused()
+        if (await self._session.call(node, "cut_off_list"))["entries"]:
+            await self._session.call(node, "cut_off_drop", all=True)
+        if step.options["kill"] in ("disk", "stopped"):
+            self._claims.doubt_all()
+            self._deployment.guarantees.note_lost_cases(node)
+        self._backups.discard(node)
+        await self._hand_overs.run(step, node, lambda: _issue_agents(self._world, node))
+        await self._world.snapshot(node)
+        self._moves.retake_disks()
         return "done"
 
     async def _fault(self, step: Step) -> str:
@@ -251,16 +376,15 @@ class Runner:
         healed_ms = world.now_ms
         await self._settler.settle()
         session.report.converged_us = (world.now_ms - healed_ms) * 1_000
-        while actions := [x for x in await self._settler.open_actions() if x["state"] == "pending"]:
-            for action in actions:
-                await self._settler.vote(action, "policy_approve")
-            await self._settler.settle()
+        await self._settler.approve_all()
+        await self._sources.sync_all()
+        await self._settler.approve_all()
         self._clients.check_commits()
         left_s = [(x.expires_at_ms - world.now_ms) / 1e3 for x in session.observer.writes.values()]
         waits_s = [ORDERER_RETRY_S * bool(session.keys.prefixes)]
         await world.advance(max(waits_s + [x for x in left_s if x < SHORT_TTL_S]) + SWEEP_S)
         await self._settler.settle()
-        for node in NODES:
+        for node in self._nodes:
             await Reader(session, node).check_all()
             await properties.check_agreement(session, node)
         await compare_replicas(session)
@@ -271,14 +395,15 @@ class Runner:
             check_inventory(session, node)
             await Reader(session, node).check_listing()
         await self._outboxes.discard_refused()  # a receipt waits for a refused update
-        for node in NODES:
+        for node in self._nodes:
             await check_proofs(session, node, must_be_complete=True)
+        await self._deployment.conclude()
         for namespace in sorted(session.keys.prefixes):
             await self._operator.end_and_resume_coordination(namespace)
 
     def _check_acknowledged(self) -> None:
         """The model follows what a node holds, so this check is what notices a lost write."""
-        models = {node: self._session.observer.model(node) for node in NODES}
+        models = {node: self._session.observer.model(node) for node in self._nodes}
         writes = self._session.observer.writes.values()
         # A forget that is later lost or held back may already have erased the only body.
         named = {id for each in writes if each.kind == "forget" for id in each.targets}

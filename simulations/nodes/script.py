@@ -18,16 +18,21 @@ from typing import Final
 from hive.errors import ConfigError
 
 NODES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
+"""The nodes of a script without a `deploy` step."""
+ALL_NODES: Final = (*NODES, "acme-3", "acme-4")
 FOUNDER: Final = NODES[0]
 BACKED_UP: Final = NODES[1]
-"""The node that is restored from backups, or replaced. It neither votes nor issues."""
+"""The node that is restored from backups, or replaced."""
 COMMON: Final = "commons/notes"
 """All three organisations own and hold it. It starts without a policy."""
 GRANTED: Final = "acme/shared"
 """acme writes, bell holds a copy, and cora reads it only with federation reach."""
+RESTRICTED: Final = "acme/eu"
+"""A policy keeps it in one region. The first step that needs the policy adopts it."""
+REGIONAL: Final = f"{RESTRICTED}/notes"
 
 CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
-    "in": (COMMON, GRANTED),
+    "in": (COMMON, GRANTED, REGIONAL),
     "scope": ("ann", "bo"),
     "key": ("door", "gate"),
     "tag": ("red", "blue"),
@@ -61,10 +66,20 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "to": ("acme", "bell", "cora"),
     "id": ("first", "middle", "last"),
     "proof": ("yes",),
-    "outage": ("crash", "partition", "cut", "stop"),
+    "outage": ("crash", "partition", "cut", "stop", "full-disk", "hung-disk"),
+    "strike": ("crash", "partition", "full-disk", "hung-disk"),
+    "files": ("sqlite", "store"),
+    "shape": ("lone", "standby", "remote", "pool"),
+    "writer": ("yes",),
+    "partners": ("follow", "vote", "share"),
+    "area": ("regional",),
+    "durability": ("quorum",),
+    "route": ("balancer",),
+    "change": ("edit", "drop", "none"),
+    "after": ("stays", "returns"),
     "victim": ("primary", "follower", "both"),
     "post": ("first", "standby", "writer", "partner"),
-    "kill": ("nobody", "old", "new", "disk"),
+    "kill": ("nobody", "old", "new", "disk", "stopped"),
     "flow": ("join", "enrol", "grant", "holders", "renew"),
     "topic": (
         *("agent", "token", "rule", "invite", "request"),
@@ -78,9 +93,22 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
 A call runs as the node's default agent, unless it names another. `by=temp` has the same rights, and
 can be revoked. `as=weak` may only remember and recall, and `as=outsider` has no right in these
 namespaces. `secret` puts a credential into the text or the reason, which every node refuses.
+`strike` is a fault during the call.
 """
 
-_CALL: Final = "by as secret queue"
+_CALL: Final = "by as secret queue strike"
+
+DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
+    "deploy": ("shape", "writer partners"),
+    "order": ("", "area durability strike victim route files us"),
+    "erase-order": ("", ""),
+    "token": ("", ""),
+    "token-revoke": ("", ""),
+    "residency": ("", ""),
+    "rotate-issuer": ("", ""),
+    "roll-setting": ("", ""),
+    "disrupt": ("outage victim ms seconds", "files"),
+}
 
 SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "host-store": ("", "project key ttl about"),
@@ -109,11 +137,13 @@ SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
 """A script with one of these is a sharing script. Its other verbs must be `GENERAL_VERBS`."""
 GENERAL_VERBS: Final = (
     *("erase-subject", "read", "wait", "settle", "crash", "partition", "offline"),
-    *("backup", "restore-backup"),
+    *("backup", "restore-backup", *DEPLOYMENT_VERBS),
 )
 
 VERBS: Final[Mapping[str, tuple[str, str]]] = {
     **SHARING_VERBS,
+    **DEPLOYMENT_VERBS,
+    "sync": ("in", "scope about change"),
     "remember": ("in", f"scope about tag ttl via size {_CALL}"),
     "put": ("in key", f"scope about tag ttl if via size {_CALL}"),
     "update": ("of", f"about ttl {_CALL}"),
@@ -146,8 +176,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "limit-volume": ("mib", ""),
     "limit-index": ("mib", ""),
     "flood": ("load kib", ""),
-    "disrupt": ("outage victim ms seconds", ""),
-    "hand-over": ("post kill ms", ""),
+    "hand-over": ("post kill ms", "after"),
     "forget-flood": ("", ""),
     "bulk": ("count bytes", ""),
     "capture": ("project about", ""),
@@ -276,8 +305,8 @@ def parse_step(line: str) -> Step:
     if len(words) < 3 or not _NUMBER.fullmatch(words[0]):
         raise wrong("not a step", "write NUMBER NODE VERB, then any OPTION=VALUE")
     number, node, verb, *rest = words
-    if node not in NODES:
-        raise wrong("unknown node", f"one of: {', '.join(NODES)}")
+    if node not in ALL_NODES:
+        raise wrong("unknown node", f"one of: {', '.join(ALL_NODES)}")
     if verb not in VERBS:
         raise wrong("unknown verb", f"one of: {', '.join(VERBS)}")
     options = {name: value for name, _, value in (each.partition("=") for each in rest)}
@@ -297,6 +326,8 @@ def parse_script(
     steps = tuple(map(parse_step, lines))
     if len({step.number for step in steps}) < len(steps):
         raise ConfigError("two steps have the same number", hint="give each its own")
+    if any(step.verb == "deploy" for step in steps[1:]):
+        raise ConfigError("only the first step can be deploy", hint="move it to the top")
     for step in steps if is_sharing(steps) else ():
         if step.verb not in (*SHARING_VERBS, *GENERAL_VERBS):
             hint = f"use {', '.join((*SHARING_VERBS, *GENERAL_VERBS))}"

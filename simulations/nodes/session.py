@@ -6,7 +6,7 @@ import json
 import re
 from collections import Counter, defaultdict
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Final
 
@@ -14,12 +14,14 @@ from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS
 
 from ..engine.measurements import Measurements
 from ..peers.invariants.guarantees import Violation
+from .deployments.shapes import Deployment
 from .features import pairs_of
 from .meter import WRITE_OPERATIONS, Meter
 from .reference.model import Holdings, Model, Write
 from .reference.observer import Observer
 from .reference.ordered_keys import OrderedKeys
 from .reference.policies import Policies
+from .script import RESTRICTED, Step
 from .world import World
 
 SHOWN_MAX: Final = 600
@@ -66,8 +68,13 @@ class LostNode:
 
 
 class Session:
-    def __init__(self, world: World, report: Report) -> None:
+    def __init__(self, world: World, report: Report, deployment: Deployment | None = None) -> None:
         self.world, self.report, self.observer = world, report, Observer(world)
+        self.deployment = deployment or Deployment()
+        self.has_residency = False
+        """The policy of `RESTRICTED` is in force."""
+        self.retired: list[str] = []
+        """The retired machines that nobody has turned off for good."""
         self.meter = Meter(world)
         self.ids: dict[int, str] = {}
         """What each step wrote, by its number."""
@@ -88,6 +95,20 @@ class Session:
         self.report.operations.add(operation)
         call = self.world.call(node, operation, **arguments)
         return await (self.meter.write(node, call) if operation in WRITE_OPERATIONS else call)
+
+    def is_serving(self, node: str) -> bool:
+        """Whether the node runs and, if it is in a pool, reaches a majority of that."""
+        pool = self.deployment.pool
+        if node not in pool:
+            return node in self.world.running
+        return any(self.world.reaches(node, other) for other in pool if other != node)
+
+    def balanced(self, step: Step) -> Step:
+        """The step at the node to which a pool's balancer would send it."""
+        pool = self.deployment.pool
+        if step.node not in pool:
+            return step
+        return replace(step, node=next(filter(self.is_serving, (step.node, *pool)), step.node))
 
     def note_fault(self, name: str) -> None:
         self.report.faults[name] += 1
@@ -127,7 +148,14 @@ class Session:
     def touch(self, writes: Iterable[Write], *features: str) -> None:
         """Records that features acted on these writes."""
         for each in writes:
-            self._features[each.original].update(features)
+            self._features[each.original].update(features, self.deployment.features)
+            if each.is_under(RESTRICTED):
+                self._features[each.original].add("residency")
+
+    def touch_held(self, node: str, feature: str) -> None:
+        """Records that a feature acted on all that a node holds."""
+        if node in self.world.running:
+            self.touch(self.observer.model(node).seen_by(None).readable, feature)
 
     def pairs(self) -> Counter[str]:
         """For each pair of features, the number of memories and links on which both acted."""

@@ -12,6 +12,7 @@ import marshal
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
+from dataclasses import is_dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Final, TypeAlias
 
@@ -59,6 +60,8 @@ def load_or_build(shape: object, setup: object, build: Callable[[], Template]) -
 
 def _global_name(function: object) -> str | None:
     """None for a closure, a method or a partial, whose name does not determine its behaviour."""
+    if is_dataclass(function):
+        return f"{type(function).__module__}:{function!r}"
     name = getattr(function, "__qualname__", "")
     module = getattr(function, "__globals__", {})
     return f"{module['__file__']}:{name}" if module.get(name) is function else None

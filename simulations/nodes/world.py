@@ -29,6 +29,7 @@ from hive.node.identity.addresses import WATCH_INTERVAL_S
 from hive.node.network.sockets import SOCKETS
 from hive.node.node import Node
 from hive.wire.clock import SECOND_US
+from hive.wire.randomness import Stream
 
 from . import operators
 from .agreement import disagreements, missing_links
@@ -104,7 +105,17 @@ class World:
         try:
             yield
         finally:
-            self.names = names
+            self.names = names + tuple(added for added in self.names if added not in names)
+
+    def swap_names(self, one: str, other: str) -> None:
+        """Exchanges the names by which a scenario knows two machines. The nodes keep their own."""
+        self.machines |= {one: self.machines[other], other: self.machines[one]}
+        for name in (one, other):
+            self.machines[name].name = name
+
+    def stream(self, purpose: str) -> Stream:
+        """Random numbers that the run's seed determines."""
+        return self._environment.stream(purpose)
 
     # Clients and inspection.
 
@@ -159,6 +170,12 @@ class World:
         """Whether every node runs, and no partition separates any two."""
         first, *others = (self.machines[name].ip for name in self.names)
         return self.running == self.names and all(self._network.connects(first, x) for x in others)
+
+    def reaches(self, node: str, other: str) -> bool:
+        """Whether both nodes run, and no partition separates them."""
+        ends = self.machines[node], self.machines[other]
+        is_routed = self._network.connects(ends[0].ip, ends[1].ip)
+        return is_routed and all(machine.is_running for machine in ends)
 
     @staticmethod
     def org_of(node: str) -> str:
@@ -301,13 +318,15 @@ def run_world(
     setup: Scenario[object] | None = None,
     names: tuple[str, ...] = NAMES,
     is_upgraded: bool = True,
+    is_governed: bool = True,
 ) -> T:
     """Runs `scenario` on a settled federation and returns its result.
 
     `setup` runs once per process, and every run starts from the homes that it left. Without
     `is_upgraded`, the federation has had neither `hive governance enable` nor `hive upgrade`.
+    Without `is_governed`, it comes from `hive init --upgraded`. `setup` may add machines.
     """
-    images, wall_us = _template(names, is_upgraded, setup)
+    images, wall_us = _template(names, is_upgraded, setup, is_governed)
 
     async def resume(world: World) -> T:
         for name, image in images.items():
@@ -317,18 +336,21 @@ def run_world(
         world.last_settle_us = None
         return await scenario(world)
 
-    return _run(Environment(seed, wall_us), names, resume)
+    return _run(Environment(seed, wall_us), tuple(images), resume)
 
 
-@lru_cache(maxsize=8)
+@lru_cache(maxsize=32)
 def _template(
-    names: tuple[str, ...], is_upgraded: bool, setup: Scenario[object] | None
+    names: tuple[str, ...],
+    is_upgraded: bool,
+    setup: Scenario[object] | None,
+    is_governed: bool = True,
 ) -> tuple[Mapping[str, Image], int]:
     """The homes of a stopped federation, and the wall time at which it had stopped."""
 
     async def build(world: World) -> tuple[Mapping[str, Image], int]:
         founder, *others = world.machines.values()
-        await operators.found(founder, world.org_of(founder.name))
+        await operators.found(founder, world.org_of(founder.name), is_upgraded=not is_governed)
         for machine in others:
             if (issuer := world.machines[world.issuer_of(machine.name)]) is machine:
                 await operators.enrol_org(founder, machine, world.org_of(machine.name))
@@ -338,7 +360,7 @@ def _template(
         with trio.fail_after(SETTLE_S_MAX):
             while any(world.node(x).networking.first_catch_up.is_pending() for x in names):
                 await world.advance(0.1)
-        if is_upgraded:
+        if is_upgraded and is_governed:
             await operators.enable_governance(founder)
             await world.settle()
             await world.call(founder.name, "upgrade")
@@ -347,13 +369,15 @@ def _template(
             await setup(world)
             await world.settle()
         async with trio.open_nursery() as nursery:
-            for name in names:
+            for name in world.names:
                 nursery.start_soon(world.stop, name)
         images = {name: machine.home.image() for name, machine in world.machines.items()}
         return images, (world.now_ms // 1_000 + 1) * SECOND_US
 
     environment = Environment("template", FOUNDED_AT_US)
-    return load_or_build((names, is_upgraded), setup, lambda: _run(environment, names, build))
+    return load_or_build(
+        (names, is_upgraded, is_governed), setup, lambda: _run(environment, names, build)
+    )
 
 
 def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]) -> T:

@@ -40,14 +40,11 @@ from ..fleet.world import FleetWorld
 from ..nodes.captures.generator import draw_capture_script
 from ..nodes.coordination.faults import draw_fault_script
 from ..nodes.floods.generator import draw_flood_script
-from ..nodes.generator import draw_script
+from ..nodes.generator import draw_script, focus_of
 from ..nodes.link_faults import draw_link_script
-from ..nodes.pools.generator import draw_pool_script
 from ..nodes.relays.generator import draw_relay_script
-from ..nodes.retirements.generator import draw_retirement_script
 from ..nodes.revocations.script import draw_revocation_script
 from ..nodes.script import Step, is_sharing, parse_script
-from ..nodes.standbys.generator import draw_standby_script
 from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
 from ..peers.faults.catalogue import Absent, Fault, start_again
@@ -263,9 +260,6 @@ def case_of(scenario: Scenario, seed: int) -> Case:
         draw = draw_capture_script if scenario.clients.captures else draw
         draw = draw_flood_script if scenario.clients.floods else draw
         draw = draw_relay_script if scenario.clients.relays else draw
-        draw = draw_standby_script if scenario.clients.standbys else draw
-        draw = draw_pool_script if scenario.clients.pool else draw
-        draw = draw_retirement_script if scenario.clients.retirements else draw
         script = draw(key, scenario.clients)
         return Case(scenario=scenario, seed=seed, faults=(), deeds=(), script=script)
     scope = fault_scope(scenario, seed)
@@ -719,14 +713,11 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
     from ..nodes.captures.runner import run_captures
     from ..nodes.coordination.workers import run_workers
     from ..nodes.floods.runner import run_floods
-    from ..nodes.pools.runner import run_pool
     from ..nodes.relays.runner import run_relays
-    from ..nodes.retirements.runner import run_retirements
     from ..nodes.revocations.runner import run_revocations
     from ..nodes.runner import run_script  # late, because it loads the API and the indexes
     from ..nodes.sharing.runner import run_sharing
     from ..nodes.slow_links import run_links
-    from ..nodes.standbys.runner import run_standbys
 
     began = time.process_time()
     script = _reporting(case.script, on_progress)
@@ -739,20 +730,16 @@ def _run_whole_nodes(case: Case, on_progress: Progress) -> Outcome:
         report = run_captures(case.seed, script)
     elif case.scenario.clients.floods:
         report = run_floods(case.seed, script)
-    elif case.scenario.clients.pool:
-        report = run_pool(case.seed, script)
-    elif case.scenario.clients.retirements:
-        report = run_retirements(case.seed, script)
     elif case.scenario.clients.relays:
         report = run_relays(case.seed, script)
-    elif case.scenario.clients.standbys:
-        report = run_standbys(case.seed, script)
     elif case.scenario.clients.slow_links:
         report = run_links(case.seed, script)
     elif is_sharing(case.script):
         report = run_sharing(case.seed, script)
     else:
-        report = run_script(case.seed, script, is_unattended=is_unattended)
+        focus = focus_of(case.scenario.clients)
+        default = focus.deployment if focus else None
+        report = run_script(case.seed, script, is_unattended=is_unattended, default=default)
     return Outcome(
         scenario=case.scenario.name,
         seed=case.seed,

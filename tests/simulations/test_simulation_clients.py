@@ -41,7 +41,7 @@ def test_drawn_scripts_use_every_verb_and_survive_a_case_file():
     others = {*EXITS, *REVOCATION_VERBS, "line", "bulk", "capture", "share"}
     others |= {"project-store", "project-share", "project-stop"}
     others |= {"limit-volume", "limit-index", "flood", "forget-flood", "relayed"}
-    others |= {"state-add", "state-end", "disturb", "destroy", "disrupt", "hand-over"}
+    others |= {"disturb", "destroy"}
     assert {step.verb for case in cases for step in case.script} == set(VERBS) - others
     assert [parse_case(case.to_json()) for case in cases] == cases
 

@@ -5,7 +5,6 @@ from unittest.mock import AsyncMock
 
 import pytest
 
-from simulations.nodes.pools.runner import run_pool
 from simulations.nodes.script import FOUNDER, Step
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
@@ -32,7 +31,8 @@ def test_a_primary_that_stores_a_write_without_staging_it_is_caught(monkeypatch)
     options = {"outage": "partition", "victim": "primary", "ms": "0", "seconds": "7"}
     script = [Step(number, FOUNDER, "disrupt", options) for number in (1, 2)]
     # A seed draws whether the write reaches a follower before the partition.
-    assert any("took effect late" in str(run_pool(seed, script).violations) for seed in range(5))
+    cases = (replace(case_of(load("pools"), seed), script=tuple(script)) for seed in range(5))
+    assert any("took effect late" in str(run(case).violations) for case in cases)
 
 
 def test_a_retirement_that_drops_a_writers_agents_is_caught(monkeypatch):

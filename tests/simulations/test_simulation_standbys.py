@@ -7,17 +7,17 @@ import pytest
 from hive.node.inventory.declarations import INVENTORY, INVITES
 from hive.node.standbys.kinds.invites import Invites
 from simulations.nodes.script import CHOICES, parse_script
-from simulations.nodes.standbys import runner
+from simulations.nodes.standbys import steps
 from simulations.nodes.standbys.topics import TOPICS
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
 
 
 def test_every_shared_item_needs_a_topic(monkeypatch):
-    assert (runner.unchecked_items(), tuple(TOPICS)) == ([], CHOICES["topic"])
+    assert (steps.unchecked_items(), tuple(TOPICS)) == ([], CHOICES["topic"])
     for kinds in ((), ("invites", "new")):
-        monkeypatch.setattr(runner, "INVENTORY", (*INVENTORY, INVITES._replace(kinds=kinds)))
-        assert runner.unchecked_items() == [INVITES.contents]
+        monkeypatch.setattr(steps, "INVENTORY", (*INVENTORY, INVITES._replace(kinds=kinds)))
+        assert steps.unchecked_items() == [INVITES.contents]
 
 
 @pytest.mark.integration

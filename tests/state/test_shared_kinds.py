@@ -12,8 +12,8 @@ from hive.node.standbys.kind import Row
 from hive.protocol.ports import PutMeta
 from hive.store.import_log import Block, ImportLog
 from simulations.nodes import homes, operators
+from simulations.nodes.deployments.setup import add_standby
 from simulations.nodes.session import Report, Session
-from simulations.nodes.standbys.runner import add_standby
 from simulations.nodes.standbys.topics import Captures, Projects, Rules
 from tests.hosts.team import Clone
 

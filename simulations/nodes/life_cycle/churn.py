@@ -8,9 +8,9 @@ from typing import Final
 
 from hive.errors import HiveError
 
-from ..operators import enrol_node
+from ..deployments.setup import enrol
 from ..reference.model import Write
-from ..script import BACKED_UP, NODES, Step
+from ..script import BACKED_UP, Step
 from ..session import Session
 from ..world import World
 from .backups import Backups
@@ -37,7 +37,8 @@ class Churn:
 
     async def run(self, step: Step) -> str:
         """Returns the outcome."""
-        session, added = self._session, [x for x in self._world.names if x not in NODES]
+        session = self._session
+        added = [node for node in self._world.names if node not in session.deployment.nodes]
         affected = self._observer.model(step.node).seen_by(None).readable
         if step.verb == "rotate":
             try:
@@ -71,8 +72,7 @@ class Churn:
 
     async def _enrol(self, node: str, name: str) -> None:
         world, self._session.is_calm = self._world, False
-        with world.machines[node].command():
-            await enrol_node(world.machines[world.issuer_of(node)], world.machines[node], name)
+        await enrol(world, self._session.deployment, node, node, name)
         await self._set_up(world, node)
         await world.stop(node)  # so that it reads the settings
         await world.restart(node)

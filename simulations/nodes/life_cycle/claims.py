@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ..script import GRANTED, Step
+from ..script import RESTRICTED, Step
 from ..session import Session
 from . import properties
 from .clients import FORBIDDEN, answer_of
@@ -29,7 +29,7 @@ class Claims:
     async def run(self, step: Step) -> str:
         """Claims a name, and then perhaps renews or ends it. Returns the outcome."""
         session, name = self._session, (step.namespace, step.options["key"])
-        if step.namespace.startswith(GRANTED) and step.org != "acme":
+        if not session.deployment.may_write(step.node, step.namespace):
             return "skipped"
         place = {"agent": step.agent, "namespace": name[0], "name": name[1]}
         before = session.observer.model(step.node)
@@ -74,7 +74,9 @@ class Claims:
         if step.options.get("as") == "outsider" or policy.approval == "write" or is_retired:
             return refusals
         if not policy.is_coordinated:
-            return ("StateError",)
+            # A lone holder or a pool orders claims without a policy.
+            is_shared = session.deployment.has_partners and not name[0].startswith(RESTRICTED)
+            return ("StateError",) if is_shared else ("StateError", "done", "Conflict")
         if self._world.now_ms + MARGIN_MS < self._held_until_ms.get(name, 0):
             return ("Conflict",)
         may_be_held = began_ms - MARGIN_MS < self._possible_until_ms.get(name, 0)

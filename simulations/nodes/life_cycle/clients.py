@@ -6,11 +6,14 @@ must erase. A write that is made later, after an approval, is checked when it is
 
 from __future__ import annotations
 
+from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from hive.errors import HiveError, NotYetReplicated, QuorumNotMet, Refused
+from hive.errors import HiveError, NotYetReplicated, QuorumNotMet, Refused, StoreError
 
+from ..deployments.faults import striking, victim_of
+from ..machine import NodeDown
 from ..reference.model import Model, Write
 from ..reference.ordered_keys import ABSENT
 from ..reference.policies import Policy
@@ -22,7 +25,7 @@ from .requests import EDITS, Request, request_of
 
 UNAVAILABLE: Final = (
     *("no_lease", "not_fresh", "quarantined", "being_cut", "policy_unknown", "wrong_epoch"),
-    *("law_changed", "leaf_not_valid", "writer_not_valid"),
+    *("law_changed", "leaf_not_valid", "writer_not_valid", "store_failed"),
 )
 """The refusals that a fault excuses."""
 FORBIDDEN: Final = ("NotPermitted", "NotFound", "not_covered", "law_denied", "namespace_retired")
@@ -60,6 +63,8 @@ async def answer_of(session: Session, node: str, operation: str, **arguments: An
             session.without_orderer.add(node)
         is_partial = isinstance(error, QuorumNotMet) and "nothing has changed" not in str(error)
         return Answer("unavailable", str(error), is_partial=is_partial)
+    except (NodeDown, StoreError) as error:
+        return Answer("unavailable", str(error), is_partial=True)
     except HiveError as error:
         if is_unavailable(error):
             return Answer("unavailable", str(error), is_partial="change was made" in str(error))
@@ -103,6 +108,8 @@ class Clients:
             session.ids[step.number] = made.id
         self.acknowledged += [(step, x) for x in own if answer.outcome in ("done", "queued")]
         self._follow_key(step, request, answer, own)
+        if answer.outcome == "unavailable" and "strike" in step.options:
+            return "struck"  # it may have had any part of its effect
         if own != new or not _is_quiet(before, after, own):
             return "raced"  # the call may have seen either state
         is_excused = answer.outcome == "unavailable" and not session.is_calm
@@ -152,7 +159,13 @@ class Clients:
         session, operation = self._session, request.operation
         caller = {} if operation == "subject_erase" else {"agent": step.agent}
         since_ms = session.world.now_ms
-        answer = await answer_of(session, step.node, operation, **caller, **request.arguments)
+        fault: AbstractAsyncContextManager[None] = nullcontext()
+        if outage := step.options.get("strike"):
+            victim = victim_of(session, step.node, "primary")
+            after_ms = step.number % 8 if victim in session.deployment.pool else 0
+            fault = striking(session, victim, outage, after_ms)
+        async with fault:
+            answer = await answer_of(session, step.node, operation, **caller, **request.arguments)
         if answer.outcome not in ACCEPTED:
             await session.world.advance(COMMIT_S)
         if answer.outcome == "unavailable":

@@ -20,14 +20,13 @@ from .. import homes
 from ..disk import Image
 from ..reference.model import Holdings, Model, Write
 from ..reference.ordered_keys import Key
-from ..script import NODES, agent_name
+from ..script import agent_name
 from ..session import Session
 from .proofs import markers_in
 from .reads import PAGE_COUNT
 from .settling import SWEEP_S
 
 ORG: Final = "acme"
-MOVED: Final = NODES[:2]
 REFUSALS: Final = ("keeps cut-off entries", "is unreadable")
 """A home does not move while it has cut-off entries, or lacks a body."""
 
@@ -42,17 +41,26 @@ class Moves:
     def __init__(self, session: Session, revoked: Container[str]) -> None:
         """`revoked` has the names of the agents that the run revokes."""
         self._session, self._world, self._revoked = session, session.world, revoked
+        self._moved = session.deployment.own_nodes[:2]
+        """A further node of acme stays behind."""
         self._images: dict[str, Image] = {}
         """That of the node which moves first comes first."""
         self._key_values: dict[Write, bool | None] = {}
         """Whether each version of a coordinated key was its value; None if that was not known."""
         self._has_revocations = False
 
+    def retake_disks(self) -> None:
+        """After a hand-over, the images are those of a machine that no longer has its name."""
+        if self._images:
+            self.take_disks(next(iter(self._images)))
+
     def take_disks(self, first: str) -> None:
         session, keys = self._session, self._session.keys
-        nodes = sorted(MOVED, key=lambda each: each != first)
+        nodes = sorted(self._moved, key=lambda each: each != first)
         self._images = {each: self._world.machines[each].home.image() for each in nodes}
-        self._has_revocations = any(agent_name("temp", each) in self._revoked for each in MOVED)
+        self._has_revocations = any(
+            agent_name("temp", each) in self._revoked for each in self._moved
+        )
         own = [each for each in session.observer.writes.values() if each.org == ORG]
         session.touch(own, "move-org")
         for each in own:
@@ -65,7 +73,7 @@ class Moves:
         session, keys = self._session, self._session.keys
         if not session.is_calm or keys.has_undecided_versions(key) or not keys.is_known(key):
             return False
-        readable = session.observer.model(MOVED[0]).readable
+        readable = session.observer.model(self._moved[0]).readable
         versions = (x for x in session.observer.writes.values() if keys.key_of(x) == key)
         return all(x in readable and not x.expires_at_ms for x in versions if x.org != ORG)
 
@@ -75,18 +83,21 @@ class Moves:
             return
         session, world = self._session, self._world
         for node in world.names:
-            await (world.stop if node in MOVED else world.remove)(node)
+            await (world.stop if node in self._moved else world.remove)(node)
+        for node in session.retired:
+            await world.stop(node)
         world.heal()
         held = [await self._put_back(node, image) for node, image in self._images.items()]
-        if not (held[0] and held[1]):
+        if not (held[0] and held[-1]):
             session.report.counts["moves refused"] += 1
             return
-        first, second = (world.machines[each] for each in self._images)
+        first, *others = (world.machines[each] for each in self._images)
         await homes.found_and_move(first)
-        await homes.follow(first, second)
+        for machine in others:
+            await homes.follow(first, machine)
         await world.advance(SWEEP_S)
         await world.settle()
-        await self._check(held[0], held[1])
+        await self._check(held[0], held[-1])
         session.report.counts["moves"] += 1
 
     async def _put_back(self, node: str, image: Image) -> Holdings | None:
@@ -114,11 +125,11 @@ class Moves:
         current |= _markers(model.links())
         unsent = _markers(x for x in model.kept & stored.holdings.outbox if x.kind == "version")
         reported = set[str]()
-        for node in MOVED:
+        for node in self._moved:
             reported |= await self._read(node, "outbox_list")
             if (path := self._world.machines[node].home.revoked_writes).exists():
                 reported |= _words(path.read_text())
-        for node in MOVED:
+        for node in self._moved:
             links = await self._read(node, "kg_links", relation="likes", count=PAGE_COUNT)
             listed = links | await self._texts(node)
             history = links | await self._texts(node, include_superseded=True)

@@ -46,7 +46,7 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "org_forget": "in the scenario, the partners keep what a former member has shared",
     "project_reconnect": "it only contacts a member, and no address changes in the scenario",
     "repair": "the scenario damages no disk; `operations` does",
-    "retire": "the scenario `retirements` runs it under load",
+    "retire": "the step `hand-over` makes this call through the world, which does not record it",
     "revoke": "the step `revoke` makes this call through the world, which does not record it",
     "subject_decline": "it writes only an answer to a request",
     "policy_withdraw": "it ends a pending action as `policy_reject` does",

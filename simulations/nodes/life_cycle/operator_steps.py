@@ -8,12 +8,12 @@ from typing import Final
 from hive.errors import HiveError
 
 from ..reference.policies import Policy
-from ..script import FOUNDER, GRANTED, NODES, Step
+from ..script import FOUNDER, Step
 from ..session import Session
 from .backups import Backups
 from .outboxes import Outboxes
 from .proofs import check_proofs
-from .reads import PAGE_COUNT, REMOTE_READER
+from .reads import PAGE_COUNT
 from .settling import SWEEP_S, Settler
 
 OPERATOR_VERBS: Final = (
@@ -81,7 +81,8 @@ class OperatorSteps:
     async def _change_policy(self, namespace: str, policy: Policy) -> None:
         session = self._session
         await self._expect_change(namespace)
-        action = await session.call(FOUNDER, "policy_propose", source=policy.text(namespace))
+        source = policy.text(namespace, has_partners=session.deployment.has_partners)
+        action = await session.call(FOUNDER, "policy_propose", source=source)
         await self._settler.vote(action, "policy_approve")
         self._touch_under(namespace, "policy")
         if session.is_calm:
@@ -111,10 +112,12 @@ class OperatorSteps:
                 await self._settler.settle()
         policy = session.policies.of(namespace) or Policy()
         await self._change_policy(namespace, replace(policy, is_coordinated=True))
-        settled = session.observer.model(FOUNDER)
+        settled = session.observer.model(session.deployment.owners(namespace)[0])
         session.keys.coordinate(namespace, settled)
         session.touch(filter(session.keys.key_of, settled.readable), "coordinate")
         await self._settler.await_orderers()
+        if len(session.deployment.nodes) == 1:
+            await self._world.snapshot(FOUNDER)  # no peer could return the policy after a revert
         return "done"
 
     async def end_and_resume_coordination(self, namespace: str) -> None:
@@ -122,13 +125,13 @@ class OperatorSteps:
         the model does not know what becomes of displaced versions."""
         session = self._session
         policy = session.policies.of(namespace) or Policy()
-        before = {node: await self._values(node, namespace) for node in NODES}
+        before = {node: await self._values(node, namespace) for node in session.deployment.nodes}
         for is_coordinated, change in ((False, "ends"), (True, "resumes")):
             await self._change_policy(namespace, replace(policy, is_coordinated=is_coordinated))
             if is_coordinated:
                 await self._settler.await_orderers()
             await self._world.advance(SWEEP_S)
-            for node in NODES:
+            for node in session.deployment.nodes:
                 found = await self._values(node, namespace)
                 expired = {each.id for each in session.observer.model(node).expired}
                 expected = [id for id in before[node] if id not in expired]
@@ -136,7 +139,7 @@ class OperatorSteps:
 
     async def _values(self, node: str, namespace: str) -> list[str]:
         """The ids of the current versions of a namespace's keys."""
-        if namespace == GRANTED and node == REMOTE_READER:
+        if not self._session.deployment.may_hold(node, namespace):
             return []
         page = await self._session.call(node, "list", prefix=namespace, count=PAGE_COUNT)
         return sorted(x["id"] for x in page["memories"] if x.get("key"))

@@ -14,7 +14,7 @@ from typing import Any, Final
 from hive.errors import HiveError, NotFound
 
 from ..reference.model import Holdings, Model, Write
-from ..script import NODES, Step, agent_name
+from ..script import Step, agent_name
 from ..session import Session
 from .reads import PAGE_COUNT, is_unavailable
 
@@ -59,8 +59,9 @@ class Outboxes:
             await call(node, "outbox_discard", ids=[entries[-1]["id"]])
 
     async def discard_refused(self) -> None:
-        for node in NODES:
+        for node in self._session.deployment.nodes:
             if entries := (await self._session.call(node, "outbox_list"))["entries"]:
+                self._erased |= self._observer.holdings(node).outbox
                 await self._session.call(node, "outbox_discard", ids=[x["id"] for x in entries])
                 await self._session.call(node, "compact")
 
@@ -77,7 +78,9 @@ class Outboxes:
     async def unsent(self) -> list[tuple[str, str, str]]:
         """The writes that connected nodes must still send, or find approved or rejected."""
         found = []
-        for node in filter(lambda each: self._observer.holdings(each).queued, NODES):
+        for node in filter(
+            lambda each: self._observer.holdings(each).queued, self._session.deployment.nodes
+        ):
             entries = (await self._session.call(node, "outbox_list"))["entries"]
             actions = (await self._session.call(node, "policy_pending"))["actions"]
             pending = {f"action {x['id'][:16]}" for x in actions if x["state"] == "pending"}

@@ -23,12 +23,19 @@ from hive.errors import HiveError, NotFound, NotYetReplicated, QuorumNotMet, Sta
 from hive.importers.exporting import export_lines
 
 from ..reference.model import REMOVED, Write
-from ..reference.observer import REQUESTS
 from ..reference.ordered_keys import Key
-from ..script import GRANTED, Step, agent_name
+from ..script import Step, agent_name
 from ..session import Session
 from .proofs import markers_in
-from .reads import PAGE_COUNT, is_unavailable, is_unconfirmed, row_of, rows_of, when_stable
+from .reads import (
+    PAGE_COUNT,
+    is_modelled,
+    is_unavailable,
+    is_unconfirmed,
+    row_of,
+    rows_of,
+    when_stable,
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,7 +112,7 @@ async def check_agreement(session: Session, node: str) -> None:
         page = await call("list", count=PAGE_COUNT)
         if is_unconfirmed(page):
             return  # a later read may reach the orderer
-        listed = [each for each in page["memories"] if not each["namespace"].endswith(REQUESTS)]
+        listed = [each for each in page["memories"] if is_modelled(each["namespace"])]
         writes = session.observer.writes
         session.touch(filter(None, (writes.get(each["id"]) for each in listed)), "export")
         export = await trio.to_thread.run_sync(export_lines, Client(WorldLink(session, node)))
@@ -232,12 +239,16 @@ async def check_denial(
 ) -> None:
     """Call it after a denied call. A node that cannot sign its read log must log that instead."""
     node = step.node
-    is_held = not (namespace.startswith(GRANTED) and step.org == "cora")
+    is_held = session.deployment.may_hold(node, namespace)
     is_held &= not session.observer.model(node).is_retired(namespace)
     if is_held and session.observer.knows_audit(node, namespace):
+        if node in session.deployment.pool:
+            await session.world.advance(0.05)  # for the primary's entry to arrive
         page = await session.call(node, "audit_log", prefix=namespace, outcome="denied", count=20)
-        name = session.world.node(node).own.name
-        own = (x for x in page["reads"] if x["node_name"] == name and x["at_ms"] >= since_ms)
+        pool = session.deployment.pool  # its primary answers a forget
+        nodes = filter(session.is_serving, pool) if node in pool else [node]
+        names = [session.world.node(member).own.name for member in nodes]
+        own = (x for x in page["reads"] if x["node_name"] in names and x["at_ms"] >= since_ms)
         is_logged = operation in [each["operation"] for each in own]
         if not (is_logged or session.is_calm):
             is_logged = any(x["event"] == "read_not_recorded" for x in session.world.log(node))

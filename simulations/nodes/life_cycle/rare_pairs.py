@@ -11,7 +11,7 @@ from typing import Final
 
 from hive.wire.randomness import Stream
 
-from ..script import BACKED_UP, CHOICES, Step, parse_step
+from ..script import BACKED_UP, Step, parse_step
 
 _SCOPE: Final = "in={namespace} scope=bo"
 _KEY: Final = f"{_SCOPE} key=gate"
@@ -37,11 +37,11 @@ ERASURES: Final = (
 )
 
 
-def draw_ending(stream: Stream, script: Sequence[Step]) -> list[Step]:
+def draw_ending(stream: Stream, script: Sequence[Step], namespaces: Sequence[str]) -> list[Step]:
     """Steps that replace the script's last ones. Most scripts get none."""
     if any(step.verb in ("coordinate", "retire") for step in script):
         return []  # the put might be refused instead of queued
-    (namespace,) = stream.sample(CHOICES["in"], 1)
+    (namespace,) = stream.sample(namespaces, 1)
     (fault,) = stream.sample(FAULTS, 1)
     put = f"put {_KEY} tag=red about=Ivor queue=yes" + (" by=temp" if "revoke" in fault else "")
     lines = [

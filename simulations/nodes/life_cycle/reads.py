@@ -7,11 +7,12 @@ from typing import Any, Final
 
 from hive.api.calls.results import UNCONFIRMED_KEYS
 from hive.errors import HiveError, NotFound, NotYetReplicated, QuorumNotMet, Refused
+from hive.node.pool.service import PoolUnavailable
 
 from ..reference.model import Memory, Model, Write
 from ..reference.observer import REQUESTS
 from ..reference.ordered_keys import ABSENT, Key
-from ..script import COMMON, GRANTED
+from ..script import CHOICES, COMMON, GRANTED, REGIONAL
 from ..session import Mismatch, Session
 
 PAGE_COUNT: Final = 1_000
@@ -26,8 +27,14 @@ def row_of(found: Mapping[str, Any]) -> Row:
     return found["id"], found["text"], found["tags"], found["state"], orgs
 
 
+def is_modelled(namespace: str) -> bool:
+    """The application's namespaces and hive's own have other checks."""
+    is_drawn = namespace.startswith(CHOICES["in"]) and not namespace.endswith(REQUESTS)
+    return is_drawn or namespace.endswith("/own")
+
+
 def rows_of(found: Iterable[Mapping[str, Any]]) -> list[Row]:
-    return [row_of(each) for each in found if not each["namespace"].endswith(REQUESTS)]
+    return [row_of(each) for each in found if is_modelled(each["namespace"])]
 
 
 def is_unconfirmed(result: Mapping[str, Any]) -> bool:
@@ -36,19 +43,20 @@ def is_unconfirmed(result: Mapping[str, Any]) -> bool:
 
 
 def is_unavailable(error: HiveError) -> bool:
-    """Whether a fault can explain that a read fails: the reader's record is outdated, or the node
-    cannot sign its read log."""
+    """Whether a fault can explain that a read fails: the reader's record is outdated, the node
+    cannot sign its read log, or its pool has no primary."""
     if isinstance(error, Refused):
         return error.reason == "leaf_not_valid"
-    return "this one cannot be recorded" in str(error)
+    return isinstance(error, PoolUnavailable) or "this one cannot be recorded" in str(error)
 
 
 async def when_stable(session: Session, node: str, check: Callable[[], Awaitable[None]]) -> None:
     """Repeats a failed check only if the node's writes changed or expired while it ran."""
-    while True:
+    while session.is_serving(node):
         before = session.observer.model(node)
         try:
-            return await check()
+            await check()
+            return
         except Mismatch:
             after = session.observer.model(node)
             if (after.holdings, after.expired) == (before.holdings, before.expired):
@@ -56,7 +64,7 @@ async def when_stable(session: Session, node: str, check: Callable[[], Awaitable
         except HiveError as error:
             if session.is_calm or not is_unavailable(error):
                 raise
-            return None
+            return
 
 
 class Reader:
@@ -268,9 +276,9 @@ class Reader:
 
 async def compare_replicas(session: Session) -> None:
     """Settled holders must list the same, unless they keep different cut-off versions."""
-    for prefix in (COMMON, GRANTED):
+    for prefix in (COMMON, GRANTED, REGIONAL) if session.has_residency else (COMMON, GRANTED):
         first: dict[frozenset[Write], tuple[str, list[Row]]] = {}
-        holders = [x for x in session.world.members if (x, prefix) != (REMOTE_READER, GRANTED)]
+        holders = [x for x in session.world.members if session.deployment.may_hold(x, prefix)]
         for node in holders:
             page = await session.call(node, "list", prefix=prefix, count=PAGE_COUNT)
             rows, model = rows_of(page["memories"]), session.observer.model(node)
@@ -280,5 +288,7 @@ async def compare_replicas(session: Session) -> None:
             other, expected = first.setdefault(cut_off, (node, rows))
             if other != node:
                 session.expect("P9", node, f"replicas: compared with {other}", rows, expected)
+        if prefix == REGIONAL or not session.deployment.has_partners:
+            continue
         if len(first) == 1 and not session.observer.holdings(REMOTE_READER).queued:
             await Reader(session, REMOTE_READER, holders[0]).check_reach(prefix)

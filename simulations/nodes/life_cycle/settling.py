@@ -2,13 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import Any, Final
 
 from hive.errors import NotYetReplicated, QuorumNotMet, StateError
 from hive.wire.ids import Inception
 
-from ..script import FOUNDER, GRANTED, NODES
+from ..pools.templates import await_ready
+from ..script import FOUNDER
 from ..session import LostNode, Session
 from ..world import NotSettled
 from .outboxes import Outboxes
@@ -24,6 +26,8 @@ ORDERER_ATTEMPT_COUNT: Final = 4
 class Settler:
     def __init__(self, session: Session, outboxes: Outboxes) -> None:
         self._session, self._world, self._outboxes = session, session.world, outboxes
+        self._nodes = session.deployment.nodes
+        self.on_settled: list[Callable[[], Awaitable[None]]] = []
         self.revert_count = 0
         """The reverts and lost machines since the nodes last settled."""
 
@@ -90,6 +94,7 @@ class Settler:
         session, queued_reads = self._session, await self._outboxes.read_as_authors()
         for _ in range(ACTION_S_MAX):
             await self.retire_lost_nodes()
+            await await_ready(self._world, session.deployment.pool)
             actions = await self.open_actions()
             running = [each for each in actions if each["state"] in ("prepared", "approved")]
             running = [each for each in running if not self._is_abandoned(each)]
@@ -106,13 +111,24 @@ class Settler:
         if not was_calm:
             await self.await_orderers()
         await self._outboxes.compare_with_sent(queued_reads)
+        for node in session.retired:
+            await self._world.restart(node)
+        for check in self.on_settled:
+            await check()
+
+    async def approve_all(self) -> None:
+        """Call it on settled nodes."""
+        while actions := [x for x in await self.open_actions() if x["state"] == "pending"]:
+            for action in actions:
+                await self.vote(action, "policy_approve")
+            await self.settle()
 
     def _is_abandoned(self, action: dict[str, Any]) -> bool:
         """Whether an action is of a lost identity, and no node has its drafts.
 
         Only that identity could complete it, so it stays `approved` until it expires.
         """
-        id, nodes = bytes.fromhex(action["id"]), [self._world.node(each) for each in NODES]
+        id, nodes = bytes.fromhex(action["id"]), [self._world.node(each) for each in self._nodes]
         found = self._world.node(FOUNDER).approvals.action(id)
         if not (found and found.proposal.writes):
             return False
@@ -123,7 +139,7 @@ class Settler:
         """Waits until every owner reaches the orderers, and reads the keys that are unknown."""
         session = self._session
         for prefix in sorted(session.keys.prefixes):
-            for node in NODES[:2] if prefix == GRANTED else NODES:
+            for node in session.deployment.owners(prefix):
                 for left in reversed(range(ORDERER_ATTEMPT_COUNT)):
                     try:
                         await Reader(session, node).check_key((prefix, "unused"))
@@ -133,7 +149,7 @@ class Settler:
                             raise
         for key in session.keys.unknown:
             with suppress(NotYetReplicated):  # a revocation has cut its version off
-                await Reader(session, FOUNDER).check_key(key)
+                await Reader(session, session.deployment.owners(key[0])[0]).check_key(key)
 
     async def converge(self) -> None:
         """Waits until all replicas agree. If they do not, a revocation may have cut off a forget
@@ -160,8 +176,8 @@ class Settler:
 
     def _unfetched(self) -> list[tuple[str, str]]:
         """The bodies that one node lacks and another has. Replica digests do not cover them."""
-        models = {node: self._session.observer.model(node) for node in NODES}
+        models = {node: self._session.observer.model(node) for node in self._nodes}
         readable = {write for model in models.values() for write in model.readable}
         return sorted(
-            (x, each.id) for x in NODES for each in models[x].holdings.bodiless & readable
+            (x, each.id) for x in self._nodes for each in models[x].holdings.bodiless & readable
         )

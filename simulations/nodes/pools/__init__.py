@@ -1,1 +1,1 @@
-"""Three nodes of one pool, with concurrent clients and faults."""
+"""How to form a pool of three, and its concurrent clients."""

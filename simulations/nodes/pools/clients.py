@@ -13,16 +13,18 @@ from hive.node.pool.service import PoolUnavailable
 from hive.wire.randomness import Stream
 
 from ..coordination.histories import ABSENT, Access, Hold, overlapping, unlinearizable
+from ..deployments.setup import APP_AGENT
 from ..session import Mismatch, Session
 
 GUARANTEE: Final = "C2"
-PLACE: Final = {"namespace": "acme"}
 KEY: Final = "door"
 TTL_S: Final = 20
 
 
 class Clients:
-    def __init__(self, session: Session, stream: Stream) -> None:
+    def __init__(self, session: Session, stream: Stream, namespace: str) -> None:
+        self._namespace = namespace
+        self._pool = session.deployment.pool
         self._session = session
         self._world = session.world
         self._stream = stream
@@ -43,13 +45,24 @@ class Clients:
 
     def any_node(self) -> str:
         """Also one that is not ready, because a balancer learns of that late."""
-        running = self._world.running
+        running = [name for name in self._pool if name in self._world.running]
         serving = [
             name
             for name in running
             if not ((pool := self._world.node(name).pool) and pool.is_stopping)
         ]
-        return self._stream.sample(serving or self._world.names, 1)[0]
+        return self._stream.sample(serving or self._pool, 1)[0]
+
+    async def begin(self) -> None:
+        """Call it before each fault. A pool grants claims also with a writer beside it."""
+        self.failures.clear()
+        await self.follow_feed()
+        node = self.any_node()
+        try:
+            won = await self._call(node, "claim", name="start")
+            await self._call(self.any_node(), "claim_release", name="start", fence=won["fence"])
+        except HiveError as error:
+            raise Mismatch(GUARANTEE, node, f"a healthy pool refuses a claim: {error}") from None
 
     async def act(self) -> None:
         actions = (self._read, self._write, self._write, self._claim, self._note)
@@ -61,7 +74,9 @@ class Clients:
     async def _call(self, node: str, operation: str, **arguments: Any) -> dict[str, Any]:
         outcome = "done"
         try:
-            return await self._world.call(node, operation, "me", None, **PLACE, **arguments)
+            return await self._world.call(
+                node, operation, APP_AGENT, None, namespace=self._namespace, **arguments
+            )
         except HiveError as error:
             outcome = type(error).__name__
             raise
@@ -117,7 +132,7 @@ class Clients:
 
     async def _note(self, node: str) -> None:
         self._note_count += 1
-        id = (await self._call(node, "remember", text=f"Note {self._note_count}"))["id"]
+        id = (await self._call(node, "remember", text=f"Item {self._note_count}"))["id"]
         self._stored.append(id)
         is_kept = self._stream.below(3) > 0
         if not is_kept:
@@ -128,7 +143,7 @@ class Clients:
     async def write_and_repeat(self, node: str, other: str) -> None:
         """Repeats a failed write with `once` at another node, as its error advises."""
         self._note_count += 1
-        text = f"Note {self._note_count}"
+        text = f"Item {self._note_count}"
         for name in (node, other):
             with suppress(HiveError):
                 self._kept.append((await self._call(name, "remember", text=text, once=True))["id"])
@@ -155,7 +170,7 @@ class Clients:
         wrong = [id for id in kept if id not in listed] + [id for id in forgotten if id in listed]
         self._session.expect(GUARANTEE, node, "acknowledged writes and forgets missed", wrong, [])
         texts = Counter(memory["text"] for memory in page["memories"])
-        late = [text for text, count in texts.items() if count > 1 and text.startswith("Note")]
+        late = [text for text, count in texts.items() if count > 1 and text.startswith("Item")]
         late += [key for key in retracted if key in texts]
         self._session.expect(GUARANTEE, node, "failed writes that took effect late", late, [])
 
@@ -169,7 +184,7 @@ class Clients:
     async def check(self) -> None:
         """Call it once the pool has recovered."""
         report = self._session.report
-        for node in self._world.running:
+        for node in self._pool:
             await self._read(node)
             await self._check_notes(node)
         while await self.follow_feed():

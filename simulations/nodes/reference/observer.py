@@ -6,9 +6,8 @@ commit, while it still has a body. It reads no index, and asks no node what is f
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
-from functools import partial
 from typing import Final
 
 from hive.memory.deltas.bodies import ForgetBody, InvalidateBody, LinkBody, LinkBodyV2, content_of
@@ -42,6 +41,8 @@ class Observer:
         self.actions: dict[str, str] = {}
         """The last pending action of each queued write that needed approval."""
         self.expired_before_restore: dict[str, set[Write]] = {}
+        self.follows: Callable[[str], bool] = lambda namespace: not namespace.endswith(REQUESTS)
+        """Whether the model has a namespace."""
         self._world, self._federation = world, world.node(world.names[0]).federation
         self._holdings: dict[str, tuple[ports.StoreReader, Holdings]] = {}
         self._models: dict[str, Model] = {}
@@ -50,7 +51,8 @@ class Observer:
 
     def watch(self, node: str) -> None:
         """Follows the commits of a machine."""
-        self._world.machines[node].home.watchers.append(partial(self._before_commit, node))
+        machine = self._world.machines[node]  # its name may change
+        machine.home.watchers.append(lambda *commit: self._before_commit(machine.name, *commit))
 
     def _before_commit(
         self, node: str, store: ports.StoreReader, batch: Sequence[ports.Write]
@@ -67,7 +69,7 @@ class Observer:
         header, body = delta.header, body_of(delta)
         content, text = content_of(body), ""
         targets: list[str] = []
-        if header.namespace.endswith(REQUESTS):
+        if not self.follows(header.namespace):
             return None
         if content:
             kind, text, targets = "version", content.text, [x.hex() for x in replaced_by(header)]

@@ -7,7 +7,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from typing import Any, Final
 
-from ..script import GRANTED
+from ..script import GRANTED, REGIONAL
 
 _FORBID: Final = '@id("deny") forbid (principal, action == Hive::Action::"supersede", resource);'
 
@@ -20,9 +20,9 @@ class Policy:
     audits_reads: bool = False
     is_coordinated: bool = False
 
-    def text(self, namespace: str) -> str:
+    def text(self, namespace: str, *, has_partners: bool = True) -> str:
         lines = [f'namespace = "{namespace}"']
-        if namespace == GRANTED:
+        if namespace == GRANTED and has_partners:
             lines += ['holders = ["bell"]', 'readers = ["bell", "cora"]']
         lines += ["audit_reads = true"] * self.audits_reads
         lines += ["coordinated = true"] * self.is_coordinated
@@ -49,7 +49,7 @@ class Policies:
 
     def of(self, namespace: str) -> Policy | None:
         """The policy of a namespace or of one of its scopes."""
-        prefix = "/".join(namespace.split("/")[:2])
+        prefix = "/".join(namespace.split("/")[: 3 if namespace.startswith(REGIONAL) else 2])
         below = (x for name, x in self.by_prefix.items() if name.startswith(f"{prefix}/"))
         return None if None in below else self.by_prefix.get(prefix, Policy())
 

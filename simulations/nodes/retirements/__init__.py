@@ -1,1 +1,1 @@
-"""The scenario `retirements`."""
+"""The step `hand-over`, which replaces a node with `hive retire`."""

@@ -1,1 +1,1 @@
-"""The `standbys` scenario: any issuer node can be destroyed without losing shared state."""
+"""The steps that change the state which standbys share."""

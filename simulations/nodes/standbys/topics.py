@@ -93,7 +93,7 @@ class Agents(Topic):
         return await self.accepts(node, self.made[name])
 
     async def listing(self, node: str) -> list[tuple[str, str]]:
-        agents = (await self.call(node, "agents", prefix="zq"))["agents"]
+        agents = (await self.call(node, "agents", prefix="zs"))["agents"]
         return [(agent["name"], agent["inception"]) for agent in agents]
 
 
@@ -225,7 +225,7 @@ class Imports(Captures):
 
     async def add(self, node: str, name: str) -> None:
         file = self.world.machines[node].home.path.with_name(f"{name}.md")
-        file.write_text(f"A note on {name}")
+        file.write_text(f"A page on {name}")
         client = Client(WorldLink(self.session, node))
 
         def run() -> None:

@@ -8,7 +8,7 @@ Each shared item of the inventory must name kinds that the nodes exchange and th
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable
 from typing import Final
 
 from hive.errors import HiveError, NotFound
@@ -17,32 +17,13 @@ from hive.node.inventory.items import Scope
 from hive.node.standbys.index import hash_of
 from hive.node.standbys.remote import PULL_INTERVAL_S
 
-from .. import homes, operators
-from ..runner import run_checked
-from ..script import BACKED_UP, FOUNDER, Step
-from ..session import Report, Session
-from ..world import World
-from .generator import ISSUERS
+from .. import homes
+from ..script import FOUNDER, Step
+from ..session import Session
 from .topics import TOPICS, WITHOUT_TOPIC, Invites
 
 QUIET_S: Final = PULL_INTERVAL_S + 5
-
-
-def run_standbys(seed: int, script: Iterable[Step]) -> Report:
-    return run_checked(seed, lambda session: _Runner(session).run(script), _set_up)
-
-
-async def _set_up(world: World) -> None:
-    """A restored node does not vote, so a partner becomes the voter."""
-    drafted = await world.call(FOUNDER, "governance_draft", action="voters", voters=["bell/bell-1"])
-    await world.call(FOUNDER, "governance_apply", charter=drafted["charter"])
-    await add_standby(world)
-
-
-async def add_standby(world: World) -> None:
-    await operators.promote(world.machines[FOUNDER], world.machines[BACKED_UP])
-    await world.settle()
-    await world.node(FOUNDER).standbys.catch_up()
+STATE_VERBS: Final = ("state-add", "state-end", "disturb", "destroy")
 
 
 def unchecked_items() -> list[str]:
@@ -51,8 +32,11 @@ def unchecked_items() -> list[str]:
     return [item.contents for item in shared if not (item.kinds and checked >= set(item.kinds))]
 
 
-class _Runner:
-    def __init__(self, session: Session) -> None:
+class SharedState:
+    def __init__(self, session: Session, settle: Callable[[], Awaitable[None]]) -> None:
+        self._settle = settle
+        self._issuers = session.deployment.issuers
+        self._victim: str | None = None
         self._session = session
         self._world = session.world
         self._topics = {name: topic(session) for name, topic in TOPICS.items()}
@@ -64,31 +48,59 @@ class _Runner:
         """What was added since the last quiet period, and may be on one disk only."""
         self._may_be_lost: set[str] = set()
 
-    async def run(self, script: Iterable[Step]) -> None:
-        session = self._session
-        session.expect("S1", "", "shared items without a check", unchecked_items(), [])
-        for node in ISSUERS:
+    async def run(self, step: Step) -> str:
+        if step.node not in self._issuers:
+            return "skipped"
+        if step.verb == "destroy":
+            self._victim = step.node
+        elif step.verb == "disturb":
+            await self._disturb(step.node, step.options["how"])
+        else:
+            await self._change(step)
+        return "done"
+
+    async def prepare(self) -> None:
+        """Makes the backups for `disturb`, and plans to destroy the first node."""
+        self._victim = FOUNDER
+        for node in self._issuers:
             await homes.back_up(self._world.machines[node])
-        victim = FOUNDER
-        for step in (step for step in script if step.node in ISSUERS):
-            session.report.counts["steps"] += 1
-            if step.verb == "destroy":
-                victim = step.node
-            elif step.verb == "disturb":
-                await self._disturb(step.node, step.options["how"])
-            elif "topic" in step.options:
-                await self._change(step)
-        await self._destroy(victim)
+
+    def doubt_additions(self) -> None:
+        """Invites and task tokens expire, and end with the key that made them."""
+        self._live.clear()
+
+    def note_lost_disk(self, node: str) -> None:
+        """A change that has reached no standby is lost with its disk."""
+        if node in self._issuers:
+            self._live.clear()
+            if len(self._issuers) == 1 or not self._session.is_calm:
+                self._ended.clear()
+
+    async def conclude(self) -> None:
+        """Call it on settled nodes. After a step `destroy`, that node stays down."""
+        if not (self._makers or self._victim):
+            return
+        expect = self._session.expect
+        expect("S1", "", "shared items without a check", unchecked_items(), [])
+        others = [node for node in self._issuers if node != self._victim]
+        survivor = others[-1] if others else FOUNDER
+        await self._quiesce()
+        if self._victim and others:
+            await self._destroy(self._victim, survivor)
+        kept = [pair for pair in self._live if pair[1] not in self._may_be_lost]
+        for topic, name in (*kept, *self._ended):
+            is_live = await self._topics[topic].is_live(survivor, name)
+            expect("S1", survivor, f"{topic} is live: {name}", is_live, (topic, name) in kept)
 
     async def _change(self, step: Step) -> None:
         """A step for a node that is down runs at the other."""
-        running = [node for node in (step.node, *ISSUERS) if node in self._world.running]
+        running = [node for node in (step.node, *self._issuers) if self._session.is_serving(node)]
         node = next(iter(running), step.node)
         await self._world.restart(node)
         topic = step.options["topic"]
         try:
             if step.verb == "state-add":
-                await self._add(node, topic, f"zq{step.number:04}qz")
+                await self._add(node, topic, f"zs{step.number:04}sz")
             elif oldest := next((pair for pair in self._live if pair[0] == topic), None):
                 await self._end(node, *oldest)
         except HiveError:
@@ -139,6 +151,8 @@ class _Runner:
         world = self._world
         machine = world.machines[node]
         await world.restart(node)
+        if not homes.backup_folder(machine).exists():
+            await homes.back_up(machine)
         identity = world.node(node).own.inception.hex()
         made_there = [pair for pair in self._live if self._makers[pair[1]] == node]
         if is_in_place:  # it drops the memories that no peer has
@@ -158,31 +172,29 @@ class _Runner:
         await homes.back_up(machine)
 
     async def _quiesce(self) -> None:
-        await self._world.settle()
-        await self._world.advance(QUIET_S)
+        """Waits until the issuers have the same rows, or have had the time to exchange them."""
+        await self._settle()
+        kinds = [kind for item in INVENTORY for kind in item.kinds]
+        for _ in range(QUIET_S):
+            await self._world.advance(1)
+            first, *others = ([self._rows(node, kind) for kind in kinds] for node in self._issuers)
+            if all(rows == first for rows in others):
+                break
         self._unsettled.clear()
-        self._session.is_calm = True
 
-    async def _destroy(self, victim: str) -> None:
+    async def _destroy(self, victim: str, survivor: str) -> None:
         expect = self._session.expect
-        (survivor,) = (node for node in ISSUERS if node != victim)
-        await self._quiesce()
         for kind in (kind for item in INVENTORY for kind in item.kinds):
             rows = [self._rows(node, kind) for node in (survivor, victim)]
             expect("S1", survivor, f"rows of {kind}", *rows)
-        for node in ISSUERS:  # a holder signs receipts only after its next erasure pass
+        for node in self._issuers:  # a holder signs receipts only after its next erasure pass
             await self._session.call(node, "compact")
         before = {name: await topic.listing(victim) for name, topic in self._topics.items()}
         await self._world.crash(victim)
-        await self._world.remove(victim)
         self._session.note_fault("destroy")
         for topic, listing in before.items():
             found = await self._topics[topic].listing(survivor)
             expect("S1", survivor, f"listing of {topic}", found, listing)
-        kept = [pair for pair in self._live if pair[1] not in self._may_be_lost]
-        for topic, name in (*kept, *self._ended):
-            is_live = await self._topics[topic].is_live(survivor, name)
-            expect("S1", survivor, f"{topic} is live: {name}", is_live, (topic, name) in kept)
 
     def _rows(self, node: str, kind: str) -> list[str]:
         rows = self._world.node(node).standbys.kinds[kind].rows()

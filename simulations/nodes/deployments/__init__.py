@@ -1,0 +1,1 @@
+"""How acme runs its nodes, and the steps, faults and checks that every deployment has."""

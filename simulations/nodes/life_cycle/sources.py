@@ -1,0 +1,154 @@
+"""The step `sync`: a table changes, and `hive import --source NAME --sync` follows it.
+
+Its rows are memories like any other, so later steps update, dispute and erase them. A sync must
+not bring back an erased row, and must leave the other memories of its namespace alone.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from pathlib import Path
+
+import trio
+
+from hive.client.client import Client
+from hive.errors import HiveError
+from hive.importers.files import read_all
+from hive.importers.marks import Marks, marks_file
+from hive.importers.model import named_location
+from hive.importers.scope import Scope
+from hive.importers.writing import Importer
+
+from ..deployments.setup import APP_AGENT
+from ..reference.model import Model
+from ..script import Step
+from ..session import Session
+from .properties import WorldLink
+from .reads import Reader
+
+
+@dataclass(slots=True)
+class _Source:
+    rows: dict[int, str] = field(default_factory=dict)
+    """The texts in the file, by id."""
+    ids: dict[str, int] = field(default_factory=dict)
+    """The id of every text that the file has had."""
+    is_exact: bool = True
+    """False once a sync has run under a fault, or without some of its history."""
+    has_history: bool = True
+
+
+class Sources:
+    def __init__(self, session: Session) -> None:
+        self._session = session
+        self._observer = session.observer
+        self._sources: dict[str, _Source] = {}
+        """By namespace."""
+
+    def _importers(self, namespace: str) -> list[str]:
+        """Only the issuers share an import history."""
+        deployment = self._session.deployment
+        return [node for node in deployment.issuers if deployment.may_write(node, namespace)]
+
+    def note_lost_disk(self, node: str) -> None:
+        """A history is lost with its only disk (docs/reference/import.md)."""
+        for namespace, source in self._sources.items():
+            importers = self._importers(namespace)
+            if node in importers and (len(importers) == 1 or not self._session.is_calm):
+                source.has_history = False
+                source.is_exact = False
+
+    async def run(self, step: Step) -> str:
+        session = self._session
+        nodes = [node for node in self._importers(step.namespace) if session.is_serving(node)]
+        if not nodes:
+            return "skipped"
+        source = self._sources.setdefault(step.namespace, _Source())
+        change = step.options.get("change") if source.rows else None
+        if change == "drop":
+            del source.rows[min(source.rows)]
+        if change != "none":
+            id = max(source.rows) if change == "edit" else step.number
+            source.rows[id] = step.text
+            source.ids[step.text] = id
+        outcome = await self._sync(step.node if step.node in nodes else nodes[0], step.namespace)
+        for write in self._observer.writes.values():
+            if write.text == step.text:
+                session.ids.setdefault(step.number, write.id)
+        return outcome
+
+    async def sync_all(self) -> None:
+        """The nightly import. Call it on settled nodes."""
+        for namespace in self._sources:
+            await self._sync(self._importers(namespace)[-1], namespace)
+
+    async def _sync(self, node: str, namespace: str) -> str:
+        session = self._session
+        source = self._sources[namespace]
+        before = self._observer.model(node)
+        policy = session.policies.of(namespace)
+        is_allowed = policy is not None and not (policy.approval or policy.denies_supersede)
+        must_succeed = session.is_calm and is_allowed and not before.is_retired(namespace)
+        source.is_exact &= must_succeed
+        known = set(self._observer.writes)
+        try:
+            await trio.to_thread.run_sync(self._import, node, namespace)
+        except HiveError:
+            if must_succeed:
+                raise
+            session.undecided.update(source.rows.values())
+            return "unavailable"
+        session.touch((write for write in before.readable if write.is_under(namespace)), "sync")
+        self._check(node, source, before, known)
+        await Reader(session, node).check_listing()
+        return "done"
+
+    def _import(self, node: str, namespace: str) -> None:
+        home = self._session.world.machines[node].home.path
+        file = home.with_name("customers.csv")
+        rows = self._sources[namespace].rows
+        file.write_text("id,text\n" + "".join(f"{id},{text}\n" for id, text in rows.items()))
+        (document,), _ = read_all({file: file.name})
+        document.path = Path("/exports", file.name)  # a replay needs the same digest of the path
+        location = named_location("crm")
+        document.named_location = location
+        with Marks(marks_file(home)) as marks:
+            Importer(
+                Client(WorldLink(self._session, node)),
+                marks,
+                [document],
+                namespace=namespace,
+                agent=APP_AGENT,
+                sync=True,
+                scope=Scope(location, [location]),
+            ).run()
+
+    def _check(self, node: str, source: _Source, before: Model, known: set[str]) -> None:
+        expect = self._session.expect
+        writes = self._observer.writes
+        author = self._observer.author(node, APP_AGENT)
+        own = [write for write in writes.values() if write.author == author]
+        made = [write for write in own if write.id not in known and not write.origins]
+        self._session.touch(made, "sync")
+        if source.has_history:
+            erased = {write.text for write in before.forgotten} - before.kept_texts()
+            revived = sorted(write.text for write in made if write.text in erased & {*source.ids})
+            expect("P11", node, "erased rows that a sync brought back", revived, [])
+        targets = [writes[id] for write in made for id in write.targets if id in writes]
+        firsts = [writes.get(target.first, target) for target in targets]
+        strangers = [write.id for write in firsts if write.kind == "version" and write not in own]
+        expect("P17", node, "other memories that a sync changed", strangers, [])
+        if source.is_exact:
+            self._check_rows(node, source, author)
+
+    def _check_rows(self, node: str, source: _Source, author: str) -> None:
+        """The rows that nobody else has changed are current exactly as the file has them."""
+        writes = self._observer.writes
+        named = (id for write in writes.values() if write.author != author for id in write.targets)
+        changed = {source.ids.get(writes[id].text) for id in named if id in writes}
+        untouched = {text for text, id in source.ids.items() if id not in changed}
+        model = self._observer.model(node)
+        current = [write.text for write in model.listed() if model.state(write) == "current"]
+        found = sorted(text for text in current if text in untouched)
+        expected = sorted(untouched.intersection(source.rows.values()))
+        self._session.expect("P8", node, "rows after a sync", found, expected)
