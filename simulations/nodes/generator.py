@@ -81,12 +81,12 @@ WEIGHTS: Final = {
     "rotate": 3,
     "sync": 10,
     "order": 6,
-    "erase-order": 5,
+    "erase-order": 9,
     "token": 2,
     "residency": 3,
     "token-revoke": 4,
     "disrupt": 3,
-    "hand-over": 4,
+    "hand-over": 8,
     "rotate-issuer": 2,
     "roll-setting": 1,
     "state-add": 3,
@@ -106,8 +106,6 @@ FEATURE_OF: Final = {
     "size": "quota",
     "snoop": "audit",
     "token-revoke": "token",
-    "erase-order": "erase-subject",
-    "hand-over": "replace",
     "rotate-issuer": "rotate",
     "hung-disk": "full-disk",
     "area": "residency",
@@ -127,9 +125,10 @@ OPTION_PERCENT: Final = {
     "size": 2,
     "strike": 4,
     "after": 70,
+    "route": 30,
 }
 """How often a step has each option that it can take. The default is 50."""
-RARE_FEATURES: Final = (*FAULTS, "backup", "retire", "audit", "residency")
+RARE_FEATURES: Final = (*FAULTS, "backup", "retire", "audit")
 """Half of the seeds leave out each of these, and a quarter each of the others."""
 PLANNED: Final = {
     "policy": (4, 4, 60),
@@ -159,6 +158,8 @@ SETTLING_VERBS: Final = (
     *("settle", "skew", "jump", "away", "coordinate", "replace"),
     *("disrupt", "hand-over", "rotate-issuer", "roll-setting"),
 )
+HAND_OVER_WRITES_MIN: Final = 8
+"""A node is replaced only once it has something to lose."""
 MOVE_PERCENT: Final = 40
 SHARING_PERCENT: Final = 33
 KEY_VERBS: Final = ("put", "forget-key", "forget", "claim", "coordinate")
@@ -231,11 +232,16 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
         return draw_sharing_script(seed, settings.length, settings.without)
     deployment = draw_deployment(Stream(seed, "deployment"), settings.without)
     stream = Stream(seed, "script")
-    generator = _Generator(stream, deployment, {*_draw_unused(stream), *settings.without})
+    unused = {*_draw_unused(stream), *settings.without}
+    if "replace" in settings.without:
+        unused.add("hand-over")
+    generator = _Generator(stream, deployment, unused)
     steps = [generator.step(number) for number in range(1, settings.length + 1)]
-    has_outbox = BACKED_UP in deployment.nodes and not deployment.pool
+    laptop = deployment.own_nodes[-1]
+    has_outbox = laptop not in (FOUNDER, *deployment.pool)
     if set(settings.without) <= {SHARING} and has_outbox:
-        ending = draw_ending(Stream(seed, "ending"), steps, generator.namespaces)
+        namespaces = [name for name in generator.namespaces if deployment.may_write(laptop, name)]
+        ending = draw_ending(Stream(seed, "ending"), steps, laptop, namespaces)
         steps[len(steps) - len(ending) :] = ending
     if "move-org" not in settings.without:
         _add_move(Stream(seed, "move"), steps, deployment.own_nodes[:2])
@@ -276,7 +282,7 @@ class _Generator:
         self._deployment = deployment
         self._nodes = deployment.nodes
         self._unused = unused if BACKED_UP in self._nodes else {*unused, "backup"}
-        self.namespaces = [COMMON, GRANTED, *[REGIONAL] * 3 * self._uses("residency")]
+        self.namespaces = [COMMON, GRANTED, *[REGIONAL] * 2 * self._uses("residency")]
         self._verbs = [x for x, weight in WEIGHTS.items() if self._uses(x) for _ in range(weight)]
         self._topics: list[str] = []
         """Those of the `state-add` steps that have not been ended."""
@@ -376,6 +382,8 @@ class _Generator:
             verbs = ["put", "put", "forget-key", "forget"] if self._coordinated else ["put"]
             return self._choose([*filter(self._uses, verbs)])
         verbs = [each for each in self._verbs if AFTER.get(each, "") in {"", *self._drawn}]
+        if len(self._written) < HAND_OVER_WRITES_MIN:
+            verbs = [verb for verb in verbs if verb != "hand-over"]
         if is_offline:
             is_write = self._chance(55)
             verbs = [

@@ -198,6 +198,7 @@ class Runner:
             await self._world.advance(STEP_S)
             self._clients.check_commits()
         await self._conclude()
+        await self._deployment.conclude()
         await self._shared.conclude()
         await self._moves.run()
 
@@ -397,7 +398,6 @@ class Runner:
         await self._outboxes.discard_refused()  # a receipt waits for a refused update
         for node in self._nodes:
             await check_proofs(session, node, must_be_complete=True)
-        await self._deployment.conclude()
         for namespace in sorted(session.keys.prefixes):
             await self._operator.end_and_resume_coordination(namespace)
 

@@ -3,15 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from typing import Final
 
 from hive.errors import HiveError
 
+from ..life_cycle.outboxes import LEASE_S
 from ..retirements.templates import set_policy
-from ..script import RESTRICTED, Step
+from ..script import FOUNDER, RESTRICTED, Step
 from ..session import Session
 from .application import Application
 from .disruptions import Disruptions
+from .faults import strike
 from .guarantees import Guarantees
+
+_OLDEST_TOKEN: Final = Step(0, FOUNDER, "token-revoke")
 
 
 class DeploymentSteps:
@@ -72,9 +77,23 @@ class DeploymentSteps:
 
     async def conclude(self) -> None:
         """Call it on settled nodes."""
+        await self._application.revoke_token(_OLDEST_TOKEN)
         await self.guarantees.check_settled()
         for order in self.guarantees.orders.values():
             await self._application.certify(order)
         await self.guarantees.check_erased_everywhere()
         for node in self._session.deployment.own_nodes:
             await self.guarantees.check_writable(node)
+        if len(self._session.deployment.issuers) > 1:
+            await self._lose_any_issuer()
+
+    async def _lose_any_issuer(self) -> None:
+        """Whatever the script has done, the deployment must still survive one failure."""
+        world = self._session.world
+        (victim,) = world.stream("last victim").sample(self._session.deployment.issuers, 1)
+        await strike(self._session, victim, "crash")
+        await self.guarantees.check_writes_resume(victim)
+        if self._session.has_residency and self._session.deployment.pool:
+            await world.advance(LEASE_S)
+            await self.guarantees.check_writes_resume(victim)
+        await self._settle()

@@ -136,6 +136,7 @@ class OperatorSteps:
                 expired = {each.id for each in session.observer.model(node).expired}
                 expected = [id for id in before[node] if id not in expired]
                 session.expect("C1", node, f"keys when coordination {change}", found, expected)
+        session.keys.prefixes.remove(namespace)
 
     async def _values(self, node: str, namespace: str) -> list[str]:
         """The ids of the current versions of a namespace's keys."""

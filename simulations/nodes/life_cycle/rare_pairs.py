@@ -11,7 +11,7 @@ from typing import Final
 
 from hive.wire.randomness import Stream
 
-from ..script import BACKED_UP, Step, parse_step
+from ..script import Step, parse_step
 
 _SCOPE: Final = "in={namespace} scope=bo"
 _KEY: Final = f"{_SCOPE} key=gate"
@@ -26,7 +26,6 @@ FAULTS: Final = (
     ("skew clock=+2",),
     ("jump days=2",),
     ("backup", "restore-backup"),
-    (),
 )
 ERASURES: Final = (
     f"retire {_SCOPE}",
@@ -37,7 +36,9 @@ ERASURES: Final = (
 )
 
 
-def draw_ending(stream: Stream, script: Sequence[Step], namespaces: Sequence[str]) -> list[Step]:
+def draw_ending(
+    stream: Stream, script: Sequence[Step], node: str, namespaces: Sequence[str]
+) -> list[Step]:
     """Steps that replace the script's last ones. Most scripts get none."""
     if any(step.verb in ("coordinate", "retire") for step in script):
         return []  # the put might be refused instead of queued
@@ -61,6 +62,6 @@ def draw_ending(stream: Stream, script: Sequence[Step], namespaces: Sequence[str
     first = len(script) - len(lines) + 1
     values = {"namespace": namespace, "put": first + lines.index(put)}
     return [
-        parse_step(f"{number} {BACKED_UP} {line.format_map(values)}")
+        parse_step(f"{number} {node} {line.format_map(values)}")
         for number, line in enumerate(lines, first)
     ]
