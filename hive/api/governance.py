@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.charters import draft_charter
-from hive.errors import QuorumNotMet, StateError
+from hive.api.charters import draft_charter, find_voter
+from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.file import holds_root
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
@@ -75,7 +76,10 @@ def first_voters(node: Node) -> Sequence[Voter]:
     Two voters would both have to run, and without a majority the log could not start.
     """
     pools = [node.pool.membership.members] if node.pool else [*node.network.linked_pools().values()]
-    members = pools[0] if len(pools) == 1 else ()
+    members = []
+    for member in pools[0] if len(pools) == 1 else ():
+        with suppress(ConfigError):  # the record of a long absent member has expired
+            members.append(find_voter(node, member.node.hex()))
     running = [member for member in members if node.network.is_connected(member.peer)]
     return members if len(members) > 2 and 2 * len(running) > len(members) else ()
 

@@ -1,10 +1,16 @@
 """A pool depends on no single node of its organisation, and its claims have one orderer."""
 
 import re
+from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 
 from hive.errors import Conflict, StateError
+from hive.node.pool.outsiders import Outsiders
+from hive.node.pool.table import PoolTable, Term
+from hive.node.pool.voting import now_us
+from hive.protocol.pool.membership import Membership
 from simulations.nodes import operators
 from simulations.nodes.pools.templates import POOL, await_ready, form_pool, reconfigure
 
@@ -128,3 +134,20 @@ def test_two_pools_refuse_claims_also_after_restarts_in_a_partition(beside_write
         await reconfigure(world, FOURTH, http_pool="")
         await world.advance(10)
         assert (await world.call("acme-2", "claim", name="task", **APP))["fence"]
+
+
+def test_a_standby_of_another_region_is_a_rival_until_it_has_answered_this_pool(tmp_path):
+    membership = Membership("web", Mock(region="eu"), None, Mock(), 0)
+    distant = Mock(region="us", peer=b"distant")
+    membership.standbys = {distant.peer: distant}
+
+    def rivals_after_restart(term):
+        return Outsiders(Mock(), Mock(membership=membership), table, Mock()).rivals(term)
+
+    with closing(PoolTable(tmp_path)) as table:
+        assert rivals_after_restart(Term(1, 1)) == [distant]
+        membership.greeted(distant.peer, None, now_us())
+        assert rivals_after_restart(Term(1, 2)) == []
+        membership.heard = {}
+        assert rivals_after_restart(Term(1, 3)) == []
+        assert rivals_after_restart(Term(2, 1)) == [distant]

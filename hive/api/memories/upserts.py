@@ -108,7 +108,7 @@ class Batch:
             if has_keys or self._once:
                 await call.node.driver.wait_for_writes()
             if call.earlier:
-                await paced_map(self._skip_if_written, puts)
+                await paced_map(self._reuse_earlier_write, puts)
             if has_keys:
                 await self._apply_keys(puts)
             unkeyed = [put for put in puts if put.draft and put.content.key is None]
@@ -128,7 +128,7 @@ class Batch:
                 await expire_parts(call, expiring)
         return left
 
-    def _skip_if_written(self, put: Put) -> None:
+    def _reuse_earlier_write(self, put: Put) -> None:
         id = self._call.earlier.id_of(put.position)
         if id and (self._ordered is None or self._ordered.was_committed(id)):
             put.id = id

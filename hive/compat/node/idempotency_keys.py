@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
-from weakref import WeakValueDictionary
 
-import trio
 from starlette.responses import Response
 
+from hive.api.calls.idempotency import LogLocks
 from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
 from hive.api.idempotency_keys import Attempt, LoneKeyTable, may_have_effect, without_text
 from hive.errors import HiveError, StoreError
 from hive.node.reporting.logs import Log
 from hive.server.http.idempotency import to_response
+from hive.wire.ids import Digest
 
 
 class IdempotencyKeys(LoneKeyTable):
@@ -24,13 +24,13 @@ class IdempotencyKeys(LoneKeyTable):
     def __init__(self, home: Path, log: Log) -> None:
         super().__init__(home)
         self._log = log
-        self._locks: WeakValueDictionary[bytes, trio.Lock] = WeakValueDictionary()
+        self._locks = LogLocks()
 
     async def run_once(
         self, agent: bytes, key: str, request: object, run: Callable[[], Awaitable[dict[str, Any]]]
     ) -> Response:
         attempt = Attempt.of(agent, key, request)
-        async with self._locks.setdefault(attempt.id, trio.Lock()):
+        async with self._locks.of(Digest(attempt.id)):
             if saved := attempt.parse(await self.get(attempt)):
                 return await to_response(saved)
             self.put(attempt, attempt.value(0, b""))
