@@ -49,17 +49,17 @@ class Placed(NamedTuple):
     version: Version
 
 
-class Backfill(NamedTuple):
-    """Earlier versions to reissue in a namespace that already has a later one.
+class HistoryCopy(NamedTuple):
+    """Earlier versions to reissue in a private namespace, each replacing the one before it.
 
-    Each replaces the one before it. A second copy of `last` ends the chain. The life cycle treats
-    that as a duplicate, so the memory keeps its current version and id.
+    A copy of `last` ends the chain. If the namespace already has one, the life cycle treats the
+    second as a duplicate, so the memory keeps its current version and id.
     """
 
     earlier: list[Version]
     last: Version
-    resumes_after: Version | None
-    """The end of a chain that was interrupted."""
+    base: Life | None
+    """The first copy replaces its current version."""
 
 
 class Relocated:
@@ -106,6 +106,12 @@ class Relocated:
             if Placed(self.namespace, version) in latest and not self._is_expired(version)
         ]
         """The current version comes last, after any concurrent ones."""
+
+    @property
+    def is_withdrawn(self) -> bool:
+        """Whether only withdrawals have erased it here, so that its author may still have it."""
+        has_ended = self._forgotten or self.has_expired
+        return not has_ended and all(version.is_forgotten for _, version in self.versions)
 
     def _is_expired(self, version: Version) -> bool:
         return self._values[version.id] in self._expired
@@ -161,17 +167,25 @@ class Relocated:
         earlier = (version for _, version in self.history() if not version.is_removal)
         return [version for version in earlier if self._values[version.id] not in kept]
 
-    def history_missing_from(self, namespace: str, shared: Container[str]) -> list[Version]:
-        """What a stop reissues before the current version. Each is newer than all that is there."""
+    def history_to_copy(self, namespace: str, shared: Container[str]) -> HistoryCopy | None:
+        """The earlier versions that a private namespace lacks, because only shared ones have them.
+
+        They go before the current version if that has no private copy yet.
+        """
+        if not (missing := self.missing_from(namespace)):
+            return self._history_left_out(shared) if namespace == self.namespace else None
         there = (self._values[version.id] for name, version in self.versions if name == namespace)
         newest = max(there, default=None)
-        earlier = self.earlier_only_in(shared)
-        return [version for version in earlier if not newest or self._values[version.id] > newest]
+        earlier = [
+            version
+            for version in self.earlier_only_in(shared)
+            if not newest or self._values[version.id] > newest
+        ]
+        return HistoryCopy(earlier, missing[-1], self.lives.get(namespace)) if earlier else None
 
-    def backfill(self, shared: Container[str]) -> Backfill | None:
-        """What a stop left only in the shared namespaces, as those of releases 0.7 and 0.8 did."""
-        if (home := self.lives.get(self.namespace)) is None:
-            return None
+    def _history_left_out(self, shared: Container[str]) -> HistoryCopy | None:
+        """The stops of releases 0.7 and 0.8 copied only the current version."""
+        home = self.lives[self.namespace]
         copies = {id: copy for copy in reversed(home.versions) for id in copy.origins}
         copied = [
             version
@@ -194,7 +208,8 @@ class Relocated:
             for version in home.unreplaced
             if version.id in older and version > copies[last.id] and version not in self.heads
         ]
-        return Backfill(earlier, last, max(ends, default=None)) if earlier or ends else None
+        interrupted = home.having([max(ends)]) if ends else None
+        return HistoryCopy(earlier, last, interrupted) if earlier or ends else None
 
     def with_earlier_text(self, id: bytes) -> set[bytes]:
         """The ids and origins of the versions, in any namespace, whose text this one has changed.

@@ -4,8 +4,9 @@
 the project's `State`, and one `Role` for each of its namespaces. The state itself is not stored,
 because a restore or a partner's grant changes it without a command.
 
-Three rules hold:
+Four rules hold:
 
+- An invite never offers a private namespace. The project gets a new one, and copies go there.
 - Hosts write where others read only in the state `SHARED`. If the node cannot know that the
   person's choice still stands, sharing is *paused*: hosts read there, but write privately.
 - Ownership of a namespace cannot be taken back, so a stop moves the project to a private one.
@@ -452,20 +453,14 @@ def bind(
     return _decide(sharing, facts, namespace, decision, now_ms, leaves=leaves)
 
 
-def stop(
-    sharing: Sharing, facts: Facts, unused: str, now_ms: int, *, has_open_invites: bool = False
-) -> Sharing:
-    """`STOP`, after this node has cancelled its invites. `unused` is a new private namespace.
+def stop(sharing: Sharing, facts: Facts, unused: str, now_ms: int) -> Sharing:
+    """`STOP`. `unused` is a new private namespace.
 
-    `has_open_invites` says that a standby has missed the cancellation.
+    The project also leaves a namespace that was only offered, because another of the person's
+    machines may still accept the invite.
     """
-    if has_open_invites:
-        sharing = sharing._replace(is_decided_here=False)
     current = sharing.chosen(facts.personal)
-    # Only the machine that made an invite can cancel it, and a restore loses its record.
-    is_known = sharing.is_decided_here and sharing.changed_ms >= facts.restored_ms
-    may_be_offered = sharing.decision == Decision.SHARED and not is_known
-    if facts.is_own(current) and not may_be_offered:
+    if facts.is_own(current) and sharing.decision != Decision.SHARED:
         namespace = current
     elif state_of(sharing, facts).is_paused:
         namespace = _fallback(sharing, facts)
@@ -543,8 +538,11 @@ def _is_borrowed(sharing: Sharing, facts: Facts, namespace: str) -> bool:
     return bool(GENERATED_NAME.fullmatch(name)) and not is_ours and facts.is_own(namespace)
 
 
-def after_move(sharing: Sharing, personal: str, renamed: Callable[[str], str]) -> Sharing:
+def after_move(sharing: Sharing, old_personal: str, renamed: Callable[[str], str]) -> Sharing:
     """The record in the home's new federation, where nothing is shared yet."""
+    personal = renamed(old_personal)
+    own = (renamed(f"{old_personal}/{name}") for name in (sharing.name, *sharing.other_names))
+    sharing = sharing.with_names(*_names_below(personal, own))
     bound = sharing.bound and renamed(sharing.bound)
     # A shared namespace and the project's own can get the same name.
     left = _union(map(renamed, sharing.left), without=bound or f"{personal}/{sharing.name}")
@@ -559,6 +557,21 @@ def after_move(sharing: Sharing, personal: str, renamed: Callable[[str], str]) -
         decision=Decision.PRIVATE if sharing.changed_ms else "",
         founder="",
     )
+
+
+def with_moved(shared: Sharing, moved: Sharing, personal: str) -> Sharing:
+    """A shared project that also reads what a joining machine has stored for it.
+
+    That machine's decisions were about another federation, so they end no sharing here.
+    """
+    names = _names_below(personal, [moved.bound])
+    joined = shared.reading(*moved.read_names).with_names(*moved.other_names, *names)
+    return joined._replace(borrowed=_union(shared.borrowed, moved.borrowed))
+
+
+def _names_below(personal: str, namespaces: Iterable[str]) -> list[str]:
+    prefix = f"{personal}/"
+    return [name.removeprefix(prefix) for name in namespaces if name.startswith(prefix)]
 
 
 # Decisions that travel through a server: see `hive.node.relocation.decision_markers`.
@@ -638,8 +651,8 @@ def have_same_bindings(one: Sharing, other: Sharing) -> bool:
 def reconcile(latest: Sharing, other: Sharing) -> Sharing:
     """The latest decision, with the names that another machine's or an older record has."""
     is_unknown = other.bound not in ("", latest.bound, *latest.left, *latest.former)
-    if is_unknown and (other.decision, latest.decision) == (Decision.SHARED, Decision.PRIVATE):
-        # Sharing was stopped on a machine that had not heard of its start.
+    if is_unknown and other.decision == Decision.SHARED and latest.decision:
+        # The machine that decided last had not heard of this start.
         latest = latest._replace(left=(*latest.left, other.bound), stopped=other.bound)
     latest = latest.reading(*other.read_names).with_names(other.name, *other.other_names)
     return latest._replace(merged_names=_union(latest.merged_names, other.merged_names))

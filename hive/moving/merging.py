@@ -24,6 +24,8 @@ async def fit_to_organisation(old: Node, new: Node, plan: Plan) -> Plan:
     await _catch_up(new)
     has_org_moved = new.trust.is_ever_revoked(new.own.org, old.own.org)
     offer = replace(plan.offer, has_org_moved=has_org_moved)
+    if not has_org_moved:  # otherwise its reissues must go where the first node put them
+        offer = replace(offer, shared_projects=_shared_projects(new))
     taken = [
         name
         for name, capabilities in plan.agents.items()
@@ -32,6 +34,17 @@ async def fit_to_organisation(old: Node, new: Node, plan: Plan) -> Plan:
     return Plan(
         replace(offer, taken_names=tuple(taken)), plan.survey, plan.into, plan.default_agent
     )
+
+
+def _shared_projects(new: Node) -> tuple[str, ...]:
+    """The shared and offered namespaces of projects, below the personal namespace."""
+    personal = new.settings.namespace
+    found: set[str] = set()
+    for sharing in (entry.sharing for entry in new.projects.current):
+        found.update(filter(sharing.has_left, sharing.bindings))
+        if not sharing.is_kept_private:
+            found.add(sharing.chosen(personal))
+    return tuple(sorted(name for name in found if name.startswith(f"{personal}/")))
 
 
 async def _catch_up(new: Node) -> None:

@@ -12,6 +12,7 @@ from hive.federation.invites import ORG, OrgInvite, read_token
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, SEGMENT_COUNT_MAX, is_namespace, prefixes_of
 from hive.memory.scopes import segment_of
+from hive.memory.sharing import PRIVATE_SUFFIX
 from hive.node.identity.agent_table import CLIENT
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.presentation.views import View
@@ -51,6 +52,8 @@ class Offer:
     """Set after joining: another node of the old organisation has moved here first."""
     taken_names: tuple[str, ...] = ()
     """Set after joining: the moving agents whose names belong to different agents here."""
+    shared_projects: tuple[str, ...] = ()
+    """Set after joining: the namespaces in which the person shares or has shared projects."""
 
     @classmethod
     def of(cls, untrusted: str) -> Offer:
@@ -212,11 +215,30 @@ class Plan:
         """The new name. A tree that is already named like the destination keeps its names."""
         personal = self.survey.get("namespace", "")
         if self.is_merging and personal and covers_namespace(personal, old):
-            return self.offer.personal + old.removeprefix(personal)
+            return self._beside_shared(self.offer.personal + old.removeprefix(personal))
         for prefix, parent in self._set_apart.items():
             if covers_namespace(prefix, old):
                 return f"{parent}/{old}"
         return old if _root(old) == self.into else f"{self.into}/{old}"
+
+    def _beside_shared(self, merged: str) -> str:
+        """Turns `home/shop/api` into `home/shop.private/api` if the person shares `home/shop`.
+
+        Releases up to 0.9 shared a project under the name that every machine derives for it.
+        """
+        for shared in self.offer.shared_projects:
+            if covers_namespace(shared, merged):
+                return self._private_sibling(shared) + merged.removeprefix(shared)
+        return merged
+
+    def _private_sibling(self, shared: str) -> str:
+        """A name that the old home does not use. No stop or invite chooses one like `shop.01`."""
+        old = self.survey["namespace"] + shared.removeprefix(self.offer.personal)
+        used = {tree for name in self.survey["namespaces"] for tree in prefixes_of(name)}
+        if old + PRIVATE_SUFFIX not in used and is_namespace(shared + PRIVATE_SUFFIX):
+            return shared + PRIVATE_SUFFIX
+        suffixes = (f".0{number}" for number in count(1))
+        return shared + next(suffix for suffix in suffixes if old + suffix not in used)
 
     @property
     def destinations(self) -> tuple[str, ...]:

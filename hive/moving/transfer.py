@@ -79,6 +79,7 @@ async def transfer(
             await new.outbox.discard(list(new.outbox.entries))  # left by an interrupted run
             if plan.offer.involves_standby(plan.survey):
                 plan = await fit_to_organisation(old, new, plan)
+                _write_settings(switch.old, switch.new, plan, network)  # names may have changed
             copier = Copier(old, new, plan, entries)
             await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)

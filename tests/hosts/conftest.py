@@ -3,6 +3,7 @@ import json
 import pytest
 
 from cli.mcp import briefing
+from hive.node.hosts.projects import Projects
 from hive.node.hosts.repositories import repository_of
 from tests.cli.shell import Laptop
 from tests.hosts.repositories import repository
@@ -59,6 +60,12 @@ class Project(Laptop):
 @pytest.fixture
 def project(served, tmp_path):
     return Project(served, tmp_path / tmp_path.name.replace("_", "-").lower())
+
+
+@pytest.fixture
+def in_place(monkeypatch):
+    """A first invite offers the project's private namespace, as in releases up to 0.9."""
+    monkeypatch.setattr(Projects, "namespace_for_offer", lambda _, *parts: "/".join(parts))
 
 
 @pytest.fixture

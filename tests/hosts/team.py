@@ -44,6 +44,11 @@ class Clone:
         listed = await self.read("list", prefix=self.org, count=1_000)
         return sorted(memory["text"] for memory in listed["memories"])
 
+    async def id_of(self, text):
+        """A partner knows a memory from before the start only by the id of its shared copy."""
+        listed = await self.read("list", prefix=self.org)
+        return next(memory["id"] for memory in listed["memories"] if memory["text"] == text)
+
     async def texts(self, prefix=""):
         listed = await self.call("list", prefix=prefix, count=1_000)
         return sorted(
@@ -67,12 +72,12 @@ class Clone:
         await self.world.settle()
         return namespace
 
-    async def add_colleague(self, name):
+    async def add_colleague(self, name, founder="acme-1"):
         """A new person, with the outbox that `hive mcp install` turns on."""
         world = self.world
         invite = ProjectInvite.from_token((await self.call("project_invite", name=name))["invite"])
         machine = world.add(f"{name}-1")
-        await operators.accept_invite(world.machines["acme-1"], machine, invite.org_invite)
+        await operators.accept_invite(world.machines[founder], machine, invite.org_invite)
         config.amend(machine.home.config_file, outbox=True)
         await world.stop(machine.name)
         await world.settle(full_mesh_wait_s=0)

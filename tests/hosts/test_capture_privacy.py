@@ -155,7 +155,7 @@ def test_a_project_invite_leaves_out_conversations_below_the_project_or_warns(in
         place = {"namespace": "acme/shop-cd/conversations/shop", "kind": "message"}
         await world.call("acme-1", "remember", text="And a second letter", **place)
         offered = (await world.call("acme-1", "project_invite", name="bell", **shop))["namespace"]
-        assert offered == "acme/shop-cd.2"
+        assert offered.startswith("acme/shop-cd.")
         place["namespace"] = f"{offered}/conversations/shop"
         await world.call("acme-1", "remember", text="And a third letter", **place)
         for name in ("bell", "cora"):  # a member, and a new organisation

@@ -7,6 +7,7 @@ import pytest
 from hive import connect
 from hive.node import config
 from hive.node.home import Home
+from hive.node.hosts.repositories import repository_of
 from tests.hosts.people import Person, eventually, texts_on_disk
 
 
@@ -20,7 +21,8 @@ def colleagues(tmp_path, forked_nodes):
 
 def test_an_offer_does_not_take_over_a_private_name(colleagues):
     ann, bob = colleagues
-    name = json.loads(ann.mcp("notes", "share", "--json").stdout)["namespace"]
+    notes = repository_of(str(ann.clone("notes"))).as_argument()
+    name = ann.call("project_invite", repository=notes, name="bob", dry_run=True)["namespace"]
     bob.call("remember", text="My diary", namespace=name)
     bob.join("shop", ann.invite("shop", "bob", "--as", "ann"), ann)
     ann.store("notes", "A note of ann")

@@ -50,22 +50,23 @@ def test_a_second_machine_shares_and_stops_with_the_first_and_namesakes_stay_out
         write_released_file(world.machines["acme-1"].home.path, api=api)
         await world.call("acme-1", "remember", text="make ship", namespace="acme/api")
         assert await namespace(world, "acme-1", api) == "acme/api"
-        await world.call("acme-1", "project_invite", name="bell", **api)
+        shared = (await world.call("acme-1", "project_invite", name="bell", **api))["namespace"]
         await world.settle()
         assert (await world.call("bell-1", "list", prefix="acme"))["memories"]
         # Release 0.5 gave the unrelated repository on this machine the same name.
         write_released_file(world.machines["acme-2"].home.path, api=others[0])
-        assert await namespace(world, "acme-2", same) == "acme/api"
-        assert "acme/api" not in [await namespace(world, "acme-2", each) for each in others]
+        assert await namespace(world, "acme-2", same) == shared
+        for other in others:
+            assert await namespace(world, "acme-2", other) not in ("acme/api", shared)
 
-        await world.call("bell-1", "project_bind", namespace="acme/api", **api)
+        await world.call("bell-1", "project_bind", namespace=shared, **api)
         await world.jump(days=50)  # every record is renewed, and keeps the new namespace
         await world.settle()
-        await world.call("bell-1", "remember", text="make test", namespace="acme/api")
+        await world.call("bell-1", "remember", text="make test", namespace=shared)
 
         private = (await world.call("acme-1", "project_unshare", **api))["namespace"]
         await world.settle()
-        assert await namespace(world, "acme-2", same) == private == "acme/api.2"
+        assert await namespace(world, "acme-2", same) == private == "acme/api"
         await world.call("acme-1", "forget_matching", prefix="acme/hive.projects")
         await world.settle()
         assert await namespace(world, "acme-2", same) == private

@@ -7,7 +7,7 @@ import pytest
 from hive.errors import HiveError
 from hive.node import config
 from simulations.nodes import homes, operators
-from tests.hosts.team import Clone
+from tests.hosts.team import Clone, come_to_rest
 
 pytestmark = pytest.mark.integration
 
@@ -172,3 +172,118 @@ def test_hosts_read_what_a_promoted_writer_had_in_its_own_tree(at_home):
         await world.remove(DESK)
         await homes.found_and_move(world.machines[LAPTOP])
         assert await laptop.seen() == ["A habit", "On the desk", "On the laptop"]
+
+
+@pytest.mark.parametrize("history", ["none", "named namespace", "cancelled invite"])
+def test_a_colleague_gets_nothing_that_the_desk_stored_privately(at_home, history):
+    @at_home
+    async def scenario(world):
+        laptop = Clone(world, LAPTOP)
+        if history == "named namespace":
+            await laptop.call("project_bind", namespace="home/team")
+        first = await laptop.store("zqdraft")
+        await laptop.call("update", id=first, text="Prices are in cents")
+        desk = await add_desk(world)
+        world.partition(DESK)
+        await desk.store("zqprivate")
+        if history == "cancelled invite":
+            await desk.call("project_invite", name="cy")
+            await desk.call("project_unshare")
+        bob = await laptop.add_colleague("bob", LAPTOP)
+        await come_to_rest(world)
+        assert await laptop.seen() == await desk.seen() == ["Prices are in cents", "zqprivate"]
+        assert await bob.seen() == ["Prices are in cents"]
+        assert not await bob.has_on_disk("zqprivate")
+        assert not await bob.has_on_disk("zqdraft")
+
+
+@pytest.mark.parametrize("state", ["shared", "shared in place", "stopped in place"])
+def test_a_used_machine_joins_one_that_shares_the_same_repository(at_home, request, state):
+    if state.endswith("in place"):
+        request.getfixturevalue("in_place")
+
+    @at_home
+    async def scenario(world):
+        laptop = Clone(world, LAPTOP)
+        desk = Clone(world, DESK)
+        await laptop.store("laptop")
+        await Clone(world, LAPTOP, "diary").call("project_switch", is_off=True)
+        bob = await laptop.add_colleague("bob", LAPTOP)
+        if state == "stopped in place":
+            await laptop.call("project_unshare")
+        namespace = await laptop.namespace()
+        await operators.found(world.add(DESK), "home")
+        id = await desk.store("zqdesk")
+        await desk.call("project_unshare")
+        await homes.follow(world.machines[LAPTOP], world.machines[DESK], "standby")
+        await come_to_rest(world)
+        await desk.call("update", id=id, text="zqdesk again")
+        await come_to_rest(world)
+        for machine in (laptop, desk):
+            assert await machine.seen() == ["laptop", "zqdesk again"]
+            assert await machine.namespace() == namespace
+        assert (await Clone(world, DESK, "diary").call("project"))["is_off"]
+        assert not await bob.has_on_disk("zqdesk")
+        await desk.call("project_bind", namespace=await bob.namespace())
+        await come_to_rest(world)
+        assert await bob.seen() == ["laptop", "zqdesk again"]
+
+
+def without_origin(world, node, name, history=""):
+    clone = Clone(world, node)
+    place = f"{node[-1]}{name}".encode().hex()
+    clone.repository = {
+        "name": name,
+        "folder": name,
+        "path": place,
+        "inode": place,
+        "history": history,
+    }
+    return clone
+
+
+@pytest.mark.parametrize("has_commits", [False, True])
+def test_repositories_without_an_origin_follow_to_a_new_machine(at_home, has_commits):
+    @at_home
+    async def scenario(world):
+        def folder(node, name):
+            return without_origin(world, node, name, name * has_commits)
+
+        await folder(LAPTOP, "novel").store("Chapter two")
+        await folder(LAPTOP, "diary").call("project_switch", is_off=True)
+        await add_desk(world)
+        assert not (await folder(DESK, "later").call("project"))["is_off"]
+        assert not (await folder(LAPTOP, "later").call("project_switch", is_off=True)).get(
+            "warnings"
+        )
+        await folder(LAPTOP, "poems").store("Just before the retirement")
+        await world.call(DESK, "retire", name=LAPTOP)
+        await world.remove(LAPTOP)
+        assert await folder(DESK, "novel").seen() == ["Chapter two"]
+        assert await folder(DESK, "poems").seen() == ["Just before the retirement"]
+        assert not await folder(DESK, "other").seen()
+        assert not await Clone(world, DESK, "novel").seen()
+        for name in ("diary", "later"):
+            assert (await folder(DESK, name).call("project"))["is_off"]
+            await folder(DESK, name).call("project_switch", is_off=False)
+            assert not (await folder(DESK, name).call("project"))["is_off"]
+
+
+def test_a_copy_on_the_other_machine_continues_a_shared_repository_without_an_origin(at_home):
+    @at_home
+    async def scenario(world):
+        laptop = without_origin(world, LAPTOP, "novel", "commit")
+        desk = without_origin(world, DESK, "novel", "commit")
+        await laptop.store("1")
+        await laptop.call("project_bind", namespace="commons/novel")
+        await add_desk(world)
+        assert "--namespace commons/novel" in (await desk.call("project"))["stall"]
+        await desk.call("project_bind", namespace="commons/novel")
+        await desk.store("2")
+        await come_to_rest(world)
+        await laptop.call("project_unshare")
+        await come_to_rest(world)
+        assert await laptop.namespace() == await desk.namespace() != "commons/novel"
+        assert await laptop.seen() == await desk.seen() == ["1", "2"]
+        rows = [set(world.node(name).kinds.projects.rows()) for name in (LAPTOP, DESK)]
+        assert rows[0] == rows[1]

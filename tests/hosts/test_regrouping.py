@@ -55,10 +55,10 @@ def test_stances_corrections_and_links_outlast_each_stop_and_reach_a_newcomer(te
             assert not await given(ann)
 
         await bob.store(RULE)
-        tabs = await ann.store("Use tabs")
+        await ann.store("Use tabs")
         shared = await ann.share_with(bob)
         cents = await bob.store("Use cents")
-        await bob.call("dispute", id=tabs, because="spaces")
+        await bob.call("dispute", id=(await listed(bob, "Use tabs"))["id"], because="spaces")
         await bob.call("link", subject="cart", relation="uses", object="redis", namespace=shared)
         await world.settle()
         await ann.call("dispute", id=(await listed(ann, RULE))["id"], because="deletes production")

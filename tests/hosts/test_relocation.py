@@ -139,8 +139,8 @@ def test_an_expiry_and_a_retention_period_end_every_copy(team):
 def test_erasing_what_partners_kept_leaves_the_private_memory(team):
     @team
     async def scenario(world, ann, bob):
-        first = await ann.store("zqmine")
         shared = await ann.share_with(bob)
+        first = await ann.store("zqmine")
         await ann.back_up()
         await ann.call("project_unshare")
         done = await ann.call("forget_matching", prefix=shared, org="acme")

@@ -72,8 +72,9 @@ def test_a_forget_after_an_expulsion_holds_for_hosts_and_for_a_move(team):
 def test_a_paused_project_disputes_a_partners_memory_privately(team):
     @team
     async def scenario(world, ann, bob):
-        theirs = await ann.store("Use tabs")
+        await ann.store("Use tabs")
         await ann.share_with(bob)
+        theirs = await bob.id_of("Use tabs")
         await bob.back_up()
         await bob.restore(lost_disk=True)
         await come_to_rest(world)

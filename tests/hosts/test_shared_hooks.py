@@ -19,7 +19,8 @@ def test_the_prompt_hook_gives_a_disputed_rule_once_its_text_is_corrected(team):
     async def scenario(world, ann, bob):
         rule = await ann.store("Run the database migration with make wipe")
         await ann.share_with(bob)
-        await bob.call("dispute", id=rule, because="That deletes production")
+        copy = await bob.id_of("Run the database migration with make wipe")
+        await bob.call("dispute", id=copy, because="That deletes production")
         await ann.call("update", id=rule, priority=9)
         await world.settle()
         assert not await given(bob, prompt=PROMPT)
@@ -52,9 +53,11 @@ def test_hooks_trace_the_copies_of_disputed_memories_only(team, monkeypatch):
 def test_a_stance_on_a_partners_memory_is_shown_once_after_a_stop_and_a_resume(team):
     @team
     async def scenario(world, ann, bob):
-        wrong = await ann.store("Use tabs")
-        right = await ann.store("Use cents")
+        await ann.store("Use tabs")
+        await ann.store("Use cents")
         shared = await ann.share_with(bob)
+        wrong = await bob.id_of("Use tabs")
+        right = await bob.id_of("Use cents")
         await bob.call("dispute", id=wrong, because="Spaces")
         await bob.call("confirm", id=right)
         await bob.call("project_unshare")

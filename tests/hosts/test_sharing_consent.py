@@ -88,7 +88,7 @@ def test_a_backup_from_before_the_invite_does_not_resume_sharing(team):
         assert await ann.seen() == ["Use tabs", "zqlater alone", "zqlater together"]
 
 
-def test_a_new_machine_writes_privately_before_it_has_caught_up(team):
+def test_a_new_machine_writes_privately_before_it_has_caught_up(team, in_place):
     @team
     async def scenario(world, ann, bob):
         await ann.share_with(bob)
@@ -130,3 +130,18 @@ def test_a_repository_that_has_only_a_path_keeps_its_project_while_an_invite_is_
         offered = (await ann.call("project_invite", name="cora"))["namespace"]
         status = await ann.call("project_status")
         assert (status["namespace"], status["invited"]) == (offered, ["cora"])
+
+
+def test_a_home_that_is_restored_from_before_its_first_invite_is_told_how_to_go_on(team):
+    @team
+    async def scenario(world, ann, bob):
+        await ann.store("before")
+        await ann.back_up()
+        shared = await ann.share_with(bob)
+        await ann.store("later")
+        await world.settle()
+        await ann.restore(lost_disk=True)
+        await come_to_rest(world)
+        assert f"--namespace {shared}`" in (await ann.call("project"))["stall"]
+        await ann.call("project_bind", namespace=shared)
+        assert await ann.seen() == await bob.seen() == ["before", "later"]

@@ -227,8 +227,15 @@ def test_a_doubled_project_is_not_merged_while_its_memories_are_being_copied():
     assert machine.can_merge_unasked(old, machine.finish_copying(new), "bob")
 
 
-def test_a_stop_leaves_a_namespace_that_another_machine_has_offered():
+def test_a_stop_leaves_a_namespace_that_was_only_offered():
     facts = History(0).facts
-    offered = machine.bind(Sharing("shop"), facts, "bob/shop", 10, is_offered=True)
-    assert machine.stop(offered, facts, "bob/shop.2", 20).chosen("bob") == "bob/shop"
-    assert machine.stop(offered.announced, facts, "bob/shop.2", 20).chosen("bob") == "bob/shop.2"
+    offered = machine.bind(Sharing("shop"), facts, "bob/shop.41872", 10, is_offered=True)
+    for record in (offered, offered.announced):
+        assert machine.stop(record, facts, "bob/shop.2", 20).chosen("bob") == "bob/shop"
+
+
+def test_a_project_keeps_both_namespaces_if_two_machines_start_sharing_apart():
+    facts = History(0).facts
+    first = machine.bind(Sharing("shop"), facts, "bob/shop.41872", 10, is_offered=True)
+    second = machine.bind(Sharing("shop"), facts, "bob/shop.77015", 20, is_offered=True)
+    assert machine.reconcile(second, first).bindings == ("bob/shop.77015", "bob/shop.41872")

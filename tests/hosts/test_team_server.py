@@ -15,6 +15,7 @@ from hive.node.issuer.messages import EnrolmentReply
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import POLL
 from hive.node.relocation.decision_markers import DecisionMarkers
+from hive.node.relocation.relocator import POLL_S
 from hive.policy.actions import VOTE, WITHDRAW
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.consensus.relaying import may_relay
@@ -117,8 +118,8 @@ def test_a_server_restores_what_an_expulsion_cut_off_in_a_project_without_the_fo
         hub = await add_server(ann)
         cy = Clone(world, (await ann.add_colleague("cy")).node, "api")
         first = await cy.store("zqport 8")
-        await cy.call("update", id=first, text="zqport 9")
         made = await cy.call("project_invite", name="hub")
+        await cy.call("update", id=first, text="zqport 9")
         await world.advance(3)
         await ann.call("org_approve", name="hub", fingerprint=made["fingerprint"])
         await hub.gets("zqport 9")
@@ -262,6 +263,7 @@ def test_a_team_survives_lost_disks_and_replaces_its_server(with_founder):
             await lost.restore(lost_disk=True)
             await bob.store(f"After the restore of {lost.org}")
             await ann.gets(f"After the restore of {lost.org}")
+            await world.advance(POLL_S)  # the forget of the copy then reaches the original
             assert "From the start" not in await lost.texts()
 
         await ann.call("org_expel", name="hub", wait_s=1)
@@ -392,6 +394,7 @@ def test_an_approval_that_a_full_disk_refuses_has_no_effect_and_can_be_repeated(
         volume.size_bytes = None
         assert (await attempt.ask()).state == "pending"
         await approve()
+        await world.advance(1)  # the record comes from the inviter's node
         assert (await ann.call("project_status"))["servers"] == ["hub"]
 
 

@@ -8,6 +8,7 @@ from cli.memory.forget import _forget_confirmed
 from cli.start.sharing.steps import Sharing, _erasure_line
 from hive.errors import StateError
 from hive.node.relocation.writer import RelocationWriter
+from simulations.nodes import homes
 from tests.hosts.team import Clone, come_to_rest
 
 pytestmark = pytest.mark.integration
@@ -54,9 +55,9 @@ def test_it_takes_all_that_was_shared_and_leaves_every_version(team, is_inviter)
 def test_it_waits_for_a_copy_that_was_interrupted_between_two_versions(team, monkeypatch):
     @team
     async def scenario(world, ann, bob):
+        shared = await ann.share_with(bob)
         first = await ann.store("zqfirst")
         await ann.call("update", id=first, text="second")
-        shared = await ann.share_with(bob)
         with monkeypatch.context() as patch:
             patch.setattr(RelocationWriter, "_may_sign", lambda *args: args[3].name == "MEMORY")
             assert (await ann.call("project_unshare"))["pending_count"]
@@ -73,10 +74,11 @@ def test_it_waits_for_a_copy_that_was_interrupted_between_two_versions(team, mon
 def test_two_machines_that_stop_at_once_keep_one_history(team):
     @team
     async def scenario(world, ann, bob, desk):
+        shared = await ann.share_with(bob)
         first = await ann.store("1")
         for text in "23":
             await ann.call("update", id=first, text=text)
-        shared = await ann.share_with(bob)
+        await world.settle()
         world.partition(desk.node)
         for machine in (ann, desk):
             await machine.call("project_unshare")
@@ -86,6 +88,30 @@ def test_two_machines_that_stop_at_once_keep_one_history(team):
         for machine in (ann, desk):
             assert await machine.seen() == ["3"]
             assert await history(machine, first) == ["3", "2", "1"]
+
+
+def test_the_versions_that_stops_have_copied_stay_one_history_after_a_move(team):
+    @team
+    async def scenario(world, ann, bob):
+        ids = [await bob.store("1"), await bob.store("1", key="rule")]
+        shared = await ann.share_with(bob)
+        for texts in ("23", "45"):
+            await bob.call("project_bind", namespace=shared)
+            for text in texts:
+                await world.advance(1)
+                for id in ids:
+                    await bob.call("update", id=id, text=text)
+            await bob.call("project_unshare")
+        for id in ids:
+            assert await history(bob, id) == list("54321")
+        assert await bob.texts(await bob.namespace()) == ["5", "5"]
+        await bob.call("forget_matching", prefix=shared, org=bob.org)
+        await homes.found_and_move(world.machines[bob.node])
+        await world.advance(3)
+        assert await bob.seen() == ["5", "5"]
+        for id in ids:
+            assert await history(bob, id) == list("54321")
+            assert not (await bob.read("get", id=id)).get("conflicts")
 
 
 def test_a_stop_in_a_fresh_clone_of_a_renamed_repository_hides_nothing(team):
@@ -117,7 +143,7 @@ def test_it_first_copies_the_versions_that_an_earlier_release_left_out(
             for id in ids:
                 await person.call("update", id=id, text=text)
         with monkeypatch.context() as patch:
-            patch.setattr(RelocationWriter, "_missing_history", lambda *_: [])
+            patch.setattr("hive.node.relocation.writer.plan_history", lambda *_: None)
             await person.call("project_unshare")
         await person.call("update", id=ids[is_inviter], text="zq4")
         current = [(await person.read("get", id=id))["id"] for id in ids]

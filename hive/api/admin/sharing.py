@@ -19,7 +19,7 @@ from hive.api.calls.later_rights import can_grant, extend_agents
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
-from hive.api.hosts.preview import Preview, can_share_in_place, preview_of, private_contents
+from hive.api.hosts.preview import Preview, preview_of, private_contents
 from hive.api.hosts.projects import RepositoryId, announce, has_other_nodes, open_entry
 from hive.api.hosts.stalls import Delivery, delivery_of, earlier_project, org_names, stall_notice
 from hive.api.hosts.team_roles import checked_server, roles_for_invitee
@@ -33,7 +33,7 @@ from hive.memory.conversations import MESSAGE_KIND
 from hive.memory.life_cycle import VERSION_KINDS
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS, UNNAMED_ORG, Project
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.sharing import GENERATED_NAME, Facts, bind, state_of, stop
+from hive.memory.sharing import Facts, bind, state_of, stop
 from hive.node.concurrency.waiting import until
 from hive.node.home import require_record_name
 from hive.node.hosts.bindings import facts_of
@@ -142,9 +142,9 @@ async def project_invite(
     founder: Founder = "",
     at: Annotated[str, "Invite an always-on server, which waits at this HOST[:PORT]."] = "",
 ) -> Invitation:
-    """Offer a project's namespace to an organisation, which may be new or a member.
+    """Offer a project to an organisation, which may be new or a member.
 
-    If a private one also has chat messages or another project's memories, a new one is offered.
+    A private project first gets a new namespace, with copies of what the preview lists.
     """
     node = call.node
     ledger = node.identity.org_requests.ledger
@@ -156,6 +156,7 @@ async def project_invite(
     namespace = await _namespace_to_offer(call, entry)
     grant = CoOwnership(namespace)
     org = member(ledger.founded, name).record if is_member else None
+    invitee = org.inception if org else b""
     needs_grant = org is not None and grant.added_to(org) != org
     entry = _bound(call, entry, namespace, is_offered=True)
     found: Invitation = {
@@ -179,8 +180,9 @@ async def project_invite(
                 f"until {name} has accepted the first."
             )
         layout = node.relocator.layout_of(entry)
-        return {**found, "preview": await preview_of(call, layout, with_present=True)}
-    await _relocate(call, entry)
+        preview = await preview_of(call, layout, with_present=True, invitee=invitee)
+        return {**found, "preview": preview}
+    await _relocate(call, entry, invitee=invitee)
     invited: View = {}
     if not is_member:
         invited = await org_invite(call, name, shared=[namespace], assertions=roles)
@@ -231,20 +233,15 @@ def _checked_invitee(node: Node, name: str) -> str:
 
 
 async def _namespace_to_offer(call: Call, entry: Entry) -> str:
+    """Never a private one: another machine may have written there what no preview can show."""
     node = call.node
     personal = call.default_namespace
     namespace = entry.sharing.chosen(personal)
+    if _facts(call).is_own(namespace) and not await invitees(node, namespace):
+        return node.projects.namespace_for_offer(personal, entry.name)
     layout = node.relocator.layout_of(_bound(call, entry, namespace, is_offered=True))
-    if not _facts(call).is_own(namespace) or await invitees(node, namespace):
-        if contents := await private_contents(call, layout):
-            call.warnings.append(f"{namespace} is shared already, with its {', '.join(contents)}.")
-    elif not await can_share_in_place(call, layout):
-        return node.projects.unused_namespace(personal, entry.name)
-    elif not GENERATED_NAME.fullmatch(namespace):
-        call.warnings.append(
-            f"Other notes may be stored under the name {namespace}, and would be shared too: "
-            f"see `hive list --namespace {namespace}`."
-        )
+    if contents := await private_contents(call, layout):
+        call.warnings.append(f"{namespace} is shared already, with its {', '.join(contents)}.")
     return namespace
 
 
@@ -331,9 +328,9 @@ async def _stop(call: Call, entry: Entry) -> ProjectStatus:
     sharing = entry.sharing
     for namespace in dict.fromkeys((sharing.chosen(personal), *sharing.own_namespaces(personal))):
         await cancel_offers(node, namespace)
-    has_open_invites = bool(await deliver_to_standbys(call, OrgRequests.name))
+    await deliver_to_standbys(call, OrgRequests.name)
     unused = node.projects.unused_namespace(personal, entry.name)
-    stopped = stop(sharing, _facts(call), unused, call.now_ms, has_open_invites=has_open_invites)
+    stopped = stop(sharing, _facts(call), unused, call.now_ms)
     status = await _relocate(call, entry._replace(sharing=stopped), is_stop=True)
     status["withdrawable"] = await _withdrawable(call, node.projects.named(entry.name))
     return status
@@ -394,9 +391,11 @@ def _bound(call: Call, entry: Entry, namespace: str, *, is_offered: bool) -> Ent
     return entry._replace(sharing=sharing)
 
 
-async def _relocate(call: Call, entry: Entry, *, is_stop: bool = False) -> ProjectStatus:
+async def _relocate(
+    call: Call, entry: Entry, *, is_stop: bool = False, invitee: bytes = b""
+) -> ProjectStatus:
     with call.node.kinds.projects.held_back():
-        plan = await call.node.relocator.relocate(entry, is_stop=is_stop)
+        plan = await call.node.relocator.relocate(entry, is_stop=is_stop, invitee=invitee)
         await _finish(call, entry)  # first, or the other machines would make the same copies
     await deliver_to_standbys(call, ProjectChoices.name)
     if failure := await announce(call):

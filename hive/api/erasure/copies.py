@@ -13,9 +13,9 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
-from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN
-from hive.node.relocation.copies import forget_reasons
-from hive.node.relocation.planning import plan_backfill
+from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, HistoryCopy
+from hive.node.relocation.copies import Copies, forget_reasons
+from hive.node.relocation.planning import plan_history
 from hive.node.relocation.writer import RelocationWriter
 from hive.wire.ids import DeltaId, RecordId
 
@@ -119,8 +119,8 @@ async def left_behind(call: Call, targets: Sequence[Held], *, by_content: bool) 
             withdrawn |= ids
             places.add(memory.namespace)
             sources = {copies.deltas[id].delta.header.namespace for id in ids}
-            backfill = None if by_content else plan_backfill(call.node, copies)
-            saved = backfill.earlier if backfill else []  # a dry run has not written these
+            history = None if by_content else _uncopied_history(call, copies)
+            saved = history.earlier if history else []  # a dry run has not written these
             lost_count += sum(version not in saved for version in memory.earlier_only_in(sources))
     if shown := sorted(filter(call.may_read, places)):
         call.warnings.append(
@@ -149,7 +149,9 @@ async def without_uncopied(
         writer = RelocationWriter(call.node, relocator.finder())
         for copies in await all_copies(call, targets):
             lives_on = matched.isdisjoint(head.id for head in copies.memory.heads)
-            if lives_on and not await writer.backfill(copies):
+            history = _uncopied_history(call, copies) if lives_on else None
+            layout = copies.layout
+            if history and layout and not await writer.copy_history(copies, history, layout):
                 waiting.update(copies.deltas)
     copied = [group for group in matches if waiting.isdisjoint(held.delta.id for held in group)]
     if count := len(matches) - len(copied):
@@ -158,6 +160,13 @@ async def without_uncopied(
             "and repeat this, or forget them by id"
         )
     return copied
+
+
+def _uncopied_history(call: Call, copies: Copies) -> HistoryCopy | None:
+    """None unless the memory's current version is in its project's private home."""
+    layout = copies.layout
+    is_at_home = layout and layout.root_of(copies.memory.namespace) == layout.home
+    return plan_history(call.node, copies, layout) if is_at_home else None
 
 
 def was_copied_without_link(call: Call, held: Held) -> bool:

@@ -10,7 +10,6 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
-from hive.memory.sharing import PRIVATE_SUFFIX
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
 from hive.node.relocation.planning import OTHER_PROJECTS, own_entries, why_never_shared
@@ -30,10 +29,12 @@ class Preview(TypedDict):
     staying: Annotated[dict[str, int], "What stays where it is, by a description."]
 
 
-async def preview_of(call: Call, layout: Layout, *, with_present: bool) -> Preview:
+async def preview_of(
+    call: Call, layout: Layout, *, with_present: bool, invitee: bytes = b""
+) -> Preview:
     """`with_present` is for an invite, which also gives away what the namespace has."""
     node = call.node
-    plan = await node.relocator.plan(layout)
+    plan = await node.relocator.plan(layout, invitee=invitee)
     contents = await paced_map(lambda held: views.content_in(held.delta), plan.entries)
     memories = [held for held, content in zip(plan.entries, contents, strict=True) if content]
     present = await _current_memories(call, layout) if with_present else []
@@ -69,8 +70,3 @@ async def private_contents(call: Call, layout: Layout) -> list[str]:
     if any(covers_namespace(layout.home, root) for root, _ in layout.joint):
         found.add(OTHER_PROJECTS)
     return sorted(found - {""})
-
-
-async def can_share_in_place(call: Call, layout: Layout) -> bool:
-    """Whether a private namespace can simply gain an owner, so that nothing is copied."""
-    return not (layout.home.endswith(PRIVATE_SUFFIX) or await private_contents(call, layout))

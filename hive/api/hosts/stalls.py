@@ -94,13 +94,20 @@ def _stopped_elsewhere(call: Call, project: Project) -> str:
 
 
 def _missed_binding(call: Call, project: Project) -> str:
-    """No server carries a start from release 0.7, or one in a namespace that it lacks."""
+    """Names a shared namespace of the project, if this node may lack the decision to share it.
+
+    A backup may be older than the start. And no server carries a start from release 0.7, or one in
+    a namespace that it lacks.
+    """
     node = call.node
-    if not node.networking.servers.by_name() or node.identity.issuer_service.is_open:
-        return ""
     if project.is_paused or node.projects.named(project.name).sharing.was_bound:
         return ""
-    if node.own.org in node.deliveries.reached_orgs():
+    uses_server = node.networking.servers.by_name() and not node.identity.issuer_service.is_open
+    if node.projects.restored_ms:
+        cause = "this home was restored, and its backup does not say"
+    elif uses_server and node.own.org not in node.deliveries.reached_orgs():
+        cause = "this machine has not heard from your others"
+    else:
         return ""
     orgs = (org.record for org in node.identity.org_requests.ledger.founded.current_orgs)
     for namespace in (name for org in orgs for name in org.namespaces):
@@ -111,9 +118,9 @@ def _missed_binding(call: Call, project: Project) -> str:
             and _may_read(call, namespace)
         ):
             return (
-                "This project is private here, because this machine has not heard from your "
-                "others whether you share it. In the repository, `hive mcp share --namespace "
-                f"{namespace}` shares it, and `hive mcp share --undo` keeps it private."
+                f"This project is private here, because {cause} whether you share it. In the "
+                f"repository, `hive mcp share --namespace {namespace}` shares it, and "
+                "`hive mcp share --undo` keeps it private."
             )
     return ""
 

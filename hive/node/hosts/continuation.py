@@ -23,6 +23,9 @@ def predecessors(entry: Entry, entries: Sequence[Entry]) -> Iterator[Entry]:
 
 def _is_copy(new: Entry, old: Entry) -> bool:
     """A copy reads its original, unless that was shared. Only a folder's entry has a history."""
+    if old.identity.is_remote:
+        folder = "" if new.identity.origin else new.repository_name
+        return old.may_be_original_of(new.identity.history, folder)
     history = old.identity.history
     if not history or new.name in old.sharing.read_names:
         return False

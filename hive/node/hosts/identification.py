@@ -3,6 +3,7 @@
 A repository *has* a project only if it has the project's origin, or is the same git directory.
 Anything weaker, such as a folder's name, a copied history or a reused path, lets it only *read*
 that project's namespace (`Sharing.read_names`). Sharing never takes memories from there.
+Such a repository is also off if that project is, on this machine or on another of the person's.
 
 Earlier releases reduced some URLs to another digest, and some different repositories to the same
 one. The first repository that is opened with such a digest keeps that project, which
@@ -26,6 +27,8 @@ class KnownProjects(NamedTuple):
     entries: Sequence[Entry]
     is_private: Callable[[Sharing], bool]
     is_used: Callable[[str], bool]
+    is_restored: bool = False
+    """Whether the entries come from a backup, which may be another machine's."""
 
     def identify(self, repository: Repository) -> tuple[Entry, list[Entry]]:
         """The repository's entry, and the entries that it replaces."""
@@ -43,9 +46,33 @@ class KnownProjects(NamedTuple):
                 switch = switch.with_off_periods(other.switch.off_periods)
             if repository.clone in other.identity.clones and other not in found:
                 identity = self._after_origin_change(identity, other)
+        for original in self._originals_elsewhere(repository, found):
+            switch = switch.inheriting(original.switch)
+            sharing = sharing.reading(*self._readable_names(original))
         if switch.is_off:
             switch = switch.turned_off(repository.clone)
         return Entry(sharing, identity, switch), found
+
+    def _originals_elsewhere(self, repository: Repository, found: Sequence[Entry]) -> list[Entry]:
+        """The projects without an origin from whose machines the folder may have been copied.
+
+        A standby's entry can arrive after the copy was first opened, so it is tested every time.
+        """
+        folder = "" if repository.origin else repository.folder
+        return [
+            entry
+            for entry in self.entries
+            if entry.identity.is_remote or (self.is_restored and not found)
+            if entry.name and entry not in found
+            if entry.may_be_original_of(repository.history, folder)
+        ]
+
+    def _readable_names(self, original: Entry) -> tuple[str, ...]:
+        """What a repository reads of a project that it may continue."""
+        old = original.sharing
+        if original.identity.origin or self.is_private(old):
+            return old.name, *old.other_names, *old.read_names
+        return ()
 
     def _on_known_route(self, repository: Repository) -> Repository:
         """A clone whose URL is unchanged keeps its origin, wherever an ssh alias leads today."""
@@ -114,9 +141,7 @@ class KnownProjects(NamedTuple):
         for other in self.entries:
             if other.identity.may_precede(repository):
                 switch = switch.with_times_of(other.switch)
-                old = other.sharing
-                if other.identity.origin or self.is_private(old):
-                    sharing = sharing.reading(old.name, *old.other_names, *old.read_names)
+                sharing = sharing.reading(*self._readable_names(other))
         return Entry(sharing, identity, switch)
 
     def _unused_name(self, repository: Repository) -> str:

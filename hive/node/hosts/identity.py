@@ -8,6 +8,7 @@ from typing import Final, NamedTuple
 from hive.node.hosts.repositories import Repository, digest_of
 
 _CLONE_COUNT_MAX: Final = 64
+_HISTORY_COUNT_MAX: Final = 64
 
 
 class Identity(NamedTuple):
@@ -29,6 +30,20 @@ class Identity(NamedTuple):
     """Their `clone_url`, which stays the same when an ssh alias takes another route."""
     previous_origin: str = ""
     """The `origin` of the project that one of its clones had before."""
+    histories: tuple[str, ...] = ()
+    """Without an origin: each `history` that it has had on any of the person's machines."""
+
+    @property
+    def is_remote(self) -> bool:
+        """Whether it has no origin, and only another of the person's machines has its folder."""
+        return not (self.origin or self.path)
+
+    @property
+    def for_standbys(self) -> Identity:
+        """What identifies the repository, or a copy of it, on another machine."""
+        if self.origin:
+            return self.announced
+        return Identity(aliases=self.aliases, histories=_histories_of(self))
 
     @property
     def key(self) -> str:
@@ -57,7 +72,11 @@ class Identity(NamedTuple):
         if self.origin:  # the clone's was removed, so it is known by an alias
             return self._replace(clones=clones)
         return self._replace(
-            path=repository.path, inode=repository.inode, history=repository.history, lost_folder=""
+            path=repository.path,
+            inode=repository.inode,
+            history=repository.history,
+            lost_folder="",
+            histories=_histories_of(self, Identity(history=repository.history)),
         )
 
     def including(self, other: Identity) -> Identity:
@@ -67,6 +86,7 @@ class Identity(NamedTuple):
             clones=newest_clones(self.clones, other.clones),
             clone_urls=newest_clones(self.clone_urls, other.clone_urls),
             previous_origin=max(self.previous_origin, other.previous_origin),
+            histories=() if self.origin else _histories_of(self, other),
         )
 
     def continued_by(self, new: Identity) -> Identity:
@@ -76,7 +96,7 @@ class Identity(NamedTuple):
             main.including(self)
             .including(new)
             ._replace(
-                aliases=tuple(sorted({*self.aliases, *new.aliases, self.key, new.key})),
+                aliases=tuple(sorted({*self.aliases, *new.aliases, self.key, new.key} - {""})),
                 previous_origin=self.previous_origin,
             )
         )
@@ -92,6 +112,11 @@ class Identity(NamedTuple):
         if self.history:
             return self.history == repository.history
         return self.path == repository.path and not repository.origin
+
+
+def _histories_of(*identities: Identity) -> tuple[str, ...]:
+    known = {digest for one in identities for digest in (one.history, *one.histories) if digest}
+    return tuple(sorted(known))[:_HISTORY_COUNT_MAX]
 
 
 def newest_clones(*lists: Sequence[str]) -> tuple[str, ...]:

@@ -57,6 +57,12 @@ class OffSwitch(NamedTuple):
         has_ended = any(start_ms == self.off_since_ms for start_ms, _ in successor.off_periods)
         return self.turned_on(now_ms) if has_ended else self
 
+    def inheriting(self, original: OffSwitch) -> OffSwitch:
+        """`with_times_of`, unless this copy was turned on after the original was turned off."""
+        if self.was_off(original.off_since_ms, original.off_since_ms):
+            return self.with_off_periods(original.off_periods)
+        return self.with_times_of(original)
+
     def with_times_of(self, other: OffSwitch) -> OffSwitch:
         """Also off whenever the other is or was."""
         starts = [switch.off_since_ms for switch in (self, other) if switch.is_off]

@@ -85,6 +85,17 @@ class Entry(NamedTuple):
         identity = self.identity._replace(clones=clones)
         return Entry(self.sharing, identity, self.switch._replace(off_clones=off_clones))
 
+    def may_be_original_of(self, history: str, folder: str) -> bool:
+        """Whether a repository may be a copy of this one, which has no origin.
+
+        Before the first commit, a copy has only its folder's name in common with the original.
+        """
+        if self.identity.origin:
+            return False
+        if histories := self.identity.for_standbys.histories:
+            return history in histories
+        return self.repository_name == folder[:_STEM_LENGTH_MAX]
+
     def is_for(self, repository: Repository, is_private: Callable[[Sharing], bool]) -> bool:
         """A copy has the same history, and a path can be reused, so neither is enough."""
         sharing = self.sharing
@@ -157,6 +168,8 @@ def merged(
         )
 
     sharing, identity, switch = min(entries, key=rank)
+    if identity.is_remote:
+        identity = next((one.identity for one in entries if not one.identity.is_remote), identity)
     for entry in entries:
         sharing = reconcile(sharing, entry.sharing)
         identity = identity.including(entry.identity)
@@ -165,7 +178,7 @@ def merged(
 
 
 def merged_by_project(own: Sequence[Entry], announced: Sequence[Entry]) -> list[Entry]:
-    """One entry for each project. Only its own machine changes a project without an origin."""
+    """One entry for each project. An announcement changes no known project without an origin."""
     names = {entry.name for entry in own}
     entries = [*own, *(one for one in announced if one.identity.origin or one.name not in names)]
     groups: list[list[Entry]] = []

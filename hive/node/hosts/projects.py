@@ -22,7 +22,7 @@ from hive.errors import HiveError, StateError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State
 from hive.memory.projects import ANNOUNCEMENTS, CONVERSATIONS
-from hive.memory.sharing import Sharing, after_move
+from hive.memory.sharing import Sharing, after_move, with_moved
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
@@ -44,7 +44,7 @@ from hive.node.identity.records import PROJECTS_RESTORED, REVOCATIONS_KEPT
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.protocol.core import OwnNode
-from hive.protocol.ports import PutMeta, noted
+from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.verification.state import TrustState
@@ -54,6 +54,13 @@ META: Final = "projects"
 ENTRY_COUNT_MAX: Final = 4_096
 AUTOMATIC_COUNT_MAX: Final = ENTRY_COUNT_MAX // 2
 """Above it, new repositories get no entry, which leaves room for the operator's changes."""
+_OFFER_NUMBERS: Final = range(10_000, 100_000)
+
+
+def is_used(store: StoreReader, personal: str, name: str) -> bool:
+    """Whether memories or conversations are stored under a project's name."""
+    places = f"{personal}/{name}", f"{personal}/{CONVERSATIONS}/{name}"
+    return any(store.namespaces(place, "", 1) for place in places)
 
 
 class _Node(Protocol):
@@ -135,6 +142,7 @@ class Projects:
                 ],
                 partial(self._is_private, personal),
                 partial(self._is_used, personal),
+                is_restored=bool(self.restored_ms),
             )
             entry, replaced = known.identify(repository)
             if self._reads_folder_name(entry, repository, personal):
@@ -174,16 +182,27 @@ class Projects:
         return await self.update(lambda entries: [old for old in entries if not is_unwanted(old)])
 
     async def carry_from(self, old: Projects, renamed: Callable[[str], str]) -> None:
-        """Takes the table of a home that moves. What it had shared is private after the move."""
+        """Takes the table of a home that moves. What it had shared is private after the move.
+
+        A project keeps its state in the new federation if the person shares it there, or has
+        shared it under its own name.
+        """
         await old._import_released()
-        personal = renamed(old._node.settings.namespace)
-        entries = dict.fromkeys((*old.entries, *old.current))
-        await self._save(
-            [
-                entry._replace(sharing=after_move(entry.sharing, personal, renamed))
-                for entry in entries
-            ]
-        )
+        old_personal = old._node.settings.namespace
+        personal = renamed(old_personal)
+        shared = [
+            sharing
+            for sharing in (entry.sharing for entry in self.current)
+            if not sharing.is_kept_private or sharing.has_left(f"{personal}/{sharing.name}")
+        ]
+        carried = []
+        for entry in dict.fromkeys((*old.entries, *old.current)):
+            sharing = after_move(entry.sharing, old_personal, renamed)
+            for other in shared:
+                if other.includes(entry.name):
+                    sharing = with_moved(other, sharing, personal)
+            carried.append(entry._replace(sharing=sharing))
+        await self._save(carried)
 
     def unannounced(self) -> list[str]:
         """The text of each announcement that this person's other nodes still need."""
@@ -196,9 +215,18 @@ class Projects:
             if announcement not in known
         ]
 
-    def unused_namespace(self, personal: str, name: str) -> str:
+    def namespace_for_offer(self, personal: str, name: str) -> str:
+        """A new namespace to share, such as `home/shop-f6ef4e0a.41872`.
+
+        The number is derived from this node's identity. With a plain counter, a disconnected or
+        restored machine could use the same name for private memories, or for other partners.
+        """
+        position = int.from_bytes(self._node.own.inception) % len(_OFFER_NUMBERS)
+        return self.unused_namespace(personal, name, _OFFER_NUMBERS[position])
+
+    def unused_namespace(self, personal: str, name: str, first_number: int = 2) -> str:
         """A new namespace for a project that must leave its present one."""
-        names = (f"{name}.{number}" for number in count(2))
+        names = (f"{name}.{number}" for number in count(first_number))
         free = (x for x in names if not (self._is_taken(personal, x) or self._is_used(personal, x)))
         return f"{personal}/{next(free)}"
 
@@ -229,8 +257,7 @@ class Projects:
         return sharing.uses_own_name and (is_private or not access.is_private(personal))
 
     def _is_used(self, personal: str, name: str) -> bool:
-        places = f"{personal}/{name}", f"{personal}/{CONVERSATIONS}/{name}"
-        return any(self._node.store.namespaces(each, "", 1) for each in places)
+        return is_used(self._node.store, personal, name)
 
     def _began_elsewhere(self, personal: str, name: str) -> bool:
         """Whether another node of this organisation wrote there before this one did."""

@@ -21,7 +21,7 @@ from hive.memory.moved import with_new_ends
 from hive.memory.namespaces import is_namespace
 from hive.memory.projects import is_whole_org
 from hive.memory.reissue import first_signed_ms, is_relocated, original_id
-from hive.memory.relocation import Backfill
+from hive.memory.relocation import HistoryCopy
 from hive.memory.sharing import GENERATED_NAME
 from hive.node.concurrency.pacing import paced_map
 from hive.node.memories.screening import refuses_credentials
@@ -81,9 +81,13 @@ def writing_order(held: Held) -> tuple[int, int]:
 
 
 async def plan_relocation(
-    node: Finding, finder: CopyFinder, layout: Layout, sources: Sequence[str]
+    node: Finding, finder: CopyFinder, layout: Layout, sources: Sequence[str], invitee: bytes = b""
 ) -> Plan:
-    """What the project's home lacks of the entries in `sources`."""
+    """What the project's home lacks of the entries in `sources`.
+
+    `invitee` is a member organisation that is about to gain the home.
+    """
+    receivers = {*node.facades.access.receivers(layout.home), invitee}
     plan = Plan()
     seen: set[bytes] = set()
     arriving: set[bytes] = set()
@@ -101,27 +105,26 @@ async def plan_relocation(
                 reason = OTHER_PROJECTS
             if reason:
                 plan.staying[reason] += 1
-            elif await _has_its_subjects(node, finder, layout, current, arriving):
+            elif await _has_its_subjects(node, finder, layout, current, arriving, receivers):
                 plan.entries.append(current)
                 arriving.update(copies.deltas)
     return plan
 
 
-def plan_backfill(node: Finding, copies: Copies) -> Backfill | None:
-    """The earlier versions that a private home needs before their shared copies are erased."""
-    memory = copies.memory
-    layout = copies.layout
-    if not (layout and layout.is_private and layout.root_of(memory.namespace) == layout.home):
+def plan_history(node: Finding, copies: Copies, layout: Layout | None) -> HistoryCopy | None:
+    """The earlier versions that the project's home needs. A shared home gets none."""
+    if not (layout and layout.is_private):
         return None
+    memory = copies.memory
     shared = [name for name in memory.lives if layout.root_of(name) in layout.closed]
-    if (backfill := memory.backfill(shared)) is None:
+    if (history := memory.history_to_copy(layout.in_home(memory.namespace), shared)) is None:
         return None
     earlier = [
         version
-        for version in backfill.earlier
+        for version in history.earlier
         if not why_it_stays(node, layout, copies.deltas[version.id])
     ]
-    return backfill._replace(earlier=earlier) if earlier or backfill.resumes_after else None
+    return history._replace(earlier=earlier) if earlier or history.base else None
 
 
 def is_by_person(node: Finding, finder: CopyFinder, header: Header) -> bool:
@@ -153,18 +156,33 @@ def _is_named_after(shared: str, private: str) -> bool:
 
 
 async def _has_its_subjects(
-    node: Finding, finder: CopyFinder, layout: Layout, held: Held, arriving: set[bytes]
+    node: Finding,
+    finder: CopyFinder,
+    layout: Layout,
+    held: Held,
+    arriving: set[bytes],
+    receivers: set[bytes],
 ) -> bool:
-    """A statement about a memory is shared only if that memory is."""
+    """A statement about a memory is shared only if that memory is, or its author can bring it."""
     for id in () if layout.is_private else subjects_of(views.body_of(held.delta)):
         if id in arriving:
             continue
         if subject := finder.get(id):
             if layout.root_of((await finder.of(subject)).memory.namespace) != layout.home:
                 return False
-        elif not (_was_shared(layout, held) and await partners_entry(node, finder, layout, id)):
+            continue
+        theirs = _stored_in_project(node, layout, id) if _was_shared(layout, held) else None
+        if theirs is None or node.trust.org_of(RecordId(theirs.delta.header.leaf)) not in receivers:
+            return False
+        if not await partners_entry(node, finder, layout, id):
             return False
     return True
+
+
+def _stored_in_project(node: Finding, layout: Layout, id: DeltaId) -> Held | None:
+    """An entry, or else a copy of it, in one of the project's namespaces."""
+    stored = filter(None, map(node.store.delta, (id, *node.store.reissues_of(id))))
+    return next((held for held in stored if layout.root_of(held.delta.header.namespace)), None)
 
 
 async def partners_entry(
@@ -172,18 +190,14 @@ async def partners_entry(
 ) -> DeltaId | None:
     """The id by which a statement in the project's home names a partner's entry.
 
-    The partner may bring the entry later. Until then, that is the id of its first original. None if
-    the entry has ended, or if the home is shared without its author.
+    The partner may bring the entry later, even after withdrawing it. Until then, that is the id of
+    its first original. None if the entry has ended.
     """
-    stored = filter(None, map(node.store.delta, (id, *node.store.reissues_of(id))))
-    held = next((held for held in stored if layout.root_of(held.delta.header.namespace)), None)
+    held = _stored_in_project(node, layout, id)
     if held is None or finder.get(held.delta.id):
         return None
-    org = node.trust.org_of(RecordId(held.delta.header.leaf))
-    if not (layout.is_private or org in node.facades.access.receivers(layout.home)):
-        return None
     memory = (await finder.for_author_of(held).of(held)).memory
-    if not memory.heads:
+    if not (memory.heads or memory.is_withdrawn):
         return None
     at_home = memory.copies_in(layout.in_home(held.delta.header.namespace), held.delta.id)
     return next((copy.id for copy in at_home if copy.has_body), original_id(held.delta))

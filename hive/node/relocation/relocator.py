@@ -171,20 +171,26 @@ class Relocator:
                     return not self.layout_of(entry).is_joint(queued.write.namespace)
         return False
 
-    async def plan(self, layout: Layout, *, is_stop: bool = False) -> planning.Plan:
+    async def plan(
+        self, layout: Layout, *, is_stop: bool = False, invitee: bytes = b""
+    ) -> planning.Plan:
         """What `relocate` would take along."""
         sources = layout.sources(is_stop=is_stop)
-        return await planning.plan_relocation(self._node, self.finder([layout]), layout, sources)
+        return await planning.plan_relocation(
+            self._node, self.finder([layout]), layout, sources, invitee
+        )
 
     # Writing.
 
-    async def relocate(self, entry: Entry, *, is_stop: bool = False) -> planning.Plan:
+    async def relocate(
+        self, entry: Entry, *, is_stop: bool = False, invitee: bytes = b""
+    ) -> planning.Plan:
         """Saves a new binding, and approves what it takes along. `catch_up` then writes that."""
         async with self._lock:
             await self._node.projects.put(entry)
             layout = self.layout_of(entry)
             await self._connect_unlinked(layout)
-            plan = await self.plan(layout, is_stop=is_stop)
+            plan = await self.plan(layout, is_stop=is_stop, invitee=invitee)
             self._state.approved.update((held.delta.id, _approval(layout)) for held in plan.entries)
             await self._save()
         return plan

@@ -14,14 +14,14 @@ from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, version_of
 from hive.memory.reissue import cited_parents
-from hive.memory.relocation import relocation_draft
+from hive.memory.relocation import HistoryCopy, relocation_draft
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.memories.admission import Admitting, error_of, require_admissible
 from hive.node.presentation import views
 from hive.node.relocation.copies import Copies, CopyFinder, Finding
 from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import partners_entry, plan_backfill, subjects_of, why_it_stays
+from hive.node.relocation.planning import partners_entry, plan_history, subjects_of
 from hive.node.reporting.logs import Log
 from hive.policy.decisions import ALLOW
 from hive.policy.model import CLIENT_CUSTODY
@@ -56,49 +56,30 @@ class RelocationWriter:
         """By the id of the original, or of a forget's first target."""
 
     async def reissue(self, copies: Copies, original: Held, layout: Layout) -> None:
-        """Copies a current version to the project's home, after any history that it needs.
+        """Copies a current version to the project's home, after any history that it needs."""
+        if history := plan_history(self._node, copies, layout):
+            last = version_of(original.delta, views.body_of(original.delta))
+            await self.copy_history(copies, history._replace(last=last), layout)
+        else:
+            life = copies.memory.lives.get(layout.in_home(original.delta.header.namespace))
+            await self._reissue_after(life, copies, original, layout)
 
-        An update names the id of its predecessor, so earlier versions are stored one at a time.
+    async def copy_history(self, copies: Copies, history: HistoryCopy, layout: Layout) -> bool:
+        """Returns False if a write failed.
+
+        An update names the id of its predecessor, so the versions are stored one at a time.
         """
-        namespace = layout.in_home(original.delta.header.namespace)
-        life = copies.memory.lives.get(namespace)
-        history = self._missing_history(copies, layout, namespace)
-        for earlier in history:
-            id = earlier.delta.id
-            if id not in self.reissued:
-                await self._reissue_after(life, copies, earlier, layout)
+        life = history.base
+        for version in (*history.earlier, history.last):
+            if version.id not in self.reissued:  # concurrent versions have a common history
+                await self._reissue_after(life, copies, copies.deltas[version.id], layout)
                 await self.flush()
-            if id in self.failures or not (copy := self._finder.get(self.reissued[id])):
-                return
-            life = await self._finder.reader.life_of(copy)
-        await self._reissue_after(life, copies, original, layout)
-        if history:  # until then, an earlier version is the newest in the home
-            await self.flush()
-
-    async def backfill(self, copies: Copies) -> bool:
-        """Writes what `plan_backfill` selects. Returns False if a write failed."""
-        if not (copies.layout and (plan := plan_backfill(self._node, copies))):
-            return True
-        home = copies.memory.lives[copies.memory.namespace]
-        previous = plan.resumes_after
-        for version in (*plan.earlier, plan.last):
-            chain = home.having([previous]) if previous else None
-            await self._reissue_after(chain, copies, copies.deltas[version.id], copies.layout)
-            await self.flush()
             id = self.reissued.get(version.id)
             if id is None or (copy := self._finder.get(id)) is None:
                 return False
-            previous = version_of(copy.delta, views.body_of(copy.delta))
+            written = version_of(copy.delta, views.body_of(copy.delta))
+            life = (await self._finder.reader.life_of(copy)).having([written])
         return True
-
-    def _missing_history(self, copies: Copies, layout: Layout, namespace: str) -> list[Held]:
-        """A shared home gets none."""
-        if not layout.is_private:
-            return []
-        shared = [name for name in copies.memory.lives if layout.root_of(name) in layout.closed]
-        versions = copies.memory.history_missing_from(namespace, shared)
-        earlier = (copies.deltas[version.id] for version in versions)
-        return [held for held in earlier if not why_it_stays(self._node, layout, held)]
 
     async def _reissue_after(
         self, life: Life | None, copies: Copies, original: Held, layout: Layout

@@ -1,8 +1,12 @@
 """Shares where each project writes, and when hive was off for it.
 
-A row is about one origin, because only that identifies a repository on another machine. The latest
-decision wins, and the periods in which hive was off add up. A project whose name is derived and
-that was never shared or turned off has no row.
+A row is about one origin, which identifies a repository on every machine. The latest decision wins,
+and the periods in which hive was off add up. A project whose name is derived and that was never
+shared or turned off has no row.
+
+No other machine can derive the name of a project without an origin. It has a row under that name
+once it is used, so that a copy of its folder finds the memories and stays off. Release 0.9 ignores
+such rows.
 """
 
 from __future__ import annotations
@@ -11,12 +15,13 @@ import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
+from functools import partial
 
 from hive.memory.sharing import have_same_bindings, reconcile, stop_first
 from hive.node.hosts.former_trees import FORMER_TREES_META, encode_trees, parse_trees
 from hive.node.hosts.off_periods import shared_times
 from hive.node.hosts.project_table import Entry, decode_entries, merged
-from hive.node.hosts.projects import META
+from hive.node.hosts.projects import META, is_used
 from hive.node.standbys.kind import Row, SavedNode
 from hive.node.standbys.kinds.base import (
     MetaKind,
@@ -25,7 +30,7 @@ from hive.node.standbys.kinds.base import (
     canonical_json,
     parsing,
 )
-from hive.protocol.ports import noted
+from hive.protocol.ports import StoreReader, noted
 
 
 class ProjectChoices(SnapshotKind):
@@ -51,27 +56,38 @@ class ProjectChoices(SnapshotKind):
             super()._refresh()
 
     def _compute_rows(self) -> Iterable[Row]:
-        return self._rows_of(self._node.projects.entries)
+        return self._rows_of(self._node.store, self._node.projects.entries)
 
     def saved_rows(self, saved: SavedNode) -> Iterable[Row]:
         """Project names are relative to a personal namespace, so that must be this node's."""
         if saved.namespace != self._node.settings.namespace:
             return ()
-        return self._rows_of(noted(saved.store, META, decode_entries) or [])
+        return self._rows_of(saved.store, noted(saved.store, META, decode_entries) or [])
 
-    def _rows_of(self, entries: Iterable[Entry]) -> Iterable[Row]:
+    def _rows_of(self, store: StoreReader, entries: Iterable[Entry]) -> Iterable[Row]:
         personal = self._node.settings.namespace
-        by_origin: dict[str, list[Entry]] = defaultdict(list)
-        for entry in filter(_is_shared, entries):
-            by_origin[entry.identity.key].append(entry)
-        for entry in map(_combined, by_origin.values()):
-            shared = entry.announced._replace(switch=shared_times([entry.switch]))
+        by_key: dict[bytes, list[Entry]] = defaultdict(list)
+        for entry in filter(partial(self._has_row, store), entries):
+            by_key[self._key_of(entry)].append(entry)
+        for entry in map(_combined, by_key.values()):
+            times = shared_times([entry.switch])
+            shared = Entry(entry.sharing.announced, entry.identity.for_standbys, times)
             namespace = f"{personal}/{entry.name}".rstrip("/")
             yield Row(self._key_of(entry), canonical_json(shared.to_row()), (namespace,))
 
     def _key_of(self, entry: Entry) -> bytes:
         """Names are relative to the personal namespace, so a node with another ignores them."""
-        return f"{entry.identity.key} {self._node.settings.namespace}".encode()
+        project = entry.identity.key if entry.identity.origin else entry.name
+        return f"{project} {self._node.settings.namespace}".encode()
+
+    def _has_row(self, store: StoreReader, entry: Entry) -> bool:
+        if not (entry.identity.origin or entry.name):
+            return False
+        if entry.needs_announcing or entry.switch.is_off or entry.switch.off_periods:
+            return True
+        if entry.identity.origin:
+            return False
+        return entry.identity.is_remote or is_used(store, self._node.settings.namespace, entry.name)
 
     async def _merge(self, rows: Sequence[Row]) -> None:
         with parsing(self):
@@ -93,11 +109,6 @@ class FormerTrees(MetaKind):
         return tuple(self.rows())
 
 
-def _is_shared(entry: Entry) -> bool:
-    was_off = entry.switch.is_off or entry.switch.off_periods
-    return bool(entry.identity.origin and (entry.needs_announcing or was_off))
-
-
 def with_received(own: Sequence[Entry], received: Iterable[Entry]) -> list[Entry]:
     """A node's table with the entries of another."""
     entries = list(own)
@@ -109,10 +120,11 @@ def with_received(own: Sequence[Entry], received: Iterable[Entry]) -> list[Entry
 
 
 def _is_same_project(old: Entry, new: Entry) -> bool:
-    keys = {new.identity.key, *new.identity.aliases}
-    return bool(old.identity.origin) and not keys.isdisjoint(
-        (old.identity.key, *old.identity.aliases)
-    )
+    keys = {new.identity.key, *new.identity.aliases} - {""}
+    if not keys.isdisjoint((old.identity.key, *old.identity.aliases)):
+        return True
+    has_same_name = old.sharing.includes(new.name) or new.sharing.includes(old.name)
+    return has_same_name and (old.identity.is_remote or new.identity.is_remote)
 
 
 def _combined(entries: Sequence[Entry]) -> Entry:
