@@ -134,6 +134,7 @@ OPTIONS: Final = {
     "agents": [_BASELINE],
     "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"], _TEXTS, _KEEP],
     "flood": [_BASELINE],
+    "graph": [_BASELINE],
     "mcp": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],
     "startup": [_BASELINE],

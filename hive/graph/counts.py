@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 from contextlib import suppress
-from itertools import islice
+from itertools import filterfalse, islice
 from operator import itemgetter
 from typing import Any, Final, Generic, TypeVar
 
 from hive.graph.marks import in_turns, stance_of
 from hive.graph.model import Direction, Link, Origin
-from hive.graph.queries import Graph
+from hive.graph.queries import NEAR_ENDS, Graph
 from hive.graph.sample import LinkRow, Quota, Sample
 from hive.graph.shapes import EntityCount, RelationCount, Summary
 from hive.graph.view import End, View, WorkLimitReached
@@ -28,6 +28,8 @@ ENTITY_COUNT_MAX: Final = 20
 SECOND_LEVEL_STEP_COUNT_MAX: Final = 20_000
 DEEP_LINK_COUNT_MAX: Final = 500
 """For a depth above 2: each organisation's quota after the first level, beyond the page."""
+CUT_LINK_COUNT_MIN: Final = 50
+"""If that quota cannot suffice, the page's size replaces it, but at least this many links."""
 EXAMPLES_PER_ORG: Final = 3
 ENTITY_QUOTA: Final = Quota(10_000, 30_000)
 GRAPH_QUOTA: Final = Quota(150_000, 200_000)
@@ -79,6 +81,7 @@ class Tally:
         """The levels of a traversal that ended before its steps ran out."""
         self.examples: dict[str, list[tuple[Link, int]]] = defaultdict(list)
         """The first links of each organisation, with their depths."""
+        self._example_count = 0
 
     def add(self, group: _Group, origin: Origin, count: int, facts: set[Any] | None) -> None:
         """Adds links of one origin. Each of their `facts` counts once under `distinct`."""
@@ -90,10 +93,13 @@ class Tally:
     def add_example(self, link: Link, depth: int = 0) -> None:
         if len(examples := self.examples[link.origin.org]) < EXAMPLES_PER_ORG:
             examples.append((link, depth))
+            self._example_count += 1
 
     def add_examples(self, rows: Sequence[LinkRow], depth: int = 0) -> None:
         """Loads the links of a batch that are among their organisation's first."""
         origins = self._view.index.origins
+        if self._example_count == EXAMPLES_PER_ORG * len(self._view.index.orgs):
+            return
         wanted: list[int] = []
         for org in {origins[number].org for number in set(map(itemgetter(1), rows))}:
             if missing_count := EXAMPLES_PER_ORG - len(self.examples.get(org, ())):
@@ -174,7 +180,7 @@ def count_around(
             walk.count_level(distance, is_last=distance == depth)
             walk.tally.whole_depth = distance
             if depth > 2 and distance == 1:
-                sample.limit_later_levels(shown_count + DEEP_LINK_COUNT_MAX)
+                sample.limit_later_levels(walk.second_level_quota())
             elif depth > 2 and sample.is_org_cut:
                 break
             sample.steps_left = min(sample.steps_left, SECOND_LEVEL_STEP_COUNT_MAX)
@@ -190,8 +196,9 @@ class _CountingWalk:
         self._graph = Graph(sample)
         self._direction = direction
         self._shown_count = shown_count
-        self._reached = [start]
-        """The names that the last level led to, in order and with repeats."""
+        self._frontier = [start]
+        self._reached: list[str] = []
+        """The names that this level has led to, in order and with repeats."""
         self._expanded: set[str] = set()
         self._counted: set[int] = set()
         self._far_names: dict[tuple[int, str, bool], list[str]] = defaultdict(list)
@@ -199,11 +206,10 @@ class _CountingWalk:
 
     def count_level(self, distance: int, *, is_last: bool) -> None:
         sample = self._sample
-        frontier = [name for name in dict.fromkeys(self._reached) if name not in self._expanded]
-        self._reached = []
+        lookups = self._graph.level(self._frontier, self._expanded, self._direction)
         self._limit_batch(distance)
         try:
-            for end, name, org, _ in self._graph.level(frontier, self._expanded, self._direction):
+            for end, name, org, _ in lookups:
                 for rows in sample.rows_at(end, name, org):
                     aliased = sample.with_namings(map(_FAR_NAME, rows))
                     self._count(rows, end, name, aliased, distance)
@@ -215,6 +221,15 @@ class _CountingWalk:
             self._add_to_tally(distance)
             raise
         self._add_to_tally(distance)
+        self._frontier = [*filterfalse(self._expanded.__contains__, dict.fromkeys(self._reached))]
+        self._reached = []
+
+    def second_level_quota(self) -> int:
+        """Smaller if the level's counts will be lower bounds even with the full quota."""
+        quota = self._shown_count + DEEP_LINK_COUNT_MAX
+        if self._sample.has_more_than(quota, NEAR_ENDS[self._direction], self._frontier):
+            return min(quota, max(self._shown_count, CUT_LINK_COUNT_MIN))
+        return quota
 
     def _limit_batch(self, distance: int) -> None:
         """Beyond the second level, no batch goes further than one link past the page."""

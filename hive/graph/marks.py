@@ -72,8 +72,9 @@ class Mark(NamedTuple):
 
 def stance_of(relation: str, object: str) -> MarkKind | None:
     """Whether a link disputes or confirms its object."""
-    kind = {CONTRADICTS: MarkKind.DISPUTE, CONFIRMS: MarkKind.CONFIRMATION}.get(relation)
-    return kind if ID.fullmatch(object) else None
+    if relation not in (CONTRADICTS, CONFIRMS) or not ID.fullmatch(object):
+        return None
+    return MarkKind.DISPUTE if relation == CONTRADICTS else MarkKind.CONFIRMATION
 
 
 def link_markings(fact: Fact) -> Iterator[Marking]:

@@ -29,7 +29,7 @@ NAMESAKES_PER_ORG: Final = 32
 NAMES_PER_CORRECTION: Final = 8
 DISTANT_NAME_COUNT_MAX: Final = 6
 
-_NEAR_ENDS: Final[dict[Direction, tuple[End, ...]]] = {
+NEAR_ENDS: Final[dict[Direction, tuple[End, ...]]] = {
     "out": ("subject",),
     "in": ("object",),
     "both": ("subject", "object"),
@@ -188,7 +188,7 @@ class Graph:
         streams = [
             _marked(self.view.links_at(end, name, org, by_validity=True), via)
             for name, org, via in self._spellings(entity)
-            for end in _NEAR_ENDS[direction]
+            for end in NEAR_ENDS[direction]
         ]
         merged = heapq.merge(*streams, key=lambda link: (link.valid_from_ms, link))
         for _, same in groupby(merged, key=lambda link: link.id):  # a loop is in two streams
@@ -327,7 +327,7 @@ class Graph:
                 if (name, org) in done or (name, None) in done:
                     continue
                 done.add((name, org))
-                for end in _NEAR_ENDS[direction]:
+                for end in NEAR_ENDS[direction]:
                     yield LinkLookup(end, name, org, via)
 
     def _crossed(self, names: Iterable[str], excluded: Container[str]) -> Iterator[str]:

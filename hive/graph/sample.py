@@ -6,14 +6,17 @@ needs few columns, so a sample returns plain rows in batches, and builds no `Lin
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from hive.graph.model import Scope
 from hive.graph.view import AFTER_POSITION, PAUSE_STEP_COUNT, End, View
 
 OTHER_TIMES_COUNT_MAX: Final = 1_000
+PROBED_MULTIPLE: Final = 4
+"""`has_more_than` gives up after this multiple of the links that it looks for."""
 _AT_OTHER_TIME: Final = -1
 _OUT_OF_SCOPE: Final = -2
 """A scan returns these two in place of the origin of a row that is not counted."""
@@ -74,6 +77,26 @@ class Sample(View):
     def all_rows(self) -> Iterator[list[LinkRow]]:
         """All links, each with its subject and object."""
         return self._sample("subject, object", "1", "", "")
+
+    def has_more_than(self, count: int, ends: Sequence[End], names: Sequence[str]) -> bool:
+        """True if one organisation certainly has over `count` links at these distinct names.
+
+        It tests the one with the most links so far, which costs far less than reading them.
+        """
+        orgs = [org for org in self._totals if org not in self._cut_orgs]
+        if not orgs or self.cut_relations:
+            return False
+        of_org = self._of_org(max(orgs, key=self._totals.__getitem__))
+        in_scope = " UNION ALL ".join(
+            f"""SELECT CASE WHEN {self._is_wanted}{of_org} AND {self._holds} THEN 1 END AS counts
+            FROM json_each(:names) j CROSS JOIN links l INDEXED BY links_by_{end} ON {end} = j.value
+            WHERE {self._in_scope("l")}"""
+            for end in ends
+        )
+        sql = f"""SELECT 1 FROM ({in_scope} LIMIT {PROBED_MULTIPLE} * :count)
+            WHERE counts LIMIT 1 OFFSET :count"""
+        values = {"names": json.dumps(names[:count]), "count": count}
+        return bool(self._execute(sql, values).fetchall())
 
     def limit_later_levels(self, link_count: int) -> None:
         """Lets each organisation that is within its quota have only so many more links."""

@@ -32,6 +32,7 @@ STEP_COUNT_MAX: Final = 500_000
 VERSION_COUNT_MAX: Final = 512
 """The newest versions of a memory that a graph query follows, beside those with links."""
 SPELLINGS_PER_ORG: Final = 8
+COMMON_TERM_COUNT: Final = 512
 PAUSE_STEP_COUNT: Final = 512
 HEARTBEAT_ROW_COUNT: Final = 251
 _HEARTBEAT_STEP_COUNT: Final = 48
@@ -411,6 +412,8 @@ class View:
 
     def names_with_terms(self, keys: Sequence[int], count: int) -> list[NameUse]:
         """The `count` shortest names of each organisation that have all of these terms."""
+        if len(keys) > 1:  # the scan follows the first term, and `pump` is in every `pump 17`
+            keys = sorted(keys, key=self._name_count)
         numbers = f"{skip_scan('terms', 'key', 'lane')} SELECT number FROM lanes"
         present = {number for (number,) in self._execute(numbers, {"wanted": f"[{keys[0]}]"})}
         has_others = "".join(
@@ -429,6 +432,12 @@ class View:
                     used = self._used((name for (name,) in rows), self._index.orgs[lane.org])
                     uses += islice(used, count - len(uses))
         return sorted(use for uses in found.values() for use in uses)
+
+    def _name_count(self, key: int) -> int:
+        """How many names have a term, in or out of scope. It stops counting at a common one."""
+        sql = f"SELECT count(*) FROM (SELECT 1 FROM terms WHERE key = ? LIMIT {COMMON_TERM_COUNT})"
+        count: int = self._index.db.execute(sql, (key,)).fetchone()[0]
+        return count
 
     def is_used(self, name: str) -> bool:
         """Whether a link or an entity statement in scope has exactly this name."""

@@ -308,6 +308,18 @@ def test_a_deep_query_at_a_hub_loads_only_its_page_and_counts_in_batches(
     assert len(statements) <= 50
 
 
+@pytest.mark.parametrize(("link_count", "expected"), [(70, (70, None)), (71, (50, True))])
+def test_a_second_level_is_sampled_briefly_only_if_its_count_cannot_be_exact(
+    index, monkeypatch, link_count, expected
+):
+    monkeypatch.setattr(counts, "DEEP_LINK_COUNT_MAX", 60)
+    feed(index, [fact("A|r|B"), *(fact(f"B|s|{number}") for number in range(link_count))])
+    old = fact("B|s|old")
+    feed(index, [old, ended(old), fact("B|s|unseen", namespace="secret"), fact("B|t|C", "bell")])
+    relations = ask(index, around("A", 3, "out"), 10).summary["relations"]
+    assert columns(relations, "count", "at_least")[0] == expected
+
+
 def test_a_query_passes_over_a_hubs_ended_links_once(index):
     """Thirty paths lead through the hub. SQLite's instructions measure the work."""
     old = [fact(f"Hub|r|old {number}", at_ms=1 + number) for number in range(1_000)]

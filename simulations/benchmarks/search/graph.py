@@ -1,36 +1,37 @@
 """Import time, query latency and memory of the knowledge graph, beside recursive SQL in SQLite.
 
 Hive is measured through the client against a node process, signatures and provenance included.
-The baseline runs in this process on a plain indexed table, and also stops after the first page.
+SQLite runs in this process on a plain indexed table, and also stops after the first page.
 Both ends of a link are drawn with a cubic skew, so a few entities are hubs.
 
-A query asks for the first 100 links from each of 200 entities. The baseline has no rights, times or
+A query asks for the first 100 links from each of 200 entities. SQLite has no rights, times or
 provenance. Depth 3 is measured first, with colder caches.
+
+With `--baseline`, a node of that program takes turns with this one, for each batch and each query.
 """
 
 from __future__ import annotations
 
-import re
+import json
+import os
 import sqlite3
 import tempfile
 from collections import defaultdict
-from collections.abc import Callable, Sequence
-from contextlib import closing
-from dataclasses import asdict, dataclass
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import asdict, dataclass, field
 from functools import partial
 from pathlib import Path
-from statistics import median, quantiles
+from statistics import quantiles
 from time import perf_counter
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.client.client import Client, connect
 from hive.importers.links import LinkFile
 from hive.node import clocks
-from hive.node.home import initialise
 from hive.wire.randomness import Stream
 
-from ..fixtures.homes import running
-from ..fixtures.program import cpu_s
+from ..fixtures.program import cpu_s, init_home, peak_resident_bytes, programs, run
 
 PAGE_COUNT: Final = 100
 GOAL_LINK_COUNT: Final = 100_000
@@ -49,11 +50,13 @@ SELECT DISTINCT links.* FROM reached CROSS JOIN links ON subject = name LIMIT {P
 
 @dataclass(frozen=True, slots=True)
 class Latency:
-    """Milliseconds for the first page at one depth: `current`, `as_of` and `sqlite`."""
+    """Milliseconds for the first page at one depth: `current`, `as_of`, `sqlite`, `baseline`."""
 
     depth: int
     p50_ms: dict[str, float]
     p95_ms: dict[str, float]
+    cpu_p50_ms: dict[str, float] = field(default_factory=dict)
+    cpu_p95_ms: dict[str, float] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +69,8 @@ class GraphReport:
     import_cpu_s: float
     query_cpu_ms: float
     """CPU times are the node's. They depend less than the others on the machine's load."""
+    sqlite_import_cpu_s: float = 0
+    baseline_import_cpu_s: float | None = None
 
     @property
     def goal_met(self) -> bool:
@@ -84,17 +89,16 @@ class GraphReport:
         return asdict(self) | {"goal_met": self.goal_met}
 
     def text(self) -> str:
-        rows = [
-            (
-                f"depth {each.depth}",
-                *(f"{p50:.2f} / {each.p95_ms[name]:.2f}" for name, p50 in each.p50_ms.items()),
-                f"{each.p50_ms['as_of'] / each.p50_ms['current']:.2f}",
-                f"{each.p50_ms['current'] / each.p50_ms['sqlite']:.1f}",
-            )
-            for each in self.latencies
-        ]
-        header = ("p50 / p95 ms", "current", "as of", "SQLite", "as of / current", "hive / SQLite")
-        table = "\n".join("".join(f"{cell:17}" for cell in row).rstrip() for row in (header, *rows))
+        rows = [["p50 / p95 ms", *self.latencies[0].p50_ms]]
+        for latency in self.latencies:
+            for title, p50, p95 in (
+                (f"depth {latency.depth}", latency.p50_ms, latency.p95_ms),
+                (f"depth {latency.depth}, CPU", latency.cpu_p50_ms, latency.cpu_p95_ms),
+            ):
+                rows.append([title, *(f"{p50[name]:.2f} / {p95[name]:.2f}" for name in p50)])
+        table = "\n".join("".join(f"{cell:19}" for cell in row).rstrip() for row in rows)
+        if self.baseline_import_cpu_s:
+            table += f"\nbaseline's node CPU: {self.baseline_import_cpu_s:.1f} s to import"
         return (
             f"{self.link_count:,} links imported and indexed in {self.import_s:.1f} s "
             f"(plain SQLite: {self.sqlite_import_s:.1f} s)\n{table}\n"
@@ -103,35 +107,67 @@ class GraphReport:
         )
 
 
-def measure(link_count: int = GOAL_LINK_COUNT, query_count: int = 200) -> GraphReport:
+class _Node(NamedTuple):
+    pid: int
+    client: Client
+
+
+class _Timings:
+    """The wall time of each action and the CPU time of its process, in seconds and by name."""
+
+    def __init__(self) -> None:
+        self.wall_s: dict[str, list[float]] = defaultdict(list)
+        self.cpu_s: dict[str, list[float]] = defaultdict(list)
+
+    def take(self, name: str, pid: int, action: Callable[[], object]) -> None:
+        began_cpu_s = cpu_s(pid)
+        began_s = perf_counter()
+        action()
+        self.wall_s[name].append(perf_counter() - began_s)
+        self.cpu_s[name].append(cpu_s(pid) - began_cpu_s)
+
+
+def measure(
+    link_count: int = GOAL_LINK_COUNT, query_count: int = 200, *, baseline: Path | None = None
+) -> GraphReport:
     stream = Stream(b"graph", "bench")
     links = _skewed_links(stream, link_count)
     starts = [links[stream.below(link_count)][0] for _ in range(query_count)]
-    with (
-        tempfile.TemporaryDirectory(prefix="hive-bench-") as folder,
-        closing(sqlite3.connect(Path(folder) / "baseline")) as baseline,
-    ):
-        sqlite_import_s = _seconds(partial(_fill, baseline, links))
-        home = Path(folder) / "home"
-        initialise(home, listen="127.0.0.1:0", upgraded=True)
-        with running(home) as pid, connect(home) as hive:
-            started_cpu_s = cpu_s(pid)
-            import_s = _seconds(partial(_import, hive, links[: link_count // 2]))
-            halfway_ms = clocks.read().wall_us // 1_000
-            import_s += _seconds(partial(_import, hive, links[link_count // 2 :]))
-            imported_cpu_s = cpu_s(pid)
-            found = [_latency(hive, baseline, starts, depth, halfway_ms) for depth in P95_GOAL_MS]
-            query_cpu_s = (cpu_s(pid) - imported_cpu_s) / (2 * len(found) * query_count)
-            (peak_kib,) = re.findall(r"VmHWM:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())
-    return GraphReport(
-        link_count,
-        import_s,
-        sqlite_import_s,
-        int(peak_kib) * 1_024,
-        found,
-        imported_cpu_s - started_cpu_s,
-        1_000 * query_cpu_s,
-    )
+    with ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
+        table = stack.enter_context(closing(sqlite3.connect(folder / "table")))
+        imports = _Timings()
+        imports.take("sqlite", os.getpid(), partial(_fill, table, links))
+        nodes = {
+            name: _start(stack, program, folder / name)
+            for name, program in programs(baseline).items()
+        }
+        began_cpu_s = {name: cpu_s(node.pid) for name, node in nodes.items()}
+        _import(nodes, links[: link_count // 2], imports)
+        halfway_ms = clocks.now_ms()
+        _import(nodes, links[link_count // 2 :], imports)
+        import_cpu_s = {name: cpu_s(node.pid) - began_cpu_s[name] for name, node in nodes.items()}
+        pid = nodes["hive"].pid
+        imported_cpu_s = cpu_s(pid)
+        found = [_latency(nodes, table, starts, depth, halfway_ms) for depth in P95_GOAL_MS]
+        return GraphReport(
+            link_count=link_count,
+            import_s=sum(imports.wall_s["parsing"] + imports.wall_s["hive"]),
+            sqlite_import_s=sum(imports.wall_s["sqlite"]),
+            peak_resident_bytes=peak_resident_bytes(pid),
+            latencies=found,
+            import_cpu_s=import_cpu_s["hive"],
+            query_cpu_ms=1_000 * (cpu_s(pid) - imported_cpu_s) / (2 * len(found) * query_count),
+            sqlite_import_cpu_s=sum(imports.cpu_s["sqlite"]),
+            baseline_import_cpu_s=import_cpu_s.get("baseline"),
+        )
+
+
+def _start(stack: ExitStack, program: Sequence[str], home: Path) -> _Node:
+    init_home(program, home, "--listen", "127.0.0.1:0")
+    started = json.loads(run(program, home, "up", "--detach", "--json"))
+    stack.callback(run, program, home, "down")
+    return _Node(started["pid"], stack.enter_context(connect(home, opens_store=False)))
 
 
 def _skewed_links(stream: Stream, count: int) -> list[tuple[str, str, str]]:
@@ -144,44 +180,65 @@ def _skewed_links(stream: Stream, count: int) -> list[tuple[str, str, str]]:
     return list(links)
 
 
-def _fill(baseline: sqlite3.Connection, links: Sequence[tuple[str, str, str]]) -> None:
-    with baseline:
-        baseline.execute("CREATE TABLE links (subject TEXT, relation TEXT, object TEXT)")
-        baseline.executemany("INSERT INTO links VALUES (?, ?, ?)", links)
-        baseline.execute("CREATE INDEX by_subject ON links (subject)")
+def _fill(table: sqlite3.Connection, links: Sequence[tuple[str, str, str]]) -> None:
+    with table:
+        table.execute("CREATE TABLE links (subject TEXT, relation TEXT, object TEXT)")
+        table.executemany("INSERT INTO links VALUES (?, ?, ?)", links)
+        table.execute("CREATE INDEX by_subject ON links (subject)")
 
 
-def _import(hive: Client, links: Sequence[tuple[str, str, str]]) -> None:
+def _import(
+    nodes: Mapping[str, _Node], links: Sequence[tuple[str, str, str]], timings: _Timings
+) -> None:
     content = "\n".join(map(",".join, [("subject", "relation", "object"), *links])).encode()
     source = LinkFile("links.csv", content)
-    source.check()
-    for batch in source.batches():
-        hive.call("link_many", links=batch)
-    hive.call("kg_links", count=1)  # waits for the graph index
-    hive.call("taxonomy")  # and for the search index, which reads the same rows
+    batches: list[object] = []
+    timings.take("parsing", os.getpid(), source.check)
+    timings.take("parsing", os.getpid(), lambda: batches.extend(source.batches()))
+
+    def call(operation: str, **arguments: object) -> None:
+        for name, node in nodes.items():
+            timings.take(name, node.pid, partial(node.client.call, operation, **arguments))
+
+    for batch in batches:
+        call("link_many", links=batch)
+    call("kg_links", count=1)  # waits for the graph index
+    call("taxonomy")  # and for the search index, which reads the same rows
 
 
 def _latency(
-    hive: Client, baseline: sqlite3.Connection, starts: Sequence[str], depth: int, as_of_ms: int
+    nodes: Mapping[str, _Node],
+    table: sqlite3.Connection,
+    starts: Sequence[str],
+    depth: int,
+    as_of_ms: int,
 ) -> Latency:
-    ask = partial(hive.call, "kg_query", depth=depth, count=PAGE_COUNT)
-    queries: dict[str, Callable[[str], object]] = {
-        "current": lambda start: ask(entity=start),
-        "as_of": lambda start: ask(entity=start, as_of=as_of_ms),
-        "sqlite": lambda start: baseline.execute(_RECURSIVE_SQL, (start, depth)).fetchall(),
-    }
-    samples: dict[str, list[float]] = defaultdict(list)
+    timings = _Timings()
+
+    def ask(name: str, node: _Node, **arguments: object) -> None:
+        query = partial(node.client.call, "kg_query", depth=depth, count=PAGE_COUNT, **arguments)
+        timings.take(name, node.pid, query)
+
+    def select(start: str) -> None:
+        table.execute(_RECURSIVE_SQL, (start, depth)).fetchall()
+
     for start in starts:
-        for name, query in queries.items():
-            samples[name].append(1_000 * _seconds(partial(query, start)))
+        ask("current", nodes["hive"], entity=start)
+        ask("as_of", nodes["hive"], entity=start, as_of=as_of_ms)
+        timings.take("sqlite", os.getpid(), partial(select, start))
+        if "baseline" in nodes:
+            ask("baseline", nodes["baseline"], entity=start)
     return Latency(
         depth,
-        {name: median(each) for name, each in samples.items()},
-        {name: quantiles(each, n=20, method="inclusive")[-1] for name, each in samples.items()},
+        p50_ms=_percentile_ms(timings.wall_s, 50),
+        p95_ms=_percentile_ms(timings.wall_s, 95),
+        cpu_p50_ms=_percentile_ms(timings.cpu_s, 50),
+        cpu_p95_ms=_percentile_ms(timings.cpu_s, 95),
     )
 
 
-def _seconds(action: Callable[[], object]) -> float:
-    began = perf_counter()
-    action()
-    return perf_counter() - began
+def _percentile_ms(samples_s: Mapping[str, Sequence[float]], percent: int) -> dict[str, float]:
+    return {
+        name: 1_000 * quantiles(samples, n=100, method="inclusive")[percent - 1]
+        for name, samples in samples_s.items()
+    }
