@@ -110,7 +110,7 @@ def test_a_standby_whose_inviter_was_retired_is_invited_again(release, nodes):
     found(nodes, release)
     add(nodes, "acme-2", release)
     add(nodes, "acme-3", release, inviter="acme-2")
-    nodes.hive("acme-1", "retire acme-2 --yes")
+    nodes.hive("acme-1", "retire acme-2 --to acme-1 --yes")
     nodes.stop("acme-2")
     call(nodes, "acme-1", "org_rotate", key="issuer")
     upgrade(nodes)
