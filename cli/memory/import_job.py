@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -12,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
 
-from hive.errors import StateError
+from hive.errors import ConfigError, StateError
 from hive.node.layout import CONFIG_FILE
 
 from ..common.command import F
@@ -29,6 +30,7 @@ if TYPE_CHECKING:
     from hive.importers.writing import Importer
 
 SOURCE_LENGTH_MAX: Final = 200
+NAMED_COUNT_MAX: Final = 20
 _OPTIONS: Final = (
     click.option("--sync", is_flag=True, help="Also end what the source no longer has."),
     click.option(
@@ -39,6 +41,7 @@ _OPTIONS: Final = (
     click.option("--dry-run", is_flag=True, help="Show counts and examples, and write nothing."),
     click.option("-y", "--yes", is_flag=True, help="Sync an empty source, or end most of one."),
     click.option("--again", is_flag=True, help="Also import what was imported and later erased."),
+    click.option("--gitignore", is_flag=True, help="Leave out the files that git ignores."),
     click.option(
         "--url",
         metavar="URL",
@@ -71,6 +74,11 @@ class Outcome(NamedTuple):
         for count, noun in ((report.forgotten, "memories"), (report.links_forgotten, "links")):
             if count:
                 session.say(f"Skipped {count} forgotten or expired {noun}; see `--again`.")
+        if places := report.withheld:
+            session.say(
+                f"These stay out because they resemble an erased record: {_listed(places)}. "
+                f"To admit one, add `--again {shlex.quote(places[0])}` to the end of the command."
+            )
         if report.outdated:
             session.say(
                 f"{report.outdated:,} entries look outdated: the source no longer has them. "
@@ -94,8 +102,14 @@ class Job:
     dry_run: bool = False
     yes: bool = False
     url: str | None = None
+    gitignore: bool = False
+    places: Sequence[str] = ()
+    """They limit `again` to the rows at these lines."""
+    _excluded: Sequence[Path] = ()
 
     def __post_init__(self) -> None:
+        if self.places and not self.again:
+            raise click.UsageError("give one file or folder; only --again takes FILE:LINE after it")
         if self.sync and self.keep_old:
             raise click.UsageError("--sync and --keep-old exclude each other")
         if self.sync and self.is_piped and not self.source:
@@ -128,7 +142,29 @@ class Job:
     @property
     def may_skip_files(self) -> bool:
         """Whether a file that is unchanged since its last import has the same result."""
-        return not (self.is_piped or self.again or self.sync or self.source or self.key or self.url)
+        return not (self.is_piped or self.again or self.sync or self.key or self.url)
+
+    def files(self) -> tuple[list[Path], list[Path]]:
+        """As `files_of`. It names the files that git ignores, and leaves them out on request."""
+        from hive.importers.files import files_of
+        from hive.importers.ignored import ignored_files
+
+        files, others = files_of(self.path)
+        try:
+            ignored = ignored_files(self.path, files + others) if self.path.is_dir() else []
+        except ConfigError as error:
+            if self.gitignore:
+                raise
+            self.session.say(str(error))
+            return files, others
+        unread = {file for file in others if file.suffix.lower() != ".graphml"}
+        if named := [file.relative_to(self.path) for file in ignored if file not in unread]:
+            start = "Left out" if self.gitignore else "Without `--gitignore`, this includes"
+            self.session.say(f"{start} {len(named):,} files that git ignores: {_by_folder(named)}")
+        if not self.gitignore:
+            return files, others
+        self._excluded = ignored
+        return sorted(set(files).difference(ignored)), sorted(set(others).difference(ignored))
 
     def name_of(self, file: Path) -> str:
         """What sources call a file."""
@@ -137,7 +173,7 @@ class Job:
         relative = file.relative_to(self.path).as_posix()
         return f"{self.source}/{relative}" if self.source else relative
 
-    def _location_of(self, file: Path) -> str:
+    def location_of(self, file: Path) -> str:
         from hive.importers.model import named_location, real_path
 
         if self.source:
@@ -168,6 +204,7 @@ class Job:
         has_only_links: bool = False,
     ) -> Outcome:
         """`present` has all the source's files, also those that were not read."""
+        _require_places(documents, self.places)
         importers = self._plan(client, marks, documents, present, has_only_links)
         doubts = [x.preview.doubt() for x in importers.values() if self.sync and not self.yes]
         doubt = "; ".join(filter(None, doubts))
@@ -187,7 +224,8 @@ class Job:
         ):
             for importer in importers.values():
                 reports.append(importer.run(advance))
-                marks.record_outcomes(importer.outcomes())
+                if self.may_skip_files and not self.keep_old:
+                    importer.note_fingerprints()
         return Outcome(_total(reports), importers)
 
     def _plan(
@@ -199,6 +237,7 @@ class Job:
         has_only_links: bool,
     ) -> dict[str, Importer]:
         from hive.importers.marks import mark_of
+        from hive.importers.model import real_path
         from hive.importers.origins import by_namespace
         from hive.importers.patience import with_patience
         from hive.importers.scope import Scope
@@ -206,11 +245,17 @@ class Job:
 
         for document in documents:
             if self.source:
-                document.named_location = self._location_of(document.path)
+                document.named_location = self.location_of(document.path)
             elif self.is_piped and has_only_links:  # each content is a source of its own
                 document.path = Path("/dev/stdin", mark_of(document.links))
-        locations = map(self._location_of, present)
-        scope = Scope(self._location_of(self.path), locations, has_only_links=has_only_links)
+        locations = map(self.location_of, present)
+        scope = Scope(
+            self.location_of(self.path),
+            locations,
+            path=str(self.path.resolve()) if self.path.is_dir() else "",
+            excluded=map(real_path, self._excluded),
+            has_only_links=has_only_links,
+        )
         caller = with_patience(client, self.session.say)
         if self.namespace:
             parts = {self.namespace: list(documents)}
@@ -225,7 +270,8 @@ class Job:
                 part,
                 namespace=namespace,
                 agent=self.agent,
-                again=self.again,
+                again=self.again and not self.places,
+                admitted=self.places,
                 keep_old=self.keep_old,
                 sync=self.sync,
                 key=self.key,
@@ -233,6 +279,33 @@ class Job:
             )
             for namespace, part in parts.items()
         }
+
+
+def _listed(names: Sequence[str]) -> str:
+    surplus = len(names) - NAMED_COUNT_MAX
+    return ", ".join(names[:NAMED_COUNT_MAX]) + f" and {surplus:,} more" * (surplus > 0)
+
+
+def _by_folder(files: Sequence[Path]) -> str:
+    """Counts the files of a crowded folder, so that `node_modules` hides no other name."""
+    counts = Counter(file.parts[0] for file in files)
+    names = (
+        f"{file.parts[0]}/ ({count:,})" if (count := counts[file.parts[0]]) > 5 else str(file)
+        for file in files
+    )
+    return _listed(list(dict.fromkeys(names)))
+
+
+def _require_places(documents: Sequence[Document], places: Sequence[str]) -> None:
+    unknown = set(places)
+    for document in documents if places else ():
+        unknown.difference_update(record.place for record in document.records)
+        unknown.difference_update(item.source for item in document.items)
+    if unknown:
+        raise ConfigError(
+            f"no row starts at {_listed(sorted(unknown))}; nothing was imported",
+            hint="give FILE:LINE as the import without `--again` names it",
+        )
 
 
 def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:

@@ -57,11 +57,10 @@ def import_(
     FILE can be a folder, and `-` reads stdin.
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
-    from hive.importers.files import files_of
     from hive.importers.links import FILE_BYTES_MAX, LinkFile, MemoryExport
 
     job = Job(session, file, dry_run=dry_run, **flags)
-    present = sorted(path for paths in files_of(file) for path in paths)
+    present = sorted(path for paths in job.files() for path in paths)
     readers = []
     documents = []
     for path in present:

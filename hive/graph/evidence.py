@@ -224,6 +224,8 @@ class EvidenceReader:
             self._marks.update((id, []) for id in missing)
             for mark in self.view.marks(missing, self.now_ms, MARKS_PER_ORG + 1):
                 self._marks[mark.target].append(mark)
+            for link in self.view.restated(id for id in missing if self._marks[id]):
+                self.statements.update(dict.fromkeys((link.invalidation, link.ended)))
 
     def standing(
         self, held: Held, duplicates: Sequence[Held] = (), other_ids: Sequence[str] = ()

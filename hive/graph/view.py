@@ -27,6 +27,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
 from hive.wire.ids import DeltaId
 
+RESTATEMENT_COUNT_MAX: Final = 16
 STEP_COUNT_MAX: Final = 500_000
 """Lookups and rows that one query may use, over all of its pages."""
 VERSION_COUNT_MAX: Final = 512
@@ -84,6 +85,17 @@ class Readable(dict[str, int]):
         if not (is_inside := super().__contains__(name)):
             self.refused.add(str(name))
         return is_inside
+
+
+class Restatement(NamedTuple):
+    """A link with the triple and start of one that its organisation has invalidated.
+
+    A link has no versions, so this is how it returns when a sync is undone.
+    """
+
+    id: bytes
+    ended: bytes
+    invalidation: bytes
 
 
 class View:
@@ -322,7 +334,42 @@ class View:
             yield name
 
     def marks(self, targets: Sequence[str], now_ms: int, count: int) -> list[Mark]:
-        """The newest `count` marks of each target, kind and organisation that hold at a time."""
+        """The newest `count` marks of each target, kind and organisation that hold at a time.
+
+        A link also has the disputes and confirmations of the links that it restates.
+        """
+        found = self._own_marks(targets, now_ms, count)
+        for link in self.restated(targets):
+            marks = self._own_marks([link.ended.hex()], now_ms, count)
+            stances = (mark for mark in marks if mark.kind <= MarkKind.CONFIRMATION)
+            found += (mark._replace(target=link.id.hex()) for mark in stances)
+        return found
+
+    def restated(self, ids: Iterable[str]) -> list[Restatement]:
+        """For the links among these hex ids: the ended ones with marks that they state again."""
+        return self._restatements("new", ids)
+
+    def _restatements(self, side: str, ids: Iterable[str]) -> list[Restatement]:
+        """`side` says whether the ids are those of the `new` or the `old` links."""
+        if not self._index.lanes:  # no namespace has links
+            return []
+        other = "old" if side == "new" else "new"
+        sql = f"""SELECT new.id, old.id, (SELECT min(i.id) {self._binding("old")}) AS ending
+            FROM links {side} CROSS JOIN links {other} INDEXED BY links_by_ends
+            WHERE substr({side}.id, 1, 6) = substr(:id, 1, 6) AND {side}.id = :id
+                AND old.subject = new.subject AND old.object = new.object AND old.lane = new.lane
+                AND old.hlc < new.hlc AND old.relation = new.relation
+                AND old.valid_from = new.valid_from AND ending IS NOT NULL
+                AND EXISTS (SELECT 1 FROM marks WHERE target = lower(hex(old.id)))
+                AND {self._in_scope("old")} AND {self._in_scope("new")}
+            ORDER BY {other}.hlc DESC LIMIT {RESTATEMENT_COUNT_MAX}"""
+        return [
+            Restatement._make(row)
+            for id in ids
+            for row in self._index.db.execute(sql, self._values | {"id": bytes.fromhex(id)})
+        ]
+
+    def _own_marks(self, targets: Sequence[str], now_ms: int, count: int) -> list[Mark]:
         sql = f"""{skip_scan("marks", "target", "lane")}
             SELECT hlc, id, target, kind, text, other, valid_until, origin
             FROM lanes CROSS JOIN marks WHERE marks.rowid IN (
@@ -367,7 +414,7 @@ class View:
         for (target,) in self._execute(sql, {}):
             self.note_work()
             found.add(target)
-        return found
+        return found | {link.id.hex() for link in self._restatements("old", found)}
 
     def spellings(self, name: str) -> list[NameUse]:
         """The names that differ from this one only in case and spacing, sorted."""

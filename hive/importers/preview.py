@@ -4,17 +4,23 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import takewhile
+from operator import eq
 from typing import Final
 
 from hive.graph.model import Fact, format_time
+from hive.importers.formats.tables import without_cells
 from hive.importers.model import Caller, Document, Item, Report
-from hive.importers.rows.changes import Change, Changes
+from hive.importers.rows.change import Change
+from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History
-from hive.importers.rows.matched import Plan
-from hive.importers.rows.planning import Record
+from hive.importers.rows.planning import Record, Row
+from hive.importers.rows.sketches import passage_of, row_passage
+from hive.importers.stored import current_item
 
 EXAMPLE_COUNT: Final = 5
 EXAMPLE_LENGTH_MAX: Final = 160
+CONTEXT_LENGTH: Final = 30
 
 
 class Preview:
@@ -23,19 +29,14 @@ class Preview:
         client: Caller,
         history: History,
         changes: Changes,
-        plans: Sequence[Plan],
         documents: Sequence[Document],
     ) -> None:
         self._client = client
         self._history = history
         self._changes = changes
-        self._plans = plans
         self._documents = documents
 
     def new_values(self) -> Iterator[tuple[Document, Item | Fact]]:
-        for plan in self._plans:
-            items = (*plan.added, *(new for _, new in plan.updated))
-            yield from ((plan.document, item) for item in items)
         for change in self._changes.all:
             yield from ((change.document, row.value) for row in change.new_rows)
         yield from self.unplanned_links()
@@ -48,12 +49,6 @@ class Preview:
     def counts(self) -> Report:
         """Without entities and the links between memories."""
         report = Report(links=sum(1 for _ in self.unplanned_links()))
-        for plan in self._plans:
-            report.imported += len(plan.added) + len(plan.updated)
-            report.updated += len(plan.updated)
-            report.removed += len(plan.removed)
-            report.forgotten += len(plan.forgotten)
-            report.outdated += len(plan.outdated)
         for change in self._changes.all:
             rows = change.plan
             report.outdated += len(rows.outdated)
@@ -67,6 +62,8 @@ class Preview:
                 report.updated += len(rows.updated)
                 report.removed += len(change.ended) + len(change.conflicts)
                 report.forgotten += len(rows.forgotten)
+                report.refreshed += len(change.stale)
+                report.withheld += change.withheld
         left_out: Counter[str] = Counter()
         for document in self._documents:
             left_out.update(document.left_out)
@@ -76,16 +73,17 @@ class Preview:
 
     def doubt(self) -> str:
         """Why a sync looks like an accident; empty if it does not."""
-        parts = [(x.document, len(x.removed), len(x.known) + len(x.updated)) for x in self._plans]
-        parts += [
-            (change.document, len(change.ended), len(change.plan.known) + len(change.plan.updated))
-            for change in self._changes.all
-        ]
-        for document, ended, _ in parts:
-            if ended and document.name and not (document.items or document.links):
-                return f"{document.path} is empty, so its {ended:,} entries would end"
-        ended = sum(part[1] for part in parts)
-        kept = sum(part[2] for part in parts)
+        changes = self._changes.all
+        for change in changes:
+            file = change.document
+            if change.ended and file.name and not (file.items or file.links):
+                return f"{file.path} is empty, so its {len(change.ended):,} entries would end"
+        kept = sum(len(change.plan.known) + len(change.plan.updated) for change in changes)
+        ending = Counter(passage_of(old.last) for change in changes for old in change.ended)
+        added = (row for change in self._changes.texts for row, _ in change.plan.added if ending)
+        moved = (ending & Counter(row_passage(row) for row in added if not row.key)).total()
+        ended = ending.total() - moved
+        kept += moved
         if ended > kept:
             return f"{ended:,} of the source's {ended + kept:,} entries would end"
         if not any(document.items or document.links for document in self._documents):
@@ -99,21 +97,24 @@ class Preview:
         def room(kind: str) -> slice:
             return slice(EXAMPLE_COUNT - len(found[kind]))
 
-        for plan in self._plans:
-            found["add"] += map(_shown, plan.added[room("add")])
-            for old, new in plan.updated[room("update")]:
-                found["update"].append(f"{_shown(old.item)} -> {_shown(new)}")
-            for kind, versions in (("end", plan.removed), ("outdated", plan.outdated)):
-                found[kind] += [_shown(old.item) for old in versions[room(kind)]]
         for change in self._changes.all:
             found["add"] += [_shown(row.value) for row, _ in change.plan.added[room("add")]]
             for row, record in change.plan.updated[room("update")]:
-                found["update"].append(f"{self._stored(change, record)} -> {_shown(row.value)}")
+                found["update"].append(self._update(change, row, record))
+            for row, record in change.stale[room("refresh")]:
+                found["refresh"].append(f"{row.item.source}: {self._stored(change, record)}")
             for kind, records in (("end", change.ended), ("outdated", change.plan.outdated)):
                 found[kind] += [self._stored(change, record) for record in records[room(kind)]]
             for conflict in change.conflicts[room("end")]:
                 found["end"].append(f"the concurrent version {conflict.id[:12]}")
         return {kind: examples for kind, examples in found.items() if examples}
+
+    def _update(self, change: Change, row: Row, record: Record) -> str:
+        if not change.source.kind.has_links:
+            old = current_item(self._client, self._history.current_id(record.last.id))
+            return _changed_fields(old, change.to_store(row))
+        link = self._changes.adoption.links_of([record]).get(record)
+        return _difference(_text_of(link.fact) if link else record.last.id, _text_of(row.value))
 
     def _stored(self, change: Change, record: Record) -> str:
         id = self._history.current_id(record.last.id)
@@ -123,7 +124,40 @@ class Preview:
         return _shown(link.fact) if link else id
 
 
+def _changed_fields(old: Item, new: Item) -> str:
+    """The change of the text, and of each field that the text does not show."""
+    before, after = (item.as_changes() for item in (without_cells(old), without_cells(new)))
+    for fields in (before, after):
+        del fields["text"], fields["created_at_ms"]
+        fields["source"] = Item("", fields["source"]).source_name
+        fields.update(fields.pop("metadata"))
+    changes = [
+        f"{name}: {_difference(str(before.get(name, 'none')), str(after.get(name, 'none')))}"
+        for name in before | after
+        if before.get(name) != after.get(name) and f"{name}: " not in new.text
+    ]
+    if _text_of(old) != _text_of(new):
+        return "; ".join([_difference(_text_of(old), _text_of(new)), *changes])
+    if not changes:
+        is_dated = old.text == new.text
+        changes = [f"date: {format_time(new.created_at_ms)}" if is_dated else "other white space"]
+    return "; ".join([_shown(new), *changes])
+
+
+def _difference(old: str, new: str) -> str:
+    """Of long texts, it shows the start and then the first part that differs."""
+    start = sum(takewhile(bool, map(eq, old, new))) - CONTEXT_LENGTH
+    if max(len(old), len(new)) > EXAMPLE_LENGTH_MAX and start > CONTEXT_LENGTH:
+        old = f"{old[:CONTEXT_LENGTH]}…{old[start:]}"
+        new = f"…{new[start:]}"
+    return f"{_shortened(old)} -> {_shortened(new)}"
+
+
 def _shown(value: Item | Fact) -> str:
+    return _shortened(_text_of(value))
+
+
+def _text_of(value: Item | Fact) -> str:
     if isinstance(value, Item):
         text = " ".join(value.text.split())
     else:
@@ -132,4 +166,8 @@ def _shown(value: Item | Fact) -> str:
             "until": format_time(value.valid_until_ms),
         }
         text = " ".join([*value[:3], *(f"{word} {time}" for word, time in bounds.items() if time)])
+    return text
+
+
+def _shortened(text: str) -> str:
     return text if len(text) <= EXAMPLE_LENGTH_MAX else f"{text[:EXAMPLE_LENGTH_MAX]}…"

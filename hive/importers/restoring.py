@@ -6,12 +6,11 @@ from collections import defaultdict
 from collections.abc import Iterator
 from functools import partial
 
+from hive.graph.model import fact_of
 from hive.importers.local_history import local_histories
-from hive.importers.marks import Marks, taken_in
-from hive.importers.matching import undated_key_of
+from hive.importers.marks import Marks, entity_mark, link_mark, marks_of, taken_in, undated_key_of
 from hive.importers.model import Item, destination, parse_destination
-from hive.importers.writing import marks_of_body
-from hive.memory.deltas.bodies import content_of
+from hive.memory.deltas.bodies import Body, EntityBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import Delta
 from hive.memory.reissue import origins_of
 from hive.node.presentation.views import body_of, log_of
@@ -48,6 +47,15 @@ def allow_reimport(
         shared.share(partial(history.add, MARKS))
         if replaced:
             history.keep_erasures(replaced)
+
+
+def marks_of_body(where: str, body: Body | None) -> tuple[str, ...]:
+    """The marks that importing this body leaves."""
+    if content := content_of(body):
+        return marks_of(where, Item.of(content))
+    if isinstance(body, LinkBody | LinkBodyV2) and (fact := fact_of(body)):
+        return (link_mark(where, fact),)
+    return (entity_mark(where, body.name),) if isinstance(body, EntityBody) else ()
 
 
 def _marks_in(reader: StoreReader, marks: Marks) -> Iterator[str]:

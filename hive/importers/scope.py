@@ -9,19 +9,42 @@ from hive.store.import_history import hash_path
 
 
 class Scope:
-    """`root` and `present` are values of `Document.location`. Without a root, nothing is gone."""
+    """`root` and `present` are values of `Document.location`. Without a root, nothing is gone.
+
+    A named source also covers its `path`. Files at the `excluded` paths count as gone.
+    """
 
     def __init__(
-        self, root: str = "", present: Iterable[str] = (), *, has_only_links: bool = False
+        self,
+        root: str = "",
+        present: Iterable[str] = (),
+        *,
+        path: str = "",
+        excluded: Iterable[str] = (),
+        has_only_links: bool = False,
     ) -> None:
         self._root = hash_path(root)
+        self._path = hash_path(path)
         self._present = set(map(hash_path, present))
+        self._excluded = set(map(hash_path, excluded))
         self._finder = PathFinder()
         self.has_only_links = has_only_links
 
+    def covers(self, hashed: str) -> bool:
+        return _is_within(hashed, self._root) or _is_within(hashed, self._path)
+
+    def location_of(self, hashed: str) -> str:
+        """Where a file is once its folder has the source's name."""
+        is_by_path = _is_within(hashed, self._path)
+        return self._root + hashed.removeprefix(self._path) if is_by_path else hashed
+
     def lacks(self, hashed: str) -> bool:
         """A file that exists but was not read, such as a hidden one, is not gone."""
-        is_covered = bool(self._root) and f"{hashed}/".startswith(f"{self._root}/")
-        if not is_covered or hashed in self._present:
+        if not self.covers(hashed) or self.location_of(hashed) in self._present:
             return False
-        return not (hashed.startswith("/") and self._finder.may_exist(hashed))
+        is_path = hashed.startswith("/") and hashed not in self._excluded
+        return not (is_path and self._finder.may_exist(hashed))
+
+
+def _is_within(path: str, root: str) -> bool:
+    return bool(root) and f"{path}/".startswith(f"{root}/")

@@ -1,13 +1,7 @@
 """Fetches the stored versions that a plan depends on, instead of all that the agent wrote.
 
-The node searches encoded bodies for substrings. Each round asks for what the last one left open:
-
-1. The versions with the files' names, sources and import ids, and those that an export names.
-2. For a file that is new to the history, a version with one of its texts. The source of such a
-   version may be the file's former name, so the other versions with that source follow.
-3. The texts and passages that the history lists and that were not found. Only if no version has
-   them, under any source, were they forgotten.
-4. The updates of all that was found, which decide what is current.
+The node searches encoded bodies for the files' names, sources and import ids, and for the ids that
+an export names. Further rounds fetch the updates of all that was found.
 
 A surplus version does not change a plan. When the questions exceed the node's limits, the import is
 large, and reading the agent's whole log is cheaper.
@@ -19,37 +13,36 @@ import re
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import replace
-from heapq import nlargest
 from itertools import chain
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError, StoreDamaged
-from hive.importers.legacy import released_items
-from hive.importers.marks import Marks
-from hive.importers.matching import Stored
-from hive.importers.model import Caller, Document, Item
-from hive.importers.passages import passage_mark, possible_passages
+from hive.importers.model import FIELDS, Caller, Document, Item
 from hive.importers.target import Target
+from hive.memory.deltas.metadata import encode_metadata
 
 ROUND_COUNT_MAX: Final = 8
 SUBSTRING_LENGTH_MAX: Final = 200
-SAMPLE_COUNT: Final = 3
-"""Texts of a new file that are searched for. The longest alone may have been erased."""
 _ID: Final = re.compile("[0-9a-f]{64}")
-_POSITION: Final = re.compile(r"[:#]\d+$")
+POSITION: Final = re.compile(r"[:#]\d+$")
 _ESCAPED_IN_JSON: Final = re.compile(r'[^ -~]|["\\]')
+
+
+class Stored(NamedTuple):
+    """One version of a memory of the importing agent."""
+
+    id: str
+    item: Item
+    supersedes: str | None
 
 
 class StoredVersions:
     """The versions that one agent wrote in a target's namespaces, and their re-issues."""
 
-    def __init__(self, client: Caller, target: Target, marks: Marks) -> None:
+    def __init__(self, client: Caller, target: Target) -> None:
         self._client = client
         self._target = target
-        self._marks = marks
-        self._where = target.record
         self._namespace_of: dict[str, str] = {}
         """For the id of each version that was fetched."""
 
@@ -85,8 +78,7 @@ class StoredVersions:
 
     def related_to(self, documents: Sequence[Document]) -> list[Stored] | None:
         """Those that the plans of these files can depend on; None if only `all` can tell."""
-        is_named = any(document.named_location for document in documents)
-        if len(documents) > SUBSTRING_COUNT_MAX or self._target.other_records or is_named:
+        if len(documents) > SUBSTRING_COUNT_MAX:
             return None
         found: dict[int, Stored] = {}
         asked_substrings: list[str] = []
@@ -109,43 +101,19 @@ class StoredVersions:
             wanted = self._further_substrings(documents, items)
         return None
 
-    def _is_new(self, document: Document) -> bool:
-        return self._marks.manifest_for(self._where, document) is None
-
     def _first_substrings(self, document: Document) -> Iterator[str]:
         yield document.name.rpartition("/")[2]
         for item in document.items:
-            yield _POSITION.sub("", item.source)
+            yield POSITION.sub("", item.source)
             if import_id := item.import_id:
                 literal = max(_ESCAPED_IN_JSON.split(import_id), key=len)
                 yield literal if literal in item.metadata else ""
-        if document.items and self._is_new(document):
-            texts = (_searchable(document, item) for item in document.items)
-            yield from nlargest(SAMPLE_COUNT, texts, key=len)
 
     def _further_substrings(
         self, documents: Sequence[Document], found: Sequence[Item]
     ) -> Iterator[str]:
-        where = self._where
-        taken = self._marks.taken
-        digests = {item.digest(where) for item in found}
-        items = (item for document in documents for item in document.items)
-        passages = set[str]().union(*map(possible_passages, items)) if found else set()
-        named = (item for item in found if item.source and passages & possible_passages(item))
-        yield from (_POSITION.sub("", item.source) for item in named)
-        for document in documents:
-            earlier = [replace(item, text=text) for item, text in document.earlier_texts.items()]
-            earlier += released_items(document) if self._is_new(document) else []
-            for item in (*document.items, *earlier):
-                if (digest := item.digest(where)) in taken and digest not in digests:
-                    yield item.text
-            for item in document.items:
-                if item.digest(where) not in digests and self._has_known_passage(document, item):
-                    yield _searchable(document, item)
-
-    def _has_known_passage(self, document: Document, item: Item) -> bool:
-        marks = (passage_mark(self._where, passage) for passage in document.passages_of(item))
-        return any(map(self._marks.keys_with_passage, marks))
+        """What to search for in the next round. Only older histories need more."""
+        return iter(())
 
     def _search(self, substrings: Sequence[str], ids: Sequence[str]) -> dict[int, Stored] | None:
         """Versions by their row in the store; None if the node does not search for this caller."""
@@ -179,10 +147,13 @@ class StoredVersions:
         return self._client.call("authored", **arguments)
 
 
-def _searchable(document: Document, item: Item) -> str:
-    """A part of the item's text that also occurs under other headings."""
-    passage = max(document.passages_of(item), key=len)
-    return passage if passage in item.text else item.text
+def current_item(client: Caller, id: str) -> Item:
+    """A memory's current version. It has no date, because `get` reports one for every memory."""
+    memory = client.call("get", id=id)
+    values = {name: memory[name] for name in FIELDS if name != "created_at_ms"}
+    values["tags"] = tuple(memory["tags"])
+    values["metadata"] = encode_metadata(memory["metadata"])
+    return Item(**values)
 
 
 def _stored(version: dict[str, Any]) -> Stored:
@@ -199,3 +170,23 @@ def _not_covered(wanted: Iterable[str], asked: Sequence[str]) -> list[str] | Non
             if not each or len(known) - len(asked) > SUBSTRING_COUNT_MAX:
                 return None
     return known[len(asked) :]
+
+
+class VersionChains:
+    """Finds the other versions of a memory among some stored ones."""
+
+    def __init__(self, stored: Sequence[Stored]) -> None:
+        self.by_id = {version.id: version for version in stored}
+        self._successors = {version.supersedes: version for version in stored}
+
+    def newest(self, version: Stored) -> Stored:
+        while version.id in self._successors:
+            version = self._successors[version.id]
+        return version
+
+    def ids(self, version: Stored) -> Iterator[str]:
+        """From the newest version of its branch back to the first."""
+        id: str | None = self.newest(version).id
+        while id:
+            yield id
+            id = self.by_id[id].supersedes if id in self.by_id else None

@@ -47,10 +47,6 @@ class Target(NamedTuple):
             former_authors=authors if len(names) > 1 else [],
         )
 
-    @property
-    def destinations(self) -> list[str]:
-        return [destination(name, self.author) for name in self.namespaces]
-
     def warnings(self) -> list[str]:
         """For an import that writes something."""
         present = self.namespaces[0]

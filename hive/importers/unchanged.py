@@ -2,17 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import ConfigError
 from hive.importers.files import fingerprint_of, read_bytes
-from hive.importers.marks import Marks, Outcome
+from hive.importers.marks import Marks
 from hive.importers.model import real_path
-from hive.importers.rows.history import History
+from hive.importers.rows.change import Change
+from hive.importers.rows.history import Fingerprint, History
+from hive.importers.rows.sources import Sources
+from hive.importers.scope import Scope
 from hive.importers.target import Target
+from hive.store.import_history import hash_path
 
 if TYPE_CHECKING:
     from hive.client.client import Client
@@ -26,7 +29,8 @@ def unchanged_files(
     *,
     namespace: str | None,
     agent: str | None,
-) -> dict[Path, Outcome]:
+    location_of: Callable[[Path], str] = real_path,
+) -> dict[Path, Fingerprint]:
     """The files with the same fingerprint as at their last import, and all the same memories.
 
     `files` has their names in sources. `client` must be the operator's.
@@ -34,21 +38,32 @@ def unchanged_files(
     if not files:
         return {}
     found = client.call("destination", namespace=namespace, agent=agent)
-    where = Target.of(found, marks).record
+    history = History(client, found)
+    sources = Sources(history, Target.of(found, marks), Scope())
     same = {
-        file: outcome
+        file: id
         for file, name in files.items()
-        if (outcome := marks.outcome_of(where, real_path(file)))
-        if outcome.fingerprint == _fingerprint(file, name, encoding)
+        if (id := sources.at(hash_path(location_of(file))).id) in history.fingerprints
+        if id in history.checked and not history.unfinished(id)
+        if history.fingerprints[id].file == _fingerprint(file, name, encoding)
     }
-    if same:  # a job or a standby may have imported another state of these files since
-        History(client, found).update_marks(marks)
-        same = {x: old for x, old in same.items() if marks.outcome_of(where, real_path(x)) == old}
-    try:
-        gone = _gone(client, found["namespace"], [id for x in same.values() for id in x.ids])
-    except ConfigError:  # a node before release 0.6
-        return {}
-    return {file: outcome for file, outcome in same.items() if gone.isdisjoint(outcome.ids)}
+    states = history.state_digests(list(same.values()))
+    last = {file: history.fingerprints[id] for file, id in same.items()}
+    return {file: last[file] for file, id in same.items() if last[file].records == states[id]}
+
+
+def note_fingerprints(history: History, changes: Sequence[Change]) -> None:
+    """Records the imported files that have only memories, and nothing to report again."""
+    states = history.state_digests([change.source.id for change in changes])
+    for change in changes:
+        file = change.document
+        has_graph = file.links or file.entities or file.memory_links or file.is_graph
+        has_report = file.left_out or file.warnings or change.plan.outdated or change.withheld
+        if file.fingerprint and not (has_graph or has_report):
+            counts = len(file.items), len(change.plan.forgotten)
+            id = change.source.id
+            history.note_fingerprint(id, Fingerprint(file.fingerprint, states[id], *counts))
+    history.save()
 
 
 def _fingerprint(file: Path, name: str, encoding: str | None) -> str | None:
@@ -56,11 +71,3 @@ def _fingerprint(file: Path, name: str, encoding: str | None) -> str | None:
         return fingerprint_of(read_bytes(file), name, encoding)
     except ConfigError:  # `read_all` reports it, together with the faults of other files
         return None
-
-
-def _gone(client: Client, namespace: str, ids: Sequence[str]) -> set[str]:
-    gone: set[str] = set()
-    for first in range(0, len(ids), VERSION_ID_COUNT_MAX):
-        some = ids[first : first + VERSION_ID_COUNT_MAX]
-        gone.update(client.call("versions_gone", namespace=namespace, versions=some)["versions"])
-    return gone

@@ -40,6 +40,11 @@ def hash_path(path: str) -> str:
     return "/".join(part and hash_name(part) for part in path.split("/"))
 
 
+def named_location(name: str) -> str:
+    """What stands for the path of a source that has a name. No real path is relative."""
+    return f"source:{name.replace('%', '%25').replace('/', '%2F')}"
+
+
 def has_plain_names(content: bytes) -> bool:
     return content.startswith(b"@ ") or b"\n@ " in content
 

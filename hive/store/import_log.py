@@ -36,6 +36,9 @@ IDS: Final = "ids"
 ERASED: Final = "erased"
 RECHECK: Final = "recheck"
 MARKS: Final = "marks"
+COLUMNS: Final = "columns"
+FINGERPRINT: Final = "fingerprint"
+HOME_AGENT: Final = "home"
 
 _ID: Final = re.compile("[0-9a-f]{64}")
 
@@ -143,6 +146,9 @@ class ImportLog:
                     if (block := Block(name, content)).digest == digest:
                         yield block, offset
 
+    def namespaces(self) -> set[str]:
+        return {block.namespace for block, _ in self.read()}
+
     def append(self, blocks: Iterable[Block]) -> None:
         """Stores blocks durably. A repeated block has no effect on readers."""
         try:
@@ -214,27 +220,6 @@ def hashed_names(name: str) -> list[str]:
     """Of a file's name in sources, and of the folders in that name."""
     parts = name.split("/")
     return [hash_name("/".join(parts[: count + 1])) for count in range(len(parts))]
-
-
-def link_ids_from(home: Path, namespace: str, name: str) -> set[tuple[str, str]]:
-    """The ids of the links and memories that were imported from a file, folder or named source.
-
-    Each comes with the agent that says so, which is empty for the operator.
-    """
-    wanted = hash_name(name.rstrip("/:"))
-    events: dict[str, list[str]] = {}
-    found: set[tuple[str, str]] = set()
-    for entry in entries_in(block.content for block, _ in ImportLog(home).read(0, namespace)):
-        with suppress(ValueError, TypeError, LookupError, RecursionError):  # any agent's content
-            kind, *values = json.loads(entry.json_text)
-            if kind == EVENTS and wanted in values[1]:
-                events[entry.id] = values[2]
-            elif kind == IDS and values[0] in events:
-                pairs = zip(events[values[0]], values[1], strict=True)
-                # The actions "stored" and "stored again".
-                ids = (id for event, id in pairs if event[0] in "sa" and is_id(id))
-                found.update((id, entry.stamp.agent) for id in ids)
-    return found
 
 
 def _lines(blocks: Iterable[Block]) -> bytes:

@@ -27,8 +27,16 @@ def opened(tmp_path_factory):
         yield home, client
 
 
+def pytest_generate_tests(metafunc):
+    """Runs each test with and without `--source`. Most repeats are in the release tier."""
+    if "space" in metafunc.fixturenames:
+        is_main = metafunc.module.__name__.endswith(("test_changes", "test_identities"))
+        named = pytest.param(True, id="source", marks=() if is_main else pytest.mark.release)
+        metafunc.parametrize("is_named", [pytest.param(False, id=pytest.HIDDEN_PARAM), named])
+
+
 @pytest.fixture
-def space(opened, tmp_path, monkeypatch):
+def space(opened, tmp_path, monkeypatch, is_named):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setattr(Session, "client", lambda self: nullcontext(opened[1]))
-    return Space(*opened)
+    return Space(*opened, is_named)

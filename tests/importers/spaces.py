@@ -2,11 +2,15 @@
 
 import itertools
 import json
+from contextlib import contextmanager
 from pathlib import Path
+from unittest.mock import patch
 
 from click.testing import CliRunner
 
 from cli.main import main
+from hive.client.client import Client
+from hive.errors import ConfigError
 
 NUMBERS = itertools.count()
 
@@ -22,24 +26,59 @@ def write(name, content):
     Path(name).write_text(content if isinstance(content, str) else json.dumps(content))
 
 
+@contextmanager
+def earlier_node():
+    """The node answers as release 0.8 does, so that an import leaves only marks."""
+    call = Client.call
+
+    def earlier(client, verb, **arguments):
+        if verb.startswith("import_"):
+            raise ConfigError(f"unknown operation {verb!r}")
+        return call(client, verb, **arguments)
+
+    with patch.object(Client, "call", earlier):
+        yield
+
+
 class Space:
     """An empty namespace."""
 
-    def __init__(self, home, client):
+    def __init__(self, home, client, is_named=False):
         self.home, self.client, self.name = home, client, f"home/n{next(NUMBERS)}"
+        self.is_named = is_named
+        self._sources = {}
+
+    def _with_source(self, path, options):
+        """Each path is a source. One that replaces a missing path continues its name."""
+        if not self.is_named or "--source" in options:
+            return options
+        if path not in self._sources:
+            gone = next((old for old in self._sources if not Path(old).exists()), None)
+            self._sources[path] = self._sources.pop(gone, str(path))
+        return (*options, "--source", self._sources[path])
 
     def load(self, path, content=None, *options):
         if content is not None:
             write(path, content)
-        return run(self.home, "import", path, "-n", self.name, *options)
+        return run(self.home, "import", path, "-n", self.name, *self._with_source(path, options))
+
+    def load_earlier(self, path, content=None):
+        if content is not None:
+            write(path, content)
+        with earlier_node():
+            return run(self.home, "import", path, "-n", self.name)
 
     def load_links(self, path, rows=None, *options):
         if rows is not None:
             write(path, "\n".join(["subject,relation,object,valid_from,valid_until", *rows]))
-        return run(self.home, "kg", "import", path, "-n", self.name, *options)
+        return run(
+            self.home, "kg", "import", path, "-n", self.name, *self._with_source(path, options)
+        )
 
     def fail(self, *words):
         """The message of a command that must fail."""
+        if words[0] == "import":
+            words = self._with_source(words[1], words)
         done = CliRunner().invoke(main, [*words, "-n", self.name, "--home", str(self.home)])
         assert isinstance(done.exception, SystemExit), (done.output, done.exception)
         return done.stderr

@@ -8,8 +8,7 @@ import pytest
 
 from hive import connect
 from hive.importers.files import read
-from hive.importers.marks import Marks, marks_file
-from hive.importers.matching import key_of
+from hive.importers.marks import Marks, key_of, marks_file
 from hive.importers.model import Item
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.history import History, Kind
@@ -78,7 +77,7 @@ def test_the_right_to_supersede_gives_no_control_over_links(space):
 
 
 def test_an_agent_cannot_write_the_manifest_of_another(space):
-    space.load("a.md", "One.")
+    space.load_earlier("a.md", "One.")
     space.client.remember("kept", namespace=space.name)
     with Marks(marks_file(space.home)) as marks:
         manifest = list(marks.hashed_manifests.values())[-1]

@@ -81,7 +81,7 @@ def test_an_import_reads_only_the_files_and_rows_that_changed(load, client, tmp_
     monkeypatch.setattr(files, "_readers_digest", lambda: "of the next release")
     with counting_rows() as rows:
         assert load(tmp_path, "home/notes")["known"] == 602
-    assert (len(parsed), len(rows) >= 600) == (61, True)
+    assert (len(parsed), len(rows) < 100) == (61, True)
 
 
 def test_the_import_command_does_not_load_the_node():

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from hive.importers.marks import Marks, marks_file
+from hive.importers.marks import marks_file
 from tests.importers.spaces import write
 from tests.tiers import first_by_default
 
@@ -65,11 +65,9 @@ def test_an_erased_text_stays_out_of_an_edited_or_moved_file(space, edit, stem):
 
 @pytest.mark.parametrize("name", ["notes.md", "rules.md"])
 @pytest.mark.parametrize("edit", first_by_default(1, ["heading", "first heading", "tags"]))
-def test_a_history_without_passages_is_searched_by_former_headings(space, monkeypatch, edit, name):
+def test_a_history_without_passages_is_searched_by_former_headings(space, edit, name):
     _, before, after = EDITS[edit]
-    with monkeypatch.context() as earlier_release:
-        earlier_release.setattr(Marks, "record_passages", lambda *arguments: None)
-        space.load("notes.md", before)
+    space.load_earlier("notes.md", before)
     erase(space)
     Path("notes.md").rename(name).write_text(after)
     check_stays_out(space, name)

@@ -12,6 +12,7 @@ from hive.errors import StateError
 from hive.importers.hashed_paths import PathFinder
 from hive.importers.marks import Manifest, Marks, mark_of, marks_file
 from hive.store.import_history import HistoryFile, hash_path
+from tests.importers.spaces import earlier_node
 
 
 def run(home, *words):
@@ -38,7 +39,8 @@ def home(tmp_path):
     (folder := tmp_path / "ward of Schmidt").mkdir()
     (folder / "Anna Schmidt.md").write_text("Has diabetes.\n")
     (folder / "Bo.md").write_text("The gate closes at nine.\n")
-    run(home, "import", folder)
+    with earlier_node():
+        run(home, "import", folder)
     return home
 
 
@@ -50,7 +52,9 @@ def test_an_erased_name_is_in_no_file_and_edits_are_still_tracked(home, is_old):
         case = client.call("subject_erase", term="Anna Schmidt")["case"]
         assert client.call("subject_certificate", case=case)["certificate"]["is_complete"]
         assert files_with(home, "Schmidt") == []
-    (folder := home.parent / "ward of Schmidt").joinpath("Bo.md").write_text("Closes at ten.\n")
+    (folder := home.parent / "ward of Schmidt").joinpath("Bo.md").write_text(
+        "The gate closes at ten.\n"
+    )
     done = run(home, "import", folder)
     assert (done["imported"], done["updated"], done["forgotten"]) == (1, 1, 1)
     assert files_with(home, "Schmidt") == []
@@ -79,12 +83,11 @@ def test_a_name_that_an_earlier_release_left_behind_goes_without_a_new_erasure(h
 
 def test_a_history_of_many_edits_shrinks_and_stays_locked(tmp_path):
     path, keys = tmp_path / "taken.marks", [mark_of(n) for n in range(1_000)]
+    path.write_text('+ passage key\n* ["interrupted"]\n')
     with Marks(path) as marks:
         marks.ask(keys)
         marks.take(keys[1:])
         marks.rename([("old", "new")])
-        marks.record_passages({"passage": {"key"}})
-        marks.begin("interrupted", [])
         for count in range(990, 1_001):
             marks.record([Manifest("old", "/a.md", ["a.md"], keys[:count])])
     before = path.stat().st_size

@@ -159,3 +159,33 @@ def test_a_row_stays_if_both_standbys_have_adopted_it(tmp_path):
         await source.sync_apart("a1 b1", "a1 b1")
         await source.sync(FIRST, "a1 b2")
         await source.assert_settled("a1 b2")
+
+
+@pytest.mark.parametrize("folder", ["first", "second"])
+def test_a_standby_continues_an_unnamed_table_and_its_erasures(tmp_path, folder):
+    @with_standby
+    async def scenario(world):
+        async def load(node, folder, *rows):
+            def call(verb, **arguments):
+                return trio.from_thread.run(world.machines[node].call, verb, None, arguments)
+
+            def work():
+                documents = [read(path, path.name)]
+                Importer(
+                    SimpleNamespace(call=call), Marks(None), documents, namespace="commons"
+                ).run()
+
+            path = tmp_path / folder / "parts.csv"
+            path.parent.mkdir(exist_ok=True)
+            path.write_text("\n".join(["id,text", *(f"{row[0]},{row}" for row in rows)]))
+            await trio.to_thread.run_sync(work)
+            await source.meet()
+
+        source = Source(world, tmp_path, "rows")
+        await load(FIRST, "first", "a1", "b1", "c1")
+        await load(STANDBY, folder, "a1", "b1", "c2")
+        assert await source.state() == "a1 b1 c2"
+        await world.call(FIRST, "forget_matching", prefix="commons", contains="a1")
+        await load(FIRST, "first", "a3", "b3", "c3")
+        await load(STANDBY, folder, "a4", "b4", "c4")
+        assert await source.state() == "b4 c4"

@@ -7,13 +7,13 @@ from pathlib import Path
 import pytest
 
 from hive.client.client import Client
-from hive.errors import ConfigError, StateError, StoreError
+from hive.errors import StateError, StoreError
 from hive.importers.files import read
 from hive.importers.links import LinkFile
 from hive.importers.marks import Marks
 from hive.importers.writing import Importer
 from hive.store.import_log import ImportLog
-from tests.importers.spaces import run, write
+from tests.importers.spaces import earlier_node, run, write
 
 pytestmark = pytest.mark.integration
 SYNC = ("--sync", "--yes")
@@ -331,15 +331,9 @@ def test_an_erased_link_stays_out_in_another_case(space):
     assert space.load_links("a.csv", ["a,r,PIA HOLM"])["forgotten"] == 1
 
 
-def test_an_import_into_a_node_without_a_history_is_continued_after_its_upgrade(space, monkeypatch):
-    def earlier(client, verb, **arguments):
-        if verb.startswith("import_"):
-            raise ConfigError(f"unknown operation {verb!r}")
-        return call(client, verb, **arguments)
-
-    call = Client.call
-    with monkeypatch.context() as patched:
-        patched.setattr(Client, "call", earlier)
+def test_an_import_into_a_node_without_a_history_is_continued_after_its_upgrade(space):
+    space.is_named = False  # such a node refuses `--source`
+    with earlier_node():
         for count in (2, 0):
             assert space.load("a.csv", table("1,a", "2,b"))["imported"] == count
             assert space.load_links("l.csv", ["s,r,a", "s,r,b"])["written"] == count

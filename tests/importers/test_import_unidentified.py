@@ -54,8 +54,8 @@ def test_an_erased_paragraph_stays_out_of_another_file_of_a_named_folder(space):
 def test_a_note_is_edited_and_named_at_once(space):
     space.load("a.md", "# A\n\nThe gate closes at 9.\n\nIda is ill.")
     erase(space)
-    done = space.load("a.md", "# B\n\nThe gate closes at 10.\n\nIda is ill.", *NAMED)
-    assert (done["updated"], space.texts()) == (1, ["B\n\nThe gate closes at 10."])
+    done = space.load("a.md", "# A B\n\nThe gate closes at 10.\n\nIda is ill.", *NAMED)
+    assert (done["updated"], space.texts()) == (1, ["A B\n\nThe gate closes at 10."])
 
 
 def test_the_key_of_a_named_folder_does_not_apply_to_its_other_files(space):

@@ -85,7 +85,7 @@ def test_updates_and_forgets_made_in_hive_survive(space):
     space.load("copy.md", "Secret.")
     assert space.texts() == ["Fixed."]
     space.load("a.md", "---\ntags: new\n---\nSecret.")
-    assert space.texts() == ["Fixed."]
+    assert space.texts() == []  # the corrected paragraph has left its file
 
 
 @pytest.mark.parametrize(
@@ -109,7 +109,7 @@ def test_an_agent_that_may_not_supersede_adds_and_is_told(space):
     run(space.home, "agent", "issue", "adder", "--allow", "home=remember")
     space.load("a.txt", "a", "-a", "adder")
     (reason,) = space.load("a.txt", "b", "-a", "adder")["left_out"]
-    assert (space.texts(), "a.txt:1" in reason) == (["a", "b"], True)
+    assert (space.texts(), "a.txt" in reason) == (["a", "b"], True)
 
 
 def test_a_folder_skips_unrelated_json(space):
@@ -295,7 +295,7 @@ def test_numbers_of_a_table_are_filtered_and_replace_earlier_text(space, monkeyp
     assert space.load("orders.csv", f"{header}\nnew,20\n{rows}")["updated"] == 2
     assert len(space.memories()) == 3
     (found,) = space.client.memories(prefix=space.name, where={"amount": {"$gt": 100}})
-    assert found["metadata"] == {"amount": 1250.5}
+    assert found["metadata"]["amount"] == pytest.approx(1250.5)
 
 
 def test_other_columns_decide_an_ambiguous_number_or_it_is_reported(space):

@@ -9,12 +9,11 @@ from functools import partial
 from itertools import compress
 from typing import Any, Final
 
-import trio
-
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import normalised
 from hive.api.calls.pacing import paced_map
 from hive.api.cut_off.lookup import matching_cut_off
+from hive.api.erasure.imported import imported_from
 from hive.api.erasure.pending import own_open_writes, with_drafts
 from hive.api.erasure.selection import Match, stored_in
 from hive.api.lookup import current_in, life_of
@@ -33,7 +32,6 @@ from hive.node.runtime.followers.backlog import Need
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.protocol.policy.queued_writes import Queued
-from hive.store.import_log import link_ids_from
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import hlc_wall_us
 from hive.wire.ids import DeltaId
@@ -91,6 +89,7 @@ class ForgetFilter:
         self.ignores_content = not contains and replace(wanted, orgs=(), authors=()) == NO_FILTER
         self._takes_everything = self.ignores_content and call.scope.has_scope_id
         self._takes_links = links
+        self._of_source: list[Held] | None = None
         self._applies_to_links = not contains and _applies_to_links(wanted)
         if links and not self._applies_to_links:
             raise ConfigError(
@@ -196,18 +195,19 @@ class ForgetFilter:
         if not self.ignores_content:
             namespaces = await self._with_graph(namespaces)
         imported = None
-        if (source := self._wanted.source) is not None:
-            imported = await trio.to_thread.run_sync(self._imported_links, namespaces, source)
-            namespaces = [name for name in namespaces if imported.get(name)]
+        if self._wanted.source is not None:
+            links = [
+                held.delta for held in await self._imported() if held.delta.header.kind == Kind.LINK
+            ]
+            imported = {link.id for link in links}
+            namespaces = sorted({link.header.namespace for link in links}.intersection(namespaces))
         async with aclosing(stored_in(call, self._prefix, namespaces)) as stored:
             async for match in stored:
                 header = match.held.delta.header
                 is_memory = header.kind in MEMORY_KINDS
                 if not self.ignores_content and (is_memory or not self._is_in_period(match.held)):
                     continue
-                if imported is not None and _subject_id(match.held).hex() not in imported.get(
-                    match.namespace, ()
-                ):
+                if imported is not None and _subject_id(match.held) not in imported:
                     continue
                 # A memory's author is that of its current version, which the index has judged.
                 is_judged = is_memory and self._wanted.authors
@@ -223,20 +223,28 @@ class ForgetFilter:
             need=Need(namespaces),
         )
 
-    def _imported_links(self, namespaces: Sequence[str], source: str) -> dict[str, set[str]]:
-        """A link has no source of its own, so the history of imports supplies it."""
-        node = self._call.node
+    async def _imported(self) -> list[Held]:
+        if self._of_source is None and (source := self._wanted.source):
+            namespaces = self._call.namespaces(self._prefix)
+            self._of_source = await imported_from(self._call, namespaces, source)
+        return self._of_source or []
 
-        def is_credible(id: str, agent: str) -> bool:
-            """An agent can assign only its own links to a source."""
-            held = node.store.delta(DeltaId(bytes.fromhex(id))) if agent else None
-            return held is None or held.delta.header.author.hex() == agent
-
-        claims = {name: link_ids_from(node.home.path, name, source) for name in namespaces}
-        return {
-            name: {id for id, agent in claimed if is_credible(id, agent)}
-            for name, claimed in claims.items()
-        }
+    async def _imported_versions(self) -> AsyncGenerator[Held, None]:
+        """The versions of the named source's memories that pass the other filters."""
+        wanted = replace(self._wanted, include_superseded=True, source=None)
+        memories = [
+            held for held in await self._imported() if held.delta.header.kind in MEMORY_KINDS
+        ]
+        for first in range(0, len(memories), SCAN_COUNT):
+            versions = {
+                version.delta.id: version
+                for held in memories[first : first + SCAN_COUNT]
+                if held.delta.id not in self._taken and held.state is not State.FORGOTTEN
+                for version in await stored_versions(self._call, held)
+                if _contains(self._needle, version)
+            }
+            for id in await self._call.memories.passing(versions.values(), wanted):
+                yield versions[id]
 
     async def pending_writes(self) -> list[Action]:
         """This organisation's pending writes of which a draft matches."""
@@ -298,6 +306,9 @@ class ForgetFilter:
             for held in filter(None, await paced_map(candidate, page)):
                 yield held
             before = page[-1].delta.header.hlc, page[-1].delta.id
+        async with aclosing(self._imported_versions()) as imported:
+            async for held in imported:
+                yield held
         has_text = partial(_contains, self._needle)
         for held in await matching_cut_off(call, self._prefix, wanted, has_text):
             yield held

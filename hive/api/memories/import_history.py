@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import islice
 from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, cast
 
@@ -58,6 +58,7 @@ class HistoryPage(TypedDict):
     now_ms: int
     expired_up_to_ms: Annotated[int, "The newest write time that is past the retention period."]
     denied: Annotated[list[str], "Which of `supersede` and `invalidate` the agent lacks."]
+    is_home_agent: NotRequired[Annotated[bool, "The operator imports as the default agent."]]
     federation: str
     regions: Annotated[list[str], "Where the namespace may be stored; empty for anywhere."]
 
@@ -131,17 +132,31 @@ async def import_history(
     own = call.node.own.peer  # each node of a pool has the blocks in its own order
     offset = int.from_bytes(position[:8]) if position[8:] == own else 0
     blocks = ImportLog(call.node.home.path).read(offset, name)
-    found = await trio.to_thread.run_sync(lambda: list(islice(blocks, BLOCKS_PER_CALL_MAX)))
+    found, has_more = await trio.to_thread.run_sync(_page_of, blocks)
     return {
         "blocks": [block.content for block, _ in found],
         "cursor": seal_cursor(key, found[-1][1].to_bytes(8) + own) if found else cursor,
-        "has_more": len(found) == BLOCKS_PER_CALL_MAX,
+        "has_more": has_more,
         "now_ms": call.now_ms,
         "expired_up_to_ms": call.node.retention.expired_up_to_ms(name),
         "denied": [right for right, bit in _EDIT_RIGHTS.items() if not call.allows(bit, name)],
+        "is_home_agent": call.caller.is_operator
+        and call.node.settings.agent in (call.chain.name, call.agent.hex()),
         "federation": call.node.federation.hex(),
         "regions": list(call.node.access.rules.regions(name)),
     }
+
+
+def _page_of(blocks: Iterable[tuple[Block, int]]) -> tuple[list[tuple[Block, int]], bool]:
+    """The first blocks, and whether they fill a page. A folder of notes has many small ones."""
+    page = []
+    room = (BLOCKS_PER_CALL_MAX - 1) * CONTENT_BYTES_MAX
+    for block, offset in blocks:
+        page.append((block, offset))
+        room -= max(len(block.content), 512)
+        if room <= 0:
+            break
+    return page, room <= 0
 
 
 @operation(agents=True, needs=REMEMBER | LINK, stores_deltas=False, is_tool=False)

@@ -7,15 +7,19 @@ import re
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import suppress
+from dataclasses import replace
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
+from hive.api.calls.content import normalised
 from hive.errors import ConfigError
 from hive.importers.formats import records
 from hive.importers.formats.numbers import NumberColumn
-from hive.importers.model import Document, UnknownFormat, located
+from hive.importers.formats.summary_rows import summary_warnings
+from hive.importers.model import Document, Item, UnknownFormat, located
 from hive.importers.text import lines_with_ends
 from hive.importers.values import is_missing
+from hive.memory.deltas.metadata import METADATA_BYTES_MAX, encode_metadata, parse_metadata
 
 HEADER_ROW_MAX: Final = 20
 """The header may follow a few title rows."""
@@ -65,6 +69,32 @@ def read(document: Document, text: str) -> None:
                     values["passages"] = ["\n".join(sorted(row.values()))]
                     others = {}
                 records.add_row(document, row, values, others | found, place)
+    document.warnings += summary_warnings(document.records, numbers)
+
+
+def with_cells(item: Item, cells: Mapping[str, Any]) -> Item:
+    """Copies the cells of a `column: value` text to its metadata, as far as they fit.
+
+    The writer does this, not the reader, because digests in the history cover the metadata.
+    """
+    metadata = dict(parse_metadata(item.metadata))
+    room = METADATA_BYTES_MAX - len(item.metadata)
+    for name in sorted(cells, key=lambda name: len(cells[name])):
+        room -= len(encode_metadata({name: cells[name]}))
+        if room >= 0 and _is_in_text(item, name, cells[name]):
+            metadata.setdefault(name, cells[name])
+    return replace(item, metadata=encode_metadata(metadata))
+
+
+def without_cells(item: Item) -> Item:
+    """Reverses `with_cells`."""
+    members = parse_metadata(item.metadata).items()
+    kept = {name: value for name, value in members if not _is_in_text(item, name, value)}
+    return replace(item, metadata=encode_metadata(kept))
+
+
+def _is_in_text(item: Item, name: str, value: object) -> bool:
+    return isinstance(value, str) and normalised(f"{name}: {value}") in item.text
 
 
 def _numbers_in(

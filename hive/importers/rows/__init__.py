@@ -2,6 +2,6 @@
 
 `identities` turns a document into rows. `sources` finds the source that it continues, `adoption`
 adds stored entries that the history lacks, `planning` compares, and `writing` carries out the plan.
-`matched` passes paragraphs and other texts without an identity to the same planner.
-`erasures` and `sketches` recognise erased rows that have changed and have no id.
+`edits` finds the new versions of texts without an id, `erasures` what must stay out, and `sharing`
+what several files state. `changes` runs these steps.
 """

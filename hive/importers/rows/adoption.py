@@ -1,7 +1,7 @@
 """Adds stored entries to a source whose history lacks them, so that they are not doubled.
 
 They come from a killed import, from a release before 0.9, from imports after a restored backup, or,
-for links, from another source or from the agent itself.
+for links, from another source or from the agent itself. `text_adoption` does the same for memories.
 """
 
 from __future__ import annotations
@@ -9,24 +9,21 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence, Set
 from functools import cached_property
 from itertools import groupby
-from typing import Any, Final, NamedTuple, cast
+from typing import Any, Final, NamedTuple
 
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX
 from hive.errors import NotFound
 from hive.graph.model import Fact
-from hive.importers.marks import Marks
-from hive.importers.matching import Match, Stored, key_of, undated_key_of
-from hive.importers.model import Caller, Edits, Item
-from hive.importers.passages import possible_passages
+from hive.importers.model import Caller
 from hive.importers.rows.history import History, Kind, Source, chunks
-from hive.importers.rows.identities import link_row, possible_contents, stored_row
+from hive.importers.rows.identities import link_row, possible_contents
 from hive.importers.rows.planning import Action, Event, Record, Row, State
 from hive.importers.rows.sketches import event_for
 from hive.importers.stored import StoredVersions
 from hive.importers.target import Target
 from hive.memory.deltas.bodies import REMOVED
+from hive.store.import_history import hash_name
 
-SAMPLE_COUNT: Final = 16
 SUBJECT_COUNT_MAX: Final = 1_024
 """For more subjects, all the agent's links are listed."""
 
@@ -62,11 +59,10 @@ class StoredLink(NamedTuple):
 class Adoption:
     """Reads the store, and changes only the unsaved history."""
 
-    def __init__(self, client: Caller, history: History, target: Target, marks: Marks) -> None:
+    def __init__(self, client: Caller, history: History, target: Target) -> None:
         self._client = client
         self._history = history
         self._target = target
-        self._marks = marks
         self._claims: dict[bool, dict[str, str]] = {}
         self.adopted_ids: list[str] = []
         """They may still lack their storage receipts."""
@@ -94,7 +90,7 @@ class Adoption:
         """Whether a memory belongs to a source of rows."""
         return id in self._claimed(has_links=False)
 
-    def _note(self, source: Source, name: str, events: Sequence[Event]) -> None:
+    def note(self, source: Source, name: str, events: Sequence[Event]) -> None:
         self._history.note(source.id, name, events)
         for event in events:
             self._claim(source, event, event.id)
@@ -129,22 +125,32 @@ class Adoption:
             return
         records = {record.last.record: record for record in self._history.records(source.id)}
         if source.kind.has_links:
-            stored = {link.id: list(link.contents) for link in self._written_by(source)}
+            claimed = self._claimed(has_links=True)
+            links = (link for link in self._written_by(source) if link.id not in claimed)
+            written = {(content, ""): link.id for link in links for content in link.contents}
         else:
-            versions = StoredVersions(self._client, self._target, self._marks).all()
-            stored = {version.id: possible_contents(version.item) for version in versions}
-        claimed = self._claimed(source.kind.has_links)
-        written = {content: id for id in stored if id not in claimed for content in stored[id]}
+            written = self._unclaimed_texts
         for batch in batches:
             ids = [
                 self._ending_of(source, records.get(event.record))
                 if event.action == Action.ENDED
-                else written.pop(event.content, None)
+                else written.pop((event.content, event.name), None)
+                or written.pop((event.content, ""), None)
                 for event in batch.events
             ]
             self._history.finish(batch.id, ids)
             for event, id in zip(batch.events, ids, strict=True):
                 self._claim(source, event, id)
+
+    @cached_property
+    def _unclaimed_texts(self) -> dict[tuple[str, str], str]:
+        """Ids by content and hashed file name, which is empty for a row with its own source."""
+        return {
+            (content, name and hash_name(name)): version.id
+            for version in StoredVersions(self._client, self._target).all()
+            if not self.is_row(version.id)
+            for content, name in possible_contents(version.item)
+        }
 
     def _ending_of(self, source: Source, record: Record | None) -> str | None:
         if record is None or record.state is not State.CURRENT:
@@ -170,14 +176,14 @@ class Adoption:
             for link in self._written_by(source)
             if link.id not in claimed
         ]
-        self._note(source, name, later)
+        self.note(source, name, later)
         current = [x for x in self._history.records(source.id) if x.state is State.CURRENT]
         events = [
             record.event(Action.ENDED, link.invalidated_by)
             for record, link in self.links_of(current).items()
             if link.invalidated_by and link.ends_at_ms < link.fact.valid_until_ms
         ]
-        self._note(source, name, events)
+        self.note(source, name, events)
 
     def adopt_links(self, source: Source, name: str, rows: Sequence[Row]) -> bool:
         """Looks for the links that would be written. Returns whether it found any.
@@ -198,19 +204,16 @@ class Adoption:
         if any(link.is_from_source for link in unclaimed):
             self.adopt_later_links(source, name, rows)
             return True
-        erased: list[Row] = []
+        imported = [link for link in unclaimed if link.is_from_batch]
+        erased = self._erased_without_history(rows, found) if imported else []
+        batched = {link.row.identity for link in found if link.is_from_batch}
+        if 2 * (len(batched) + len(erased)) < len(identities):
+            imported = []
         if source.id in self._history.sources:
             found = [link for link in found if not link.invalidated_by]
-            imported = []
-        else:
-            imported = [link for link in unclaimed if link.is_from_batch]
-            erased = self._erased_without_history(rows, found) if imported else []
-            batched = {link.row.identity for link in found if link.is_from_batch}
-            if 2 * (len(batched) + len(erased)) < len(identities):
-                imported = []
         events = list(self._link_events(rows, found, {link.id for link in imported}))
         events += [event_for(Action.LEFT_OUT, row) for row in erased]
-        self._note(source, name, events)
+        self.note(source, name, events)
         return bool(events)
 
     def _link_events(
@@ -266,92 +269,6 @@ class Adoption:
                 expected += [sequences[x[0].identity] - 1 for x in runs[number + 1 : number + 2]]
                 at_gaps += run if gaps.intersection(expected) else []
         return at_gaps
-
-    def has_unlisted_texts(self, name: str, new: Sequence[Row]) -> bool:
-        """Whether a sample of the new rows is stored, as after a revert of the whole disk."""
-        texts = [cast("Item", row.value).text for row in new[:: 1 + len(new) // SAMPLE_COUNT]]
-        versions = StoredVersions(self._client, self._target, self._marks).with_texts(texts)
-        return any(old.item.source_name == name and not self.is_row(old.id) for old in versions)
-
-    def adopt_texts(
-        self, source: Source, rows: Sequence[Row], match: Match, stored: Sequence[Stored]
-    ) -> None:
-        """`match` compares the file with `stored` by content, as earlier releases did."""
-        name = match.document.name
-        claimed = self._claimed(has_links=False)
-        self._note(source, name, list(self._later_versions(source, rows, stored)))
-        known = {record.last.identity for record in self._history.records(source.id)}
-        superseded = {version.supersedes for version in stored}
-        forgotten = set(match.erased)
-        events: dict[str, Event] = {}
-        for row in rows:
-            assert isinstance(row.value, Item)
-            old = match.equal.get(row.value)
-            if row.identity in known:
-                continue
-            if row.value in forgotten:
-                events[row.content] = event_for(Action.LEFT_OUT, row)
-            elif old and (action := self._action_for(match, old, superseded)):
-                events[row.content] = event_for(action, row, id=old.id)
-        self._note(source, name, list(events.values()))
-        dropped = list(match.missing)
-        if source.id in self._history.sources:  # rows that were added after a restored backup
-            current = (old for old in stored if old.id not in superseded)
-            dropped += [
-                old for old in current if _is_placed(match, old) and old.item.text != REMOVED
-            ]
-        adopted = {
-            old.id: event_for(Action.STORED, _adopted_row(match, old, source), id=old.id)
-            for old in dropped
-            if old.id not in claimed and old.supersedes not in claimed
-        }
-        self._note(source, name, list(adopted.values()))
-
-    def _action_for(self, match: Match, old: Stored, superseded: Set[str | None]) -> Action | None:
-        """None if the equal memory belongs to another source, or an import has replaced it."""
-        where = self._target.record
-        keys = (key_of(where, old.item), undated_key_of(where, old.item))
-        is_marked = not self._marks.taken.isdisjoint(keys)
-        if old.id in match.document.ids:  # the original of an export
-            return Action.BORROWED
-        if self.is_row(old.id) or (old.id in superseded and not is_marked):
-            return None
-        return Action.STORED if is_marked or _is_placed(match, old) else Action.BORROWED
-
-    def _later_versions(
-        self, source: Source, rows: Sequence[Row], stored: Sequence[Stored]
-    ) -> Iterator[Event]:
-        """Updates of the source's records that its history lacks."""
-        successors = {version.supersedes: version for version in stored}
-        by_content = {row.content: row for row in rows}
-        for record in self._history.records(source.id):
-            newest = None
-            id = self._history.current_id(record.last.id)
-            while id in successors:
-                newest = successors.pop(id)
-                id = newest.id
-            if not newest or self.is_row(id) or record.last.action == Action.BORROWED:
-                continue
-            if newest.item.text == REMOVED:
-                yield record.event(Action.ENDED, id)
-            else:
-                equal = filter(None, map(by_content.get, possible_contents(newest.item)))
-                row = next(equal, stored_row(newest.item, source.key))
-                yield event_for(
-                    Action.STORED, row._replace(identity=record.last.identity), record, id
-                )
-
-
-def _adopted_row(match: Match, old: Stored, source: Source) -> Row:
-    row = stored_row(old.item, source.key)
-    if match.document.edits is Edits.DOCUMENT:
-        return row._replace(passages=[min(possible_passages(old.item), key=len)])
-    return row
-
-
-def _is_placed(match: Match, old: Stored) -> bool:
-    """Whether its source is a line of the file."""
-    return old.item.source != old.item.source_name in match.manifest.names
 
 
 def _fact(row: Row) -> Fact:

@@ -2,81 +2,48 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Callable, Container, Iterable, Sequence
-from dataclasses import field
+from collections.abc import Container, Sequence
+from contextlib import suppress
 from pathlib import Path
 
 from hive.errors import ConfigError, NotFound
 from hive.graph.model import Fact
-from hive.importers.marks import Marks, link_mark
-from hive.importers.matching import Match, Stored
+from hive.importers.marks import Marks, key_of, link_mark, undated_key_of
 from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.rows.adoption import Adoption
-from hive.importers.rows.conflicts import Conflict, reconcile
-from hive.importers.rows.erasures import ChangedErasures
+from hive.importers.rows.change import Change
+from hive.importers.rows.conflicts import reconcile
+from hive.importers.rows.edits import find_edits
+from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
     key_columns,
     link_erasure_mark,
     link_row,
     require_columns,
-    text_mark,
+    stored_row,
     text_rows,
-    with_erased_ids,
 )
-from hive.importers.rows.paragraphs import pair_edits
 from hive.importers.rows.planning import (
     Action,
     Record,
     Row,
-    RowPlan,
     State,
-    erased_keys,
     erased_marks,
-    key_part,
     plan_rows,
 )
-from hive.importers.rows.sketches import continued_paragraphs, event_for, sketch_of
+from hive.importers.rows.sharing import SharedRecords
+from hive.importers.rows.sketches import (
+    event_for,
+    passage_of,
+    row_passage,
+    sketch_of,
+)
 from hive.importers.rows.sources import Sources
+from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.scope import Scope
+from hive.importers.stored import StoredVersions, current_item
 from hive.importers.target import Target
-from hive.lazy_dataclass import dataclass
-
-Compare = Callable[[Sequence[Document]], tuple[list[Stored], list[Match]]]
-
-
-@dataclass(slots=True)
-class Change:
-    """What an import does to one source."""
-
-    source: Source
-    document: Document
-    rows: list[Row]
-    similar: list[Source] = field(default_factory=list)
-    """Other copies of its table. What was erased there stays out here."""
-    plan: RowPlan = field(default_factory=RowPlan)
-    ended: list[Record] = field(default_factory=list)
-    replaced: list[Record] = field(default_factory=list)
-    """Links that have a new version."""
-    released: list[Record] = field(default_factory=list)
-    """What would be ended or replaced, if nobody else stated it."""
-    conflicts: list[Conflict] = field(default_factory=list)
-    """The surplus versions that a sync ends."""
-
-    def release(self, is_kept: Callable[[Record], bool]) -> None:
-        kept = dict.fromkeys(filter(is_kept, (*self.replaced, *self.ended)))
-        self.released += kept
-        self.replaced = [record for record in self.replaced if record not in kept]
-        self.ended = [record for record in self.ended if record not in kept]
-
-    @property
-    def is_note(self) -> bool:
-        return self.source.kind is Kind.TEXTS and self.document.edits is Edits.DOCUMENT
-
-    @property
-    def new_rows(self) -> list[Row]:
-        return [row for row, _ in (*self.plan.added, *self.plan.updated)]
 
 
 class Changes:
@@ -93,60 +60,64 @@ class Changes:
     ) -> None:
         self._client = client
         self._history = history
-        self._erasures = ChangedErasures(history)
+        self.scope = scope
+        self._versions = StoredVersions(client, target)
+        self._vanished: dict[str, Change] = {}
         self._target = target
         self._marks = marks
         self._options = options
-        self._sources = Sources(history, target, scope)
+        self.sources = Sources(history, target, scope)
         self._link_kind = Kind.LINKS if scope.has_only_links else Kind.LINKS_BESIDE_TEXTS
-        self.adoption = Adoption(client, history, target, marks)
+        self.adoption = Adoption(client, history, target)
         self.all: list[Change] = []
         self.warnings: list[str] = []
 
-    def add(self, document: Document) -> bool:
-        """Returns False if the document's texts are no rows, and must be matched by content."""
-        if self._history.unsupported:
-            return self._link_kind is Kind.LINKS
-        if document.links or self._sources.known(self._link_kind, document):
-            rows = list(map(link_row, document.links))
-            before, similar = self._find_source(self._link_kind, document, rows)
-            source = self._sources.continue_with(before, self._link_kind, document, [])
-            self.all.append(Change(source, document, rows, similar))
-        return self._link_kind is Kind.LINKS or self._add_texts(document)
+    @property
+    def texts(self) -> list[Change]:
+        return [change for change in self.all if not change.source.kind.has_links]
 
-    def _add_texts(self, document: Document) -> bool:
+    def add(self, document: Document) -> None:
+        has_links = document.links or self.sources.known(self._link_kind, document)
+        if has_links and not self._history.unsupported:
+            rows = list(map(link_row, document.links))
+            before = self.sources.known(self._link_kind, document)
+            before = before or self._find_moved(self._link_kind, document, rows)[0]
+            source = self.sources.continue_with(before, self._link_kind, document, [])
+            self.all.append(Change(source, document, rows))
+        if self._link_kind is not Kind.LINKS:
+            self._add_texts(document)
+
+    def _add_texts(self, document: Document) -> None:
         options = self._options
-        before = self._sources.known(Kind.TEXTS, document)
+        known = self.sources.known(Kind.TEXTS, document)
+        before = known
         similar: list[Source] = []
-        is_note = document.edits is Edits.DOCUMENT
-        if not before and self._history.sources and (document.named_location or not is_note):
-            before, similar = self._find_source(Kind.TEXTS, document, text_rows(document, ())[0])
+        if not known and self._history.sources:
+            before, similar = self._find_moved(Kind.TEXTS, document, text_rows(document, ())[0])
         if before and options.sync and not options.key:  # or erased rows would lose their ids
             require_columns([document], before.key)
         earlier_keys = (source.key for source in ([before] if before else similar))
+        is_note = document.edits is Edits.DOCUMENT
         key = [] if is_note else key_columns(document, options.key, *earlier_keys)
-        is_followed = bool(document.named_location) or (options.sync and not is_note)
-        if not (before or is_followed or (key and document.records)):
-            return False
         rows, duplicates = text_rows(document, key)
         if duplicates and (options.sync or options.key):
             hint = "correct them, or name the columns that identify a row, each with --key"
             raise ConfigError(duplicates, hint=hint)
         if duplicates:
-            self.warnings.append(f"{duplicates}. These rows replace nothing")
-        source = self._sources.continue_with(before, Kind.TEXTS, document, key)
-        self.all.append(Change(source, document, rows, similar))
-        return True
+            document.warnings.append(f"{duplicates}. These rows replace nothing")
+        source = self.sources.continue_with(before, Kind.TEXTS, document, key)
+        ids = {other.id for other in similar}
+        self.all.append(Change(source, document, rows, ids, has_moved=before is not known))
 
-    def _find_source(
+    def _find_moved(
         self, kind: Kind, document: Document, rows: Sequence[Row]
     ) -> tuple[Source | None, list[Source]]:
-        """The source that the document continues, and for a new file the similar ones."""
-        if known := self._sources.known(kind, document):
-            return known, []
-        similar = self._sources.similar(kind, rows)
-        related = similar + self._sources.replaced_by(kind, rows)
-        moved = self._sources.moved(document, rows, related)
+        """The source that a file at a new location continues, and the similar ones."""
+        similar = self.sources.similar(kind, rows)
+        related = similar + self.sources.replaced_by(kind, rows)
+        key = key_columns(document, self._options.key, *(source.key for source in related))
+        has_ids = bool(key) or all(row.has_id for row in rows)
+        moved = self.sources.moved(document, rows, related, has_ids=has_ids)
         if similar and not moved and self._options.sync and document.edits is not Edits.DOCUMENT:
             self.warnings.append(
                 f"{document.path} is a new source, although another has most of its rows. "
@@ -154,114 +125,110 @@ class Changes:
             )
         return moved, related
 
-    def plan(self, compare: Compare) -> None:
-        """`compare` matches documents with the stored memories by their content."""
-        self.all += [Change(gone, Document(Path(), ""), []) for gone in self._sources.vanished()]
+    def add_vanished(self, source: Source) -> Change:
+        """Includes a source whose file is gone."""
+        if source.id not in self._vanished:
+            change = Change(self.sources.taken_over(source), Document(Path(), ""), [])
+            self._vanished[source.id] = change
+            self.all.append(change)
+        return self._vanished[source.id]
+
+    def plan(self) -> None:
+        for source in self.sources.vanished():
+            self.add_vanished(source)
+        self._history.records(*(change.source.id for change in self.all))  # one request for all
         for change in self.all:
             self.adoption.finish_batches(change.source)
-        texts = [change for change in self.all if not change.source.kind.has_links]
+        self._end_doubled()
+        shared = SharedRecords(self._history, self.sources)
+        self._plan_texts(shared)
         links = [change for change in self.all if change.source.kind.has_links]
-        for change in texts if self._options.sync else ():
-            change.conflicts = reconcile(self._history, change.source.id, change.document.name)
-        incomplete = list(filter(self._may_lack_texts, texts))
-        self._plan_texts(texts, incomplete, compare)
-        behind = [
-            change
-            for change in texts
-            if change.source.id in self._history.checked
-            if self.adoption.has_unlisted_texts(change.document.name, change.new_rows)
-        ]
-        self._plan_texts(behind, behind, compare)
-        erased = self._erased(has_links=True) if links else set()
+        ids = [id for id, source in self._history.sources.items() if source.kind.has_links]
+        erased = erased_marks(self._history.records(*ids)) if links else set()
         for change in links:
             self._plan_links(change, erased)
         for change in self.all:
             self._choose_endings(change)
             self._history.declare(change.source)
-        self._release_shared(links)
+        shared.release(self.all)
+        shared.write_once(self.texts)
 
-    def _plan_texts(
-        self, changes: Sequence[Change], incomplete: Sequence[Change], compare: Compare
-    ) -> None:
-        if incomplete:
-            stored, matches = compare([change.document for change in incomplete])
-            for change, match in zip(incomplete, matches, strict=True):
-                self.adoption.adopt_texts(change.source, change.rows, match, stored)
-        erased = self._erased(has_links=False) if changes else set()
-        for change in changes:
-            self._plan(change, erased)
-            if changed := self._changed_since_erasure(change):
-                self._plan(change, erased | {key_part(row.identity) for row in changed})
+    def _end_doubled(self) -> None:
+        """A file that was both renamed and edited gets new memories, which replace the old ones."""
+        for change in self.texts:
+            is_new = change.source.id not in self._history.sources
+            if is_new and (found := self.sources.repeated_in(change.rows)):
+                source, records = found
+                gone = self.add_vanished(source)
+                gone.obsolete.update(record.last.id for record in records)
+                gone.may_sync = self.scope.covers(source.location)
 
-    def _changed_since_erasure(self, change: Change) -> list[Row]:
-        """The erased rows that neither their identity nor their text reveals."""
-        plan = change.plan
-        if self._options.again or not (plan.added and self._history.sources):
-            return []
-        new = [row for row, _ in (*plan.added, *plan.forgotten)]
-        own = self._history.records(change.source.id, *(source.id for source in change.similar))
-        earlier = self._passage_records(change.document)
-        erased = [record for record in (*own, *earlier) if record.state is State.ERASED]
-        if change.is_note:
-            stored = continued_paragraphs(plan.outdated, new)
-        else:
-            stored = [record for record in own if record.state is State.CURRENT]
-        found = self._erasures.among(new, change.rows, erased + stored)
-        before = self._history.sources.get(change.source.id)
-        if before and (before.key != change.source.key or not before.key):
-            found += with_erased_ids(change.document, change.rows, own, before.key)
-        return found
+    def _plan_texts(self, shared: SharedRecords) -> None:
+        history = self._history
+        texts = self.texts
+        for change in texts if self._options.sync else ():
+            change.conflicts = reconcile(history, change.source.id, change.document.name)
+        files = [change for change in texts if change.document.name]
+        checked = [change for change in files if change.source.id in history.checked]
+        self._adopt_texts(
+            [new for new in files if new.source.id not in history.checked or new.document.origins]
+        )
+        for change in texts:
+            self._plan(change)
+        new_rows = [row for change in checked for row in change.new_rows]
+        if has_unlisted_texts(self._versions, self.adoption, new_rows):
+            self._adopt_texts(checked)
+            for change in checked:
+                self._plan(change)
+        erasures = Erasures(history, self.sources, self.scope, texts)
+        for change in files:
+            if self._apply_new_key(change) or shared.join(change):
+                self._plan(change)
+            if not self._options.again and (withheld := erasures.withheld(change)):
+                self._plan(change, withheld)
 
-    def _passage_records(self, document: Document) -> list[Record]:
-        source = self._sources.known(Kind.PASSAGES, document)
-        return self._history.records(source.id) if source else []
-
-    def _is_edited_note(self, change: Change) -> bool:
-        """A file that seems renamed may be another note from the same template."""
-        is_new = change.source.id not in self._history.sources
-        is_same_file = is_new or bool(self._sources.known(Kind.TEXTS, change.document))
-        return change.is_note and is_same_file and not self._options.keep_old
-
-    def _release_shared(self, changes: Sequence[Change]) -> None:
-        """A link that several sources state ends with the last of them."""
-        if not any(change.replaced or change.ended for change in changes):
-            return
-        current_id = self._history.current_id
-        records = self._records(has_links=True, without=self._history.isolated)
-        counts = Counter(current_id(x.last.id) for x in records if x.state is State.CURRENT)
-
-        def is_still_stated(record: Record) -> bool:
-            counts[id := current_id(record.last.id)] -= 1
-            return counts[id] > 0
-
-        for change in changes:
-            change.release(is_still_stated)
-
-    def _may_lack_texts(self, change: Change) -> bool:
-        document = change.document
-        if not document.name:
+    def _apply_new_key(self, change: Change) -> bool:
+        """Reads the ids of changed rows from their memories. Returns whether there were any."""
+        source = change.source
+        if not source.key or self._history.sources.get(source.id, source).key == source.key:
             return False
-        manifest = self._marks.manifest_for(self._target.record, document)
-        is_checked = change.source.id in self._history.checked
-        return not is_checked or bool(document.origins or (manifest and manifest.keys))
+        events = [
+            record.last._replace(identity=row.identity)
+            for item, record in self._current_items(change.plan.outdated).items()
+            if (row := stored_row(item, source.key)).has_id
+        ]
+        self._history.note(source.id, change.document.name, events)
+        return bool(events)
 
-    def _erased(self, has_links: bool) -> set[str]:
-        return erased_marks(self._records(has_links))
+    def _current_items(self, records: Sequence[Record]) -> dict[Item, Record]:
+        items = {}
+        for record in records:
+            with suppress(NotFound):  # it has just been erased
+                items[current_item(self._client, self._history.current_id(record.last.id))] = record
+        return items
 
-    def _records(self, has_links: bool, without: Container[str] = ()) -> list[Record]:
-        sources = self._history.sources.values()
-        ids = [source.id for source in sources if source.kind.has_links == has_links]
-        return self._history.records(*(id for id in ids if id not in without))
+    def _adopt_texts(self, changes: Sequence[Change]) -> None:
+        if not changes:
+            return
+        related = self._versions.related_to([change.document for change in changes])
+        stored = self._versions.all() if related is None else related
+        left_behind = set(self._versions.left_behind(stored))
+        stored = [version for version in stored if version.id not in left_behind]
+        adoption = TextAdoption(self._history, self.adoption, stored, self._has_mark)
+        for change in changes:
+            adoption.adopt(change)
 
-    def _plan(self, change: Change, erased: set[str]) -> None:
-        if copies := self._history.records(*(source.id for source in change.similar)):
-            erased = erased | erased_keys(copies)
+    def _has_mark(self, item: Item) -> bool:
+        where = self._target.record
+        return not self._marks.taken.isdisjoint((key_of(where, item), undated_key_of(where, item)))
+
+    def _plan(self, change: Change, withheld: Container[str] = ()) -> None:
         options = self._options
         change.plan = plan_rows(
             change.rows,
             self._history.records(change.source.id),
-            erased,
-            again=options.again,
+            withheld,
+            admitted=change.contents if options.again else change.contents_at(options.admitted),
             keep_old=options.keep_old,
             sync=options.sync,
         )
@@ -271,12 +238,13 @@ class Changes:
         name = change.document.name
         if source.id in self._history.sources and source.id not in self._history.checked:
             self.adoption.adopt_later_links(source, name, change.rows)
+        withheld = {row.content for row in change.rows if row.erasure_mark in erased}
         if source.id not in self._history.sources and self._marks.taken:
-            erased = erased | {row.identity for row in change.rows if self._is_marked(row)}
-        self._plan(change, erased)
+            withheld.update(row.content for row in change.rows if self._is_marked(row))
+        self._plan(change, withheld)
         missing = change.new_rows + [row for row, record in change.plan.forgotten if not record]
         if self.adoption.adopt_links(source, name, missing):
-            self._plan(change, erased)
+            self._plan(change, withheld)
 
     def _is_marked(self, row: Row) -> bool:
         """Whether an earlier release imported the link, which is erased unless it is adopted."""
@@ -293,11 +261,8 @@ class Changes:
             stated = {row.identity for row, _ in (*plan.known, *plan.added, *plan.updated)}
             change.replaced = [x for x in plan.outdated if x.last.identity in stated]
             plan.outdated = [x for x in plan.outdated if x.last.identity not in stated]
-        if is_edited_note := self._is_edited_note(change):
-            pair_edits(self._client, self._history, plan)
-        if self._options.sync or is_edited_note:
-            change.ended = plan.outdated
-            plan.outdated = []
+        if not self._options.keep_old:
+            self._replace_outdated(change)
         if change.source.kind.has_links:
             change.replaced += [old for _, old in plan.updated]
         change.release(lambda record: record.last.action == Action.BORROWED)
@@ -309,63 +274,61 @@ class Changes:
             if conflict.record in names or not conflict.is_with_agent
         ]
 
-    def imported_twins(self, match: Match) -> list[Stored]:
-        """Those of `match.twins` that an import of this file wrote."""
-        records = self._passage_records(match.document) if match.twins else []
-        ids = {self._history.current_id(record.last.id) for record in records}
-        twins = (twin for twin in match.twins if twin.id in ids)
-        return [twin for twin in twins if self._are_distinct(twin.id, match.twins[twin].id)]
+    def _replace_outdated(self, change: Change) -> None:
+        """Gives the records that the file no longer has a new version, or ends them."""
+        plan = change.plan
+        document = change.document
+        is_lasting = bool(document.named_location) or document.path.is_file()  # unlike a pipe
+        if is_lasting and not change.source.kind.has_links:
+            self._pair_edits(change)
+            if self._options.again:
+                self._continue_erased(change)
+            if "supersede" not in self._history.denied and not self._history.unsupported:
+                change.find_stale(lacks_cells=self._lacks_cells(change))
+        if (self._options.sync and change.may_sync) or (change.is_note and is_lasting):
+            change.ended = plan.outdated
+        else:
+            change.ended = [old for old in plan.outdated if old.last.id in change.obsolete]
+        ended = set(change.ended)
+        is_reported = change.may_sync and document.edits is not Edits.LOG
+        plan.outdated = [old for old in plan.outdated if is_reported and old not in ended]
 
-    def _are_distinct(self, id: str, other: str) -> bool:
-        """False for two copies of one relocated version, which end together."""
-        if {id, other} <= set(self._history.heads([id]).get(id, ())):
-            return True
-        try:
-            return len({self._client.call("get", id=version)["id"] for version in (id, other)}) > 1
-        except NotFound:  # it has just been erased
-            return False
+    def _lacks_cells(self, change: Change) -> bool:
+        """Releases before 0.10 recorded no columns, and put no text cells into the metadata."""
+        return change.source.id not in self._history.columns
 
-    def erased_among(self, items: Sequence[Item]) -> set[Item]:
-        """The texts that were erased after any agent had imported them."""
-        if self._options.again or not (items and self._history.sources):
-            return set()
-        marks = {item: text_mark(item.text) for item in items}
-        wanted = set(marks.values())
-        related = [
-            id
-            for id, source in self._history.sources.items()
-            if not source.kind.has_links
-            if any(event.erasure_mark in wanted for event in self._history.events(id))
+    def _pair_edits(self, change: Change) -> None:
+        plan = change.plan
+        new = {row.item: row for row, record in plan.added if not (record or row.has_id)}
+        if not (new and plan.outdated):
+            return
+        sample = next(iter(new.values()))
+        candidates = [
+            old for old in plan.outdated if not change.is_from_other_file(sample, old.last)
         ]
-        erased = erased_marks(self._history.records(*related))
-        return {item for item, mark in marks.items() if mark in erased}
+        if change.document.edits is Edits.LOG:
+            candidates = candidates[-1:]
+        elif not change.is_note:
+            texts = {row.erasure_mark for row in new.values()}
+            candidates = [old for old in candidates if old.last.erasure_mark in texts]
+        dropped = self._current_items(candidates)
+        pairs = find_edits(list(dropped), list(new), change.document.edits)
+        edits = {dropped[old]: new[item] for old, item in pairs}
+        contents = {row.content for row in edits.values()}
+        plan.updated += [(row, record) for record, row in edits.items()]
+        plan.added = [(row, record) for row, record in plan.added if row.content not in contents]
+        plan.outdated = [record for record in plan.outdated if record not in edits]
 
-    def changed_erasures(self, match: Match) -> set[Item]:
-        """The erased texts that have changed, in a file that is matched by content."""
-        document = match.document
-        if self._options.again or not (match.new and self._history.sources):
-            return set()
-        if not document.records and self._marks.manifest_for(self._target.record, document):
-            return set()  # `passages` has decided
-        rows = text_rows(document, ())[0]
-        new = [row for row in rows if row.value not in match.equal]
-        found = self._erasures.among(new, rows, self._passage_records(document))
-        return {row.value for row in found if isinstance(row.value, Item)}
-
-    def note_passages(self, document: Document, ids: Iterable[tuple[Item, str]]) -> None:
-        """Records the ids of texts that are no rows. An erased one has no id."""
-        known = self._sources.known(Kind.PASSAGES, document)
-        source = self._sources.continue_with(known, Kind.PASSAGES, document, [])
-        noted = {event.id or event.erasure_mark for event in self._history.events(source.id)}
-        new = {item: id for item, id in ids if (id or text_mark(item.text)) not in noted}
-        rows = {row.value: row for row in text_rows(document, ())[0]} if new else {}
-        events = []
-        for item, id in new.items():
-            row = rows[item]._replace(identity="", content="")
-            events.append(event_for(Action.STORED if id else Action.LEFT_OUT, row, id=id))
-        if events:
-            self._history.declare(source)
-            self._history.note(source.id, document.name, events)
+    def _continue_erased(self, change: Change) -> None:
+        """With `--again`, a paragraph also lifts its erasure under an earlier heading."""
+        erased = {
+            passage_of(record.last): record
+            for record in reversed(self._history.records(change.source.id))
+            if record.state is State.ERASED and record.last.content not in change.contents
+        }
+        if change.is_note:
+            added = change.plan.added
+            added[:] = [(row, old or erased.pop(row_passage(row), None)) for row, old in added]
 
     def note_unwritten(self, change: Change) -> None:
         """Records what needs no write: erased rows, released ones, and those with another key."""

@@ -5,7 +5,10 @@
     ids      the deltas that those events wrote; null for an event that did not happen
     erased   ids that were erased before a restore or a move dropped their deltas
     recheck  the history came from a backup: the store may have imports that the history lacks
-    marks    lines of `marks`, which follows paragraphs and other texts without an identity
+    marks    lines of `marks`, the history of releases before 0.10
+    columns  digests of a table's column names
+    home     the default agent of this home or of a standby
+    fingerprint  what lets the next import skip an unchanged file (`unchanged`)
 
 Events without their ids are *unfinished*: the import was killed, and the store tells what happened.
 
@@ -27,11 +30,15 @@ from hive.errors import ConfigError, StateError
 from hive.importers.marks import Marks, SharedLines
 from hive.importers.model import Caller
 from hive.importers.rows.authority import Authority
+from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, join_records, records_of
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
+    COLUMNS,
     ERASED,
     EVENTS,
+    FINGERPRINT,
+    HOME_AGENT,
     IDS,
     MARKS,
     RECHECK,
@@ -53,7 +60,9 @@ class Kind(StrEnum):
     LINKS_BESIDE_TEXTS = auto()
     """Of a memory export. `hive kg import --sync` with the same source name must not end them."""
     PASSAGES = auto()
-    """The ids of the texts that `marks` follows, so that their erasure binds every agent."""
+    """The ids of the texts that release 0.9 followed by `marks`. It is only read, for erasures."""
+    STATEMENTS = auto()
+    """An agent's entities and links between memories, which are written once and never end."""
 
     @property
     def has_links(self) -> bool:
@@ -72,6 +81,15 @@ class Source(NamedTuple):
     key: list[str]
 
 
+class Fingerprint(NamedTuple):
+    """Digests of a file and of its source's records after an import, and what that reported."""
+
+    file: str
+    records: str
+    item_count: int
+    forgotten_count: int
+
+
 class Batch(NamedTuple):
     id: str
     clock: int
@@ -86,9 +104,9 @@ def _format_event(event: Event) -> str:
     return " ".join((*event[:5], event.sketch))
 
 
-def _parse_event(line: str) -> Event:
+def _parse_event(line: str, name: str) -> Event:
     action, record, identity, content, erasure_mark, *sketch = line.split(" ", 5)
-    return Event(action, record, identity, content, erasure_mark, sketch="".join(sketch))
+    return Event(action, record, identity, content, erasure_mark, "", "".join(sketch), name)
 
 
 def is_unknown_operation(error: Exception) -> bool:
@@ -107,6 +125,12 @@ class History:
         self.checked: set[str] = set()
         """The sources that were compared with the store since the last `recheck`."""
         self.isolated: set[str] = set()
+        self.declarations: dict[tuple[str, str], Source] = {}
+        """By id and author, the latest last. Standbys may have one source at different paths."""
+        self.columns: dict[str, list[str]] = {}
+        self.fingerprints: dict[str, Fingerprint] = {}
+        self.home_agents: set[str] = set()
+        self.is_home_agent = False
         self._marks: list[SharedLines] = []
         self._kinds: dict[str, Kind] = {}
         self._has_agent_entries = False
@@ -143,6 +167,7 @@ class History:
             if namespace == self._place["namespace"]:
                 self.denied = page["denied"]
             self.now_ms = page["now_ms"]
+            self.is_home_agent = page.get("is_home_agent", False)
             self._clock = max(self._clock, self.now_ms)
             self._expired_up_to_ms = max(self._expired_up_to_ms, page["expired_up_to_ms"])
             yield from page["blocks"]
@@ -176,11 +201,11 @@ class History:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self._marks.append(SharedLines(entry.id, agent, str(values[0])))
-        elif kind in (SOURCE, EVENTS, IDS):
+        elif kind in (SOURCE, EVENTS, IDS, COLUMNS):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
                 self._apply(entry, kind, values)
-            elif kind != SOURCE:
+            elif kind in (EVENTS, IDS):
                 self._isolate(entry, kind, values)
 
     def _isolate(self, entry: Entry, kind: str, values: list[Any]) -> None:
@@ -201,10 +226,13 @@ class History:
         if kind == SOURCE:
             id, source_kind, author, location, path, *key = map(str, values)
             self.sources[id] = Source(id, Kind(source_kind), author, location, path, key)
+            self.declarations.pop((id, author), None)
+            self.declarations[id, author] = self.sources[id]
             self.checked.add(id)
         elif kind == EVENTS:
-            source, _names, lines = values
-            events = [_parse_event(str(line)) for line in lines]
+            source, names, lines = values
+            name = "".join(names[-1:])
+            events = [_parse_event(str(line), name) for line in lines]
             self._batches[source].append(Batch(entry.id, entry.clock, events))
             self._source_of[entry.id] = source
         elif kind == IDS:
@@ -212,6 +240,12 @@ class History:
         elif kind == ERASED:
             loss, *ids = values
             self._losses.update(dict.fromkeys(ids, Loss(loss)))
+        elif kind == COLUMNS:
+            self.columns[values[0]] = list(map(str, values[1:]))
+        elif kind == FINGERPRINT:
+            self.fingerprints[values[0]] = Fingerprint(*values[1:])
+        elif kind == HOME_AGENT:
+            self.home_agents.add(values[0])
         elif kind == RECHECK:
             self.checked.clear()
         elif kind == MARKS:
@@ -237,6 +271,7 @@ class History:
                     *event[2:5],
                     id,
                     event.sketch,
+                    event.name,
                 )
                 for batch in self._batches[source]
                 for number, (event, id) in enumerate(
@@ -258,7 +293,20 @@ class History:
             self._records[source] = records_of(self.events(source), self._losses)
         return [record for source in sources for record in self._records[source]]
 
+    def state_digests(self, sources: Sequence[str]) -> dict[str, str]:
+        """For each source, a digest that changes with any import, erasure or loss."""
+        self._fetch_states(batch for source in sources for batch in self._batches[source])
+        digests = {}
+        for source in sources:
+            batches = [batch.id for batch in self._batches[source]]
+            ids = (id for batch in batches for id in self._ids.get(batch, ()))
+            lost = [f"{id} {self._losses[id]}" for id in ids if id and id in self._losses]
+            digests[source] = digest_of(batches, lost)
+        return digests
+
     def _fetch_states(self, batches: Iterable[Batch]) -> None:
+        if self.unsupported:
+            return
         written_ms = {
             id: batch.clock
             for batch in batches
@@ -289,8 +337,19 @@ class History:
         return self._reissued.get(id, id)
 
     def declare(self, source: Source) -> None:
-        if self.sources.get(source.id) != source or source.id not in self.checked:
+        declared = self.declarations.get((source.id, source.author))
+        if declared != source or source.id not in self.checked:
             self._add(SOURCE, *source[:-1], *source.key)
+        if self.is_home_agent and source.author and self._place["agent"] not in self.home_agents:
+            self._add(HOME_AGENT, self._place["agent"])
+
+    def note_columns(self, source: str, columns: list[str]) -> None:
+        if self.columns.get(source) != columns:
+            self._add(COLUMNS, source, *columns)
+
+    def note_fingerprint(self, source: str, fingerprint: Fingerprint) -> None:
+        if self.fingerprints.get(source) != fingerprint:
+            self._add(FINGERPRINT, source, *fingerprint)
 
     def begin(self, source: str, name: str, events: Iterable[Event]) -> str:
         """Returns the batch to `finish`. `name` is what `hive forget --source` finds it by."""
@@ -300,9 +359,15 @@ class History:
         self._add(IDS, batch, ids)
 
     def note(self, source: str, name: str, events: Sequence[Event]) -> None:
-        """Adds events that need no write."""
-        if events:
-            self.finish(self.begin(source, name, events), [event.id for event in events])
+        """Adds events that need no write. One that has a file name of its own keeps it."""
+        names = hashed_names(name)
+        by_name: dict[str, list[Event]] = defaultdict(list)
+        for event in events:
+            by_name[event.name or names[-1]].append(event)
+        for own, some in by_name.items():
+            lines = list(map(_format_event, some))
+            batch = self._add(EVENTS, source, names if own == names[-1] else [own], lines)
+            self.finish(batch, [event.id for event in some])
 
     def add_marks(self, lines: str) -> str:
         return self._add(MARKS, lines)
@@ -316,16 +381,15 @@ class History:
     def save(self, *, paced: bool = False) -> None:
         """With `paced`, it also waits for the search index."""
         contents = [content for entry in self._unsaved for content in entry.contents()]
-        for blocks in chunks(contents, BLOCKS_PER_CALL_MAX):
+        for blocks in () if self.unsupported else chunks(contents, BLOCKS_PER_CALL_MAX):
             self._client.call("import_history_add", blocks=blocks, paced=paced, **self._place)
         self._unsaved = []
 
-    def require_only_writer(self, source: str) -> None:
-        """Raises `StateError` if another import has begun to change the source."""
-        for entry in entries_in(self._read(self._place["namespace"])):
-            if entry.id not in self._source_of and entry.json_text.startswith(
-                f'["{EVENTS}","{source}"'
-            ):
+    def require_only_writer(self, sources: Iterable[str]) -> None:
+        """Raises `StateError` if another import has begun to change one of the sources."""
+        starts = tuple(f'["{EVENTS}","{source}"' for source in sources)
+        for entry in () if self.unsupported else entries_in(self._read(self._place["namespace"])):
+            if entry.id not in self._source_of and entry.json_text.startswith(starts):
                 raise StateError(
                     "another import of this source is running",
                     hint="wait for it to finish, then repeat this one",

@@ -4,24 +4,27 @@ from __future__ import annotations
 
 import hashlib
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import lru_cache
-from itertools import chain, islice, permutations
+from itertools import chain, islice, permutations, product
 from operator import attrgetter
 from typing import Any, Final
 
 from hive.errors import ConfigError
 from hive.graph.model import Fact
 from hive.importers.formats.records import field_of
+from hive.importers.formats.tables import without_cells
 from hive.importers.model import FIELDS, Document, Edits, Item
-from hive.importers.passages import canonical
+from hive.importers.passages import canonical, possible_passages
 from hive.importers.rows.planning import Record, Row, erased_keys, key_part
 from hive.memory.deltas.metadata import parse_metadata
 
 DEFAULT_KEYS: Final = (["id"], ["key"])
 DUPLICATES_SHOWN: Final = 20
 KEY_GUESS_COUNT_MAX: Final = 256
+ID_FORM_COUNT_MAX: Final = 1_024
+COLUMN_COUNT_MAX: Final = 64
 _COMPARED: Final = attrgetter(*(name for name in FIELDS if name != "source"))
 
 
@@ -64,10 +67,16 @@ def text_row(item: Item, name: str, identity: str = "") -> Row:
     return Row(identity or content, content, text_mark(item.text), item)
 
 
-def possible_contents(stored: Item) -> list[str]:
-    """Of the rows that it may come from. An update or a re-issue adds the memory's date."""
-    items = (stored, replace(stored, created_at_ms=0))
-    return [text_row(item, name).content for item in items for name in (stored.source_name, "")]
+def possible_contents(stored: Item) -> list[tuple[str, str]]:
+    """Of the rows that it may come from, each with its file's name unless it has its own source.
+
+    An update or a re-issue adds the memory's date.
+    """
+    dated = dict.fromkeys((stored, without_cells(stored)))
+    items = dict.fromkeys((*dated, *(replace(item, created_at_ms=0) for item in dated)))
+    return [
+        (text_row(item, name).content, name) for item in items for name in (stored.source_name, "")
+    ]
 
 
 def has_columns(document: Document, names: Sequence[str]) -> bool:
@@ -146,7 +155,7 @@ def with_erased_ids(
     return [rows[position] for position in sorted(found)]
 
 
-def stored_row(item: Item, key: Sequence[str]) -> Row:
+def stored_row(item: Item, key: Sequence[str], *, is_paragraph: bool = False) -> Row:
     """A stored memory has its row's cells in its fields, metadata or `column: value` lines."""
     cells: dict[str, Any] = {
         name: getattr(item, field) for name in key if hasattr(item, field := field_of(name) or "")
@@ -155,7 +164,25 @@ def stored_row(item: Item, key: Sequence[str]) -> Row:
     lines = dict(line.partition(": ")[::2] for line in reversed(item.text.split("\n")))
     values = _key_values(cells, key)
     values = values if all(values) else _key_values(lines | cells, key)
-    return text_row(item, item.source_name, _identity(key, values, 0) if any(values) else "")
+    row = text_row(item, item.source_name, _identity(key, values, 0) if any(values) else "")
+    return row._replace(passages=[min(possible_passages(item), key=len)]) if is_paragraph else row
+
+
+def id_digests(row: Row, forms_of: Callable[[str], Iterable[str]]) -> set[str]:
+    """The `key_part` of each other form of a row's id; see `spellings`."""
+    forms = product(*map(forms_of, _key_values(row.cells or {}, row.key)))
+    return set(map(digest_of, islice(forms, ID_FORM_COUNT_MAX))) if row.key else set()
+
+
+def id_kind(identity: str) -> str:
+    """The digest of the key columns' names. Empty for the ids of another product's export."""
+    return identity.partition("/")[2][:8]
+
+
+def column_digests(document: Document, key: Sequence[str]) -> list[str]:
+    """Of the columns other than the key."""
+    names = set(map(column_name, _columns(document))).difference(key)
+    return sorted(digest_of(name)[:8] for name in names)[:COLUMN_COUNT_MAX]
 
 
 def _key_values(cells: Mapping[str, Any], key: Iterable[str]) -> tuple[str, ...]:

@@ -19,7 +19,7 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import field
 from enum import Enum, StrEnum, auto
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from hive.lazy_dataclass import dataclass
 
@@ -41,6 +41,15 @@ class Row(NamedTuple):
     """The columns that gave it its identity."""
     passages: Sequence[str] = ()
     """Set for a paragraph."""
+
+    @property
+    def item(self) -> Item:
+        """The value of a row that is no link."""
+        return cast("Item", self.value)
+
+    @property
+    def has_id(self) -> bool:
+        return self.identity != self.content
 
 
 class Action(StrEnum):
@@ -69,6 +78,8 @@ class Event(NamedTuple):
     id: str = ""
     sketch: str = ""
     """See `sketches`."""
+    name: str = ""
+    """The hashed name of the file, as the memory's source has it."""
 
 
 class Loss(StrEnum):
@@ -164,13 +175,13 @@ class RowPlan:
 def plan_rows(
     rows: Iterable[Row],
     records: Sequence[Record],
-    erased: Container[str] = (),
+    withheld: Container[str] = (),
     *,
-    again: bool = False,
+    admitted: Container[str] = (),
     keep_old: bool = False,
     sync: bool = False,
 ) -> RowPlan:
-    """`erased` has the erasure marks and key parts that stay out because of any source."""
+    """Rows with a `withheld` content are not added. `admitted` ones are, even if erased."""
     plan = RowPlan()
     distinct = list({row[:2]: row for row in rows}.values())
     changed, unmatched = _match_content(plan, distinct, records)
@@ -184,9 +195,9 @@ def plan_rows(
         is_unique = row_counts[row.identity] == 1
         current = [record for record in candidates if record.state is State.CURRENT]
         gone = next((record for record in candidates if record.state is State.ERASED), None)
-        key = key_part(row.identity)
-        was_erased = row.erasure_mark in erased or key in erased
-        was_erased |= key in own_erased and not candidates
+        again = row.content in admitted
+        was_erased = row.content in withheld
+        was_erased |= key_part(row.identity) in own_erased and not candidates
         if is_unique and current and (sync or len(current) == 1) and not keep_old:
             candidates.remove(old := current[-1])
             stays_out = row.erasure_mark in old.erased_marks and not again

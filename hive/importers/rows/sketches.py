@@ -4,7 +4,8 @@ The erased text is gone, so the history keeps a *sketch* of each row: a letter, 
 
     c   a row without an id: each of its cells. The first cell with a letter is its *main* part
     p   a paragraph: its passages, which are its main parts, and its nearest heading
-    k   a row with an id: all its other cells together, in case the table loses its ids
+    k   a row with an id: all its other cells together, in case the table loses its ids, and
+        the other `spellings` of its id
 
 A new row is an erased one if they are alike, no other new row is closer to the erased one, and no
 stored row is as close to the new one. This only leaves rows out. It never replaces a record.
@@ -20,8 +21,9 @@ from typing import Final, NamedTuple
 from hive.importers.formats.records import field_of
 from hive.importers.model import Item
 from hive.importers.passages import canonical, nearest_heading
-from hive.importers.rows.identities import column_name, digest_of
-from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.identities import column_name, digest_of, id_digests
+from hive.importers.rows.planning import Action, Event, Record, Row, State, key_part
+from hive.importers.rows.spellings import later_forms
 
 CELLS: Final = "c"
 PARAGRAPH: Final = "p"
@@ -65,6 +67,15 @@ def sketch_of(row: Row) -> str:
     return _keyed_sketch(row) if row.key else _cell_sketch(row)
 
 
+def passage_of(event: Event) -> str:
+    """A digest of the text that ignores a paragraph's headings."""
+    return event.sketch.partition(";")[0] if event.sketch[:1] == PARAGRAPH else event.erasure_mark
+
+
+def row_passage(row: Row) -> str:
+    return sketch_of(row).partition(";")[0] if row.passages else row.erasure_mark
+
+
 def _values(row: Row, without: Sequence[str] = ()) -> list[str]:
     return [
         canonical(str(value)).casefold()
@@ -75,7 +86,9 @@ def _values(row: Row, without: Sequence[str] = ()) -> list[str]:
 
 
 def _keyed_sketch(row: Row) -> str:
-    return KEYED + digest_of(*sorted(_values(row, without=row.key)))
+    cells = KEYED + digest_of(*sorted(_values(row, without=row.key)))
+    spellings = id_digests(row, later_forms) - {key_part(row.identity)}
+    return f"{cells};{','.join(sorted(spellings))}" if spellings else cells
 
 
 def _cell_sketch(row: Row) -> str:

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from itertools import groupby, islice
 from typing import Any, Final, cast
 
 from hive.errors import NotFound, NotPermitted, Refused, StateError
@@ -18,11 +19,13 @@ from hive.importers import links
 from hive.importers.model import Caller, Item, Report, batches
 from hive.importers.patience import OUTAGE_REASONS
 from hive.importers.rows.adoption import StoredLink
-from hive.importers.rows.changes import Change, Changes
+from hive.importers.rows.change import Change
+from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, chunks
 from hive.importers.rows.planning import Action, Event, Record, Row, State
 from hive.importers.rows.sketches import event_for
 from hive.memory.deltas.bodies import REMOVED
+from hive.memory.deltas.metadata import parse_metadata
 
 EDIT_BATCH_COUNT: Final = 256
 
@@ -30,7 +33,7 @@ _Step = tuple[Row, Record | None]
 
 
 class RowWriter:
-    """`remember` stores new memories and returns their ids. `advance` counts finished rows."""
+    """`advance` counts finished rows."""
 
     def __init__(
         self,
@@ -40,7 +43,6 @@ class RowWriter:
         place: Mapping[str, Any],
         report: Report,
         *,
-        remember: Callable[[Sequence[Item]], list[str]],
         advance: Callable[[int], object],
         unqueued: Mapping[str, bool],
         sync: bool,
@@ -50,10 +52,11 @@ class RowWriter:
         self._changes = changes
         self._place = place
         self._report = report
-        self._remember = remember
+        self._unqueued = unqueued
         self._advance = advance
         self._edit_options = {"agent": place["agent"], **unqueued}
         self._sync = sync
+        self._source_ids = [change.source.id for change in changes.all]
         self.ids: dict[Item | Fact, str] = {}
         """Of the rows that were written."""
         self.left_out: Counter[str] = Counter()
@@ -61,27 +64,45 @@ class RowWriter:
     def run(self) -> None:
         for change in self._changes.all:
             self._changes.note_unwritten(change)
-        for change in self._changes.all:
-            (self._write_links if change.source.kind.has_links else self._write_texts)(change)
-        for change in self._changes.all:
-            (self._end_links if change.source.kind.has_links else self._end_texts)(change)
+        texts = self._changes.texts
+        graphs = [change for change in self._changes.all if change.source.kind.has_links]
+        self._add_texts(self._update_texts(texts))
+        self._refresh_texts(texts)
+        for change in graphs:
+            self._write_links(change)
+        self._end_texts(texts)
+        for change in graphs:
+            self._end_links(change)
+        for change in texts:
             self._end_conflicts(change)
+            self._finish(change)
+
+    def _finish(self, change: Change) -> None:
+        self.ids.update((row.item, self.ids[first]) for row, first in change.repeats)
+        events = [event_for(Action.STORED, row, id=self.ids[row.item]) for row, _ in change.repeats]
+        self._history.note(change.source.id, change.document.name, events)
+        if change.document.records:
+            self._history.note_columns(change.source.id, change.columns)
 
     @contextmanager
-    def _batch(self, change: Change, events: Sequence[Event]) -> Iterator[list[str | None]]:
+    def _batch(self, events: Sequence[tuple[Change, Event]]) -> Iterator[list[str | None]]:
         """The block appends an id for each event. After an error, the batch stays unfinished."""
         history = self._history
-        source = change.source.id
-        history.require_only_writer(source)  # so that usually only the later import stops
-        batch = history.begin(source, change.document.name, events)
+        history.require_only_writer(self._source_ids)  # so that usually only the later import stops
+        sizes = {}
+        for file, steps in groupby(events, lambda step: (step[0].source.id, step[0].document.name)):
+            own = [event for _, event in steps]
+            sizes[history.begin(*file, own)] = len(own)
         history.save()
-        history.require_only_writer(source)
+        history.require_only_writer(self._source_ids)
         ids: list[str | None] = []
         yield ids
-        history.finish(batch, ids)
-        history.save(paced=not change.source.kind.has_links)
+        remaining = iter(ids)
+        for batch, size in sizes.items():
+            history.finish(batch, list(islice(remaining, size)))
+        history.save(paced=not all(change.source.kind.has_links for change, _ in events))
 
-    def _edit(self, verb: str, record: Record, **arguments: Any) -> str | None:
+    def _edit(self, verb: str, record: Record, place: str, **arguments: Any) -> str | None:
         """The new delta's id. None if the agent may not change it, which fails a sync."""
         id = self._history.current_id(record.last.id)
         try:
@@ -91,44 +112,80 @@ class RowWriter:
         except (NotPermitted, Refused) as error:
             if self._sync or (isinstance(error, Refused) and error.reason in OUTAGE_REASONS):
                 raise
-            self.left_out[f"replacing earlier versions: {error}"] += 1
+            self.left_out[f"replacing earlier versions of {place}: {error}"] += 1
             return None
 
-    def _write_texts(self, change: Change) -> None:
-        edits: list[tuple[Row, Record]] = []
-        added: list[_Step] = []
-        for row, record in (*change.plan.added, *change.plan.updated):
-            if record and record.state in (State.CURRENT, State.ENDED) and not _is_borrowed(record):
-                edits.append((row, record))
-            else:
-                added.append((row, record))
-        for steps in chunks(edits, EDIT_BATCH_COUNT):
-            with self._batch(change, list(map(_storing, steps))) as ids:
-                for row, record in steps:
-                    ids.append(self._update(cast("Item", row.value), record))
-                    if not ids[-1]:
-                        added.append((row, None))
-        done = 0
-        for items in batches(cast("Item", row.value) for row, _ in added):
-            with self._batch(change, list(map(_storing, added[done : done + len(items)]))) as ids:
-                ids += self._remember(items)
-            done += len(items)
-            self._advance(len(items))
+    def _to_store(self, change: Change, row: Row) -> Item:
+        return row.item if self._history.unsupported else change.to_store(row)
 
-    def _update(self, item: Item, record: Record) -> str | None:
-        if id := self._edit("update", record, **item.as_changes()):
-            self.ids[item] = id
+    def _update_texts(self, changes: Sequence[Change]) -> list[tuple[Change, _Step]]:
+        """Writes the new versions. Returns the rows that need a new memory instead."""
+        edits: list[tuple[Change, tuple[Row, Record]]] = []
+        added: list[tuple[Change, _Step]] = []
+        for change in changes:
+            for row, old in (*change.plan.added, *change.plan.updated):
+                if old and old.state in (State.CURRENT, State.ENDED) and not _is_borrowed(old):
+                    edits.append((change, (row, old)))
+                else:
+                    added.append((change, (row, old)))
+        for steps in chunks(edits, EDIT_BATCH_COUNT):
+            with self._batch([(change, _storing(step)) for change, step in steps]) as ids:
+                for change, (row, record) in steps:
+                    ids.append(self._update(change, row, record))
+                    if not ids[-1]:
+                        added.append((change, (row, None)))
+        return added
+
+    def _update(self, change: Change, row: Row, record: Record) -> str | None:
+        fields = self._to_store(change, row).as_changes()
+        if id := self._edit("update", record, change.document.name, **fields):
+            self.ids[row.item] = id
             self._report.imported += 1
             self._report.updated += record.state is State.CURRENT
             self._advance(1)
         return id
 
-    def _end_texts(self, change: Change) -> None:
+    def _add_texts(self, added: Sequence[tuple[Change, _Step]]) -> None:
+        remaining = iter(added)
+        for items in batches(self._to_store(change, row) for change, (row, _) in added):
+            steps = list(islice(remaining, len(items)))
+            arguments = {"items": [item.as_argument() for item in items], **self._unqueued}
+            with self._batch([(change, _storing(step)) for change, step in steps]) as ids:
+                written = self._client.call("remember_many", **arguments, **self._place)["ids"]
+                self.ids.update(zip((row.item for _, (row, _) in steps), written, strict=True))
+                self._report.imported += len(items)
+                ids += written
+            self._advance(len(items))
+
+    def _refresh_texts(self, changes: Sequence[Change]) -> None:
+        stale = [(change, step) for change in changes for step in change.stale]
+        for steps in chunks(stale, EDIT_BATCH_COUNT):
+            with self._batch([(change, _storing(step)) for change, step in steps]) as ids:
+                for change, (row, record) in steps:
+                    ids.append(self._refresh(change, row, record))
+                    self._report.refreshed += bool(ids[-1])
+                    self._advance(1)
+
+    def _refresh(self, change: Change, row: Row, record: Record) -> str | None:
+        """Sets the source and adds missing cells. What was changed in hive stays."""
+        fields: dict[str, Any] = {"source": row.item.source}
+        if (item := change.to_store(row)) != row.item:
+            try:
+                memory = self._client.call("get", id=self._history.current_id(record.last.id))
+            except NotFound:  # it has just been erased
+                return None
+            if memory["text"] == item.text:
+                fields["metadata"] = {**parse_metadata(item.metadata), **memory["metadata"]}
+        return self._edit("update", record, change.document.name, **fields)
+
+    def _end_texts(self, changes: Sequence[Change]) -> None:
         removal = _removal()
-        for records in chunks(change.ended, EDIT_BATCH_COUNT):
-            with self._batch(change, [record.event(Action.ENDED) for record in records]) as ids:
-                for record in records:
-                    ids.append(self._edit("update", record, **removal))
+        ended = [(change, record) for change in changes for record in change.ended]
+        for steps in chunks(ended, EDIT_BATCH_COUNT):
+            with self._batch([(change, old.event(Action.ENDED)) for change, old in steps]) as ids:
+                for change, record in steps:
+                    place = change.document.name or "a missing file"
+                    ids.append(self._edit("update", record, place, **removal))
                     self._report.removed += bool(ids[-1])
                     self._advance(1)
 
@@ -138,7 +195,7 @@ class RowWriter:
         records = {record.last.record: record for record in self._history.records(change.source.id)}
         for conflicts in chunks(change.conflicts, EDIT_BATCH_COUNT):
             events = [records[conflict.record].event(Action.STORED) for conflict in conflicts]
-            with self._batch(change, events) as ids:
+            with self._batch([(change, event) for event in events]) as ids:
                 for conflict in conflicts:
                     ids.append(self._end_head(conflict.id))
                     self._advance(1)
@@ -165,7 +222,7 @@ class RowWriter:
         for some in chunks(steps, links.BATCH_COUNT):
             facts = [cast("Fact", row.value) for row, _ in some]
             new = [fact for fact in facts if fact not in self.ids]  # another file may have it too
-            with self._batch(change, list(map(_storing, some))) as ids:
+            with self._batch([(change, _storing(step)) for step in some]) as ids:
                 arguments = list(map(links.link_argument, new))
                 done = self._client.call(
                     "link_many",
@@ -183,7 +240,7 @@ class RowWriter:
         replaced = dict.fromkeys(change.replaced)
         for records in chunks([*replaced, *change.ended], EDIT_BATCH_COUNT):
             stored = self._changes.adoption.links_of(records)
-            with self._batch(change, [record.event(Action.ENDED) for record in stored]) as ids:
+            with self._batch([(change, old.event(Action.ENDED)) for old in stored]) as ids:
                 for record, link in stored.items():
                     ids.append(self._invalidate(record, link, retracts=record in replaced))
                     if record in replaced:
@@ -199,7 +256,7 @@ class RowWriter:
         is_retracted = (retracts or link.fact.valid_until_ms <= now_ms) and start_ms < now_ms
         end = format_time(start_ms) if is_retracted else None
         reason = "changed in its source" if retracts else "no longer in its source"
-        return self._edit("kg_invalidate", record, valid_until=end, reason=reason)
+        return self._edit("kg_invalidate", record, "links", valid_until=end, reason=reason)
 
 
 def _removal() -> dict[str, Any]:

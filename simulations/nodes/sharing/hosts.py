@@ -115,6 +115,6 @@ class Host:
                 if not unchanged_files(client, marks, names, None, **place):
                     importer = Importer(client, marks, read_all(names)[0], **place)
                     importer.run()
-                    marks.record_outcomes(importer.outcomes())
+                    importer.note_fingerprints()
 
         await trio.to_thread.run_sync(run)

@@ -20,8 +20,7 @@ from hive.compat.core.functions import items_of_all
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.importers.files import files_of, items_of
 from hive.importers.marks import Marks
-from hive.importers.model import Item, destination
-from hive.importers.writing import batches
+from hive.importers.model import Item, batches, destination
 
 NOTES = """# Pumps
 
@@ -353,9 +352,8 @@ def test_resuming_a_killed_import_creates_no_duplicates(home: Path, tmp_path: Pa
     path = tmp_path / "notes.md"
     path.write_text(NOTES, encoding="utf-8")
     assert asked(home, "import", str(path))["imported"] == 4
-    marks = home / "imports" / "taken.marks"
-    asked_only = [line for line in marks.read_text().splitlines() if line.startswith("?")]
-    marks.write_text("\n".join(asked_only) + "\n")
+    history = home / "imports" / "history.log"
+    history.write_text(history.read_text().partition('["ids"')[0])
     assert asked(home, "import", str(path))["imported"] == 0
     assert len(asked(home, "log")["entries"]) == 4
 
@@ -380,8 +378,8 @@ def test_an_import_that_is_killed_goes_on_where_it_stopped(home: Path, tmp_path:
     path.write_text("\n\n".join(f"Fact number {number}." for number in range(1_500)))
     words = [sys.executable, "-m", "hive.cli", "import", str(path), "--home", str(home)]
     process = subprocess.Popen(words, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    marks = home / "imports" / "taken.marks"
-    while process.poll() is None and not (marks.exists() and b"=" in marks.read_bytes()):
+    history = home / "imports" / "history.log"
+    while process.poll() is None and not (history.exists() and b'["ids"' in history.read_bytes()):
         os.sched_yield()
     process.send_signal(signal.SIGKILL)
     process.wait()

@@ -1,6 +1,4 @@
-"""Matches texts that have no identity, such as paragraphs, with the stored ones by content.
-
-This only identifies them. `rows.planning` decides what to write, as it does for rows and links.
+"""Matches a file with the memories that a release before 0.10 imported from it.
 
 The store says which memories exist, so an interrupted import resumes without duplicates. The marks
 say what was imported before: content with a mark that is no longer stored was forgotten. A file's
@@ -10,35 +8,22 @@ manifest lists what it held last time, so an edit can supersede only that file's
 
 from __future__ import annotations
 
-import re
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import field, replace
 from functools import cached_property
-from typing import Final, NamedTuple
 
-from hive.importers.formats.numbers import readings
+from hive.compat.imports.first_release import released_items
+from hive.compat.imports.passages import Edit, ErasedPassages
+from hive.compat.imports.renames import Renames
 from hive.importers.hashed_paths import PathFinder, suffixes_of
-from hive.importers.legacy import released_items
-from hive.importers.marks import Manifest, Marks, mark_of
-from hive.importers.model import FIELDS, Document, Edits, Item, real_path
-from hive.importers.passages import Edit, ErasedPassages, possible_passages
-from hive.importers.renames import Renames
+from hive.importers.marks import Manifest, Marks, key_of, marks_of, undated_key_of
+from hive.importers.model import Document, Edits, Item, real_path
+from hive.importers.rows.edits import find_edits
+from hive.importers.stored import Stored
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.metadata import parse_metadata
 from hive.store.import_history import hash_name
-
-SIMILARITY_MIN: Final = 0.4
-COMPARISON_COUNT_MAX: Final = 250_000
-
-
-class Stored(NamedTuple):
-    """One version of a memory of the importing agent."""
-
-    id: str
-    item: Item
-    supersedes: str | None
 
 
 @dataclass(slots=True)
@@ -60,25 +45,6 @@ class Match:
     """Whether an item is forgotten only because of its passage."""
     missing: list[Stored] = field(default_factory=list)
     """The other current memories that the file no longer has."""
-    twins: dict[Stored, Stored] = field(default_factory=dict)
-    """Further current versions, each with its equal above. Two standbys write them while apart."""
-
-
-def key_of(where: str, item: Item, name: str | None = None) -> str:
-    """Identifies a memory by all its fields except the line number; `name` replaces the file's."""
-    values = (getattr(item, each) for each in FIELDS if each != "source")
-    return mark_of(where, "memory", name or item.source_name, *values)
-
-
-def undated_key_of(where: str, stored: Item) -> str:
-    """An update or a re-issue gets the memory's date, which the file may lack."""
-    return key_of(where, replace(stored, created_at_ms=0))
-
-
-def marks_of(where: str, item: Item) -> tuple[str, ...]:
-    """Three marks, so that forgotten text returns neither with new tags nor in a copied file."""
-    text = mark_of(where, "text", item.source_name, item.text)
-    return key_of(where, item), text, item.digest(where)
 
 
 class Matcher:
@@ -104,7 +70,6 @@ class Matcher:
         self._superseded = {version.supersedes for version in stored}.union(left_behind)
         self._by_id = {version.id: version for version in stored}
         self._by_key: dict[str, Stored] = {}
-        self._twins: dict[str, list[Stored]] = {}
         self._by_import_id: dict[str, Stored] = {}
         self._keys_by_name: dict[str, list[str]] = defaultdict(list)
         self._gone = set(marks.taken)
@@ -142,9 +107,6 @@ class Matcher:
             if version.supersedes or undated in self._marks.taken or key not in self._marks.taken:
                 keys.append(undated)
         self._gone.difference_update(keys, other_marks)
-        for twin in dict.fromkeys(map(self._by_key.get, keys)):
-            if twin and self._is_current(twin):
-                self._twins[version.id] = [*self._twins.pop(twin.id, ()), twin]
         self._by_key.update(dict.fromkeys(keys, version))
         if self._is_current(version):
             self._texts[item.source_name].add(item.text)
@@ -196,8 +158,6 @@ class Matcher:
             self._pair(match, earlier, document.edits if before else Edits.DOCUMENT)
         if last and document.edits is not Edits.LOG:
             match.missing = self._missing(match, last)
-        found = *match.equal.values(), *match.predecessors.values(), *match.deleted, *match.missing
-        match.twins = {twin: old for old in found for twin in self._twins.pop(old.id, ())}
         return match
 
     def _missing(self, match: Match, last: Manifest) -> list[Stored]:
@@ -206,11 +166,6 @@ class Matcher:
         unlisted = [key for key in named if key in self._marks.taken and key not in self._listed]
         decided = {old.id for old in (*match.deleted, *match.equal.values())}
         return [old for old in self.unheld([*last.keys, *unlisted]) if old.id not in decided]
-
-    def knows(self, manifests: Iterable[Manifest]) -> bool:
-        """Whether `stored`, which may be incomplete, has all that only these files had."""
-        keys = (key for manifest in manifests for key in manifest.keys)
-        return all(key in self._by_key or key in self._kept for key in keys)
 
     def release(self, vanished: Manifest) -> None:
         """Notes that a file is no longer part of its source."""
@@ -223,6 +178,14 @@ class Matcher:
             self._by_key[key] for key in keys if key in self._by_key and not self._is_held(key)
         )
         return list(dict.fromkeys(filter(self._is_current, found)))
+
+    def listed_by(self, manifest: Manifest) -> list[Stored]:
+        """The stored versions that a file had at its last import, also superseded ones."""
+        return [self._by_key[key] for key in manifest.keys if key in self._by_key]
+
+    def is_in_other_file(self, version: Stored) -> bool:
+        """Whether an existing file that was not matched has this memory too."""
+        return any(map(self._finder.may_exist, self._holders[key_of(self._where, version.item)]))
 
     def _list_keys(self, match: Match, keyed: dict[str, Item]) -> None:
         match.keys = {item: key for key, item in keyed.items()}
@@ -345,25 +308,9 @@ class Matcher:
         pairs = [
             (old, new) for new in match.new if (old := self._by_import_id.pop(new.import_id, None))
         ]
-        by_source = {each.item.source: each for each in stale if _line(match.document, each.item)}
-        same_line = [(by_source[new.source], new) for new in match.new if new.source in by_source]
-        by_place = {(each.item.source, each.item.text): each for each in stale}
-        pairs += [
-            (old, new)
-            for new in match.new
-            if (old := by_place.get((new.source, new.text))) and _completes(old.item, new)
-        ]
-        by_file = {(each.item.source_name, each.item.text): each for each in stale}
-        pairs += [
-            (old, new)
-            for new in match.new
-            if (old := by_file.get((new.source_name, new.text))) and _completes(old.item, new)
-        ]
-        if edits is Edits.DOCUMENT:
-            pairs += [*edited_paragraphs(stale, match.new), *same_line]
-        elif edits is Edits.LOG:
-            whole = "\n".join(each.text for each in match.document.items)
-            pairs += [(old, new) for old, new in same_line[:1] if old.item.text in whole]
+        by_item = {old.item: old for old in stale}
+        found = find_edits(list(by_item), match.new, edits)
+        pairs += [(by_item[old], new) for old, new in found]
         for old, new in pairs:
             if self._is_current(old) and new not in match.predecessors:
                 self._superseded.add(old.id)
@@ -376,62 +323,3 @@ def _line(document: Document, item: Item) -> int:
     """The line in the item's source; 0 if the file gave it a source of its own."""
     name, _, line = item.source.rpartition(":")
     return int(line) if name == document.name and line.isdecimal() else 0
-
-
-def _completes(old: Item, new: Item) -> bool:
-    """Whether `new` only adds fields, as when an earlier release left them out of its import."""
-    metadata = parse_metadata(new.metadata)
-    return (
-        set(old.tags) <= set(new.tags)
-        and old.created_at_ms in (0, new.created_at_ms)
-        and all(
-            _is_same(value, metadata.get(key))
-            for key, value in parse_metadata(old.metadata).items()
-        )
-    )
-
-
-def _is_same(old: object, new: object) -> bool:
-    """Also true for a table cell that one import read as text, and the other as a number."""
-    pairs = (old, new), (new, old)
-    return old == new or any(isinstance(text, str) and x in readings(text) for text, x in pairs)
-
-
-def edited_paragraphs(
-    stale: Sequence[Stored], added: Sequence[Item]
-) -> Iterator[tuple[Stored, Item]]:
-    """The pairs that may be an edit, the most certain first."""
-    by_text = {old.item.text: old for old in stale}
-    yield from ((by_text[new.text], new) for new in added if new.text in by_text)
-    yield from _same_passage(stale, added)
-    yield from _similar(stale, added)
-
-
-def _same_passage(stale: Sequence[Stored], added: Sequence[Item]) -> Iterator[tuple[Stored, Item]]:
-    """Pairs that differ only in their headings, unless several memories have that passage."""
-    by_passage: dict[str, list[Stored]] = defaultdict(list)
-    for old in stale:
-        for passage in possible_passages(old.item):
-            by_passage[passage].append(old)
-    for new in added if stale else ():
-        for passage in sorted(possible_passages(new)):
-            if len(by_passage[passage]) == 1:
-                yield by_passage[passage][0], new
-
-
-def _similar(stale: Sequence[Stored], added: Sequence[Item]) -> Iterable[tuple[Stored, Item]]:
-    """Pairs that share many words (Jaccard index), the most similar first."""
-    if not 0 < len(stale) * len(added) <= COMPARISON_COUNT_MAX:
-        return ()
-    olds = [(each, _words(each.item)) for each in stale]
-    scored = [
-        (score, old, new)
-        for new, ours in zip(added, map(_words, added), strict=True)
-        for old, theirs in olds
-        if (score := len(ours & theirs) / (len(ours | theirs) or 1)) >= SIMILARITY_MIN
-    ]
-    return (each[1:] for each in sorted(scored, key=lambda each: -each[0]))
-
-
-def _words(item: Item) -> set[str]:
-    return set(re.findall(r"\w+", item.text.casefold()))

@@ -1,0 +1,109 @@
+"""Finds what a forget by source takes according to the import history.
+
+A link has no source field. A memory's names its file, and may be older than its source's name.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import trio
+
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.memories.import_lookups import project_counterparts
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.store.import_history import hash_name, named_location
+from hive.store.import_log import EVENTS, IDS, SOURCE, ImportLog, entries_in, is_id
+from hive.wire.ids import DeltaId, RecordId
+
+
+class _Claim(NamedTuple):
+    """The history's statement that a delta was imported."""
+
+    id: str
+    agents: set[str]
+    """Those that added the entries. The operator is the empty string."""
+    is_named: bool
+    """It belongs to the source with the wanted name, not just to such a file or folder."""
+
+
+class _History:
+    def __init__(self, home: Path, namespaces: Sequence[str]) -> None:
+        self._locations: dict[str, dict[str, list[str]]] = defaultdict(dict)
+        """For each source, its hashed location according to each agent."""
+        self._stored: dict[str, dict[str, list[tuple[str, str, list[str]]]]] = defaultdict(dict)
+        """By source and row identity: each id, the agent that says so, and the hashed names."""
+        batches = {}
+        log = ImportLog(home)
+        blocks = (block.content for name in namespaces for block, _ in log.read(0, name))
+        for entry in entries_in(blocks):
+            agent = entry.stamp.agent
+            with suppress(ValueError, TypeError, LookupError, RecursionError):  # any agent's content
+                kind, *values = json.loads(entry.json_text)
+                if kind == SOURCE:
+                    self._locations[values[0]][agent] = str(values[3]).split("/")
+                elif kind == EVENTS:
+                    batches[entry.id] = (agent, *values)
+                elif kind == IDS:
+                    planner, source, names, events = batches[values[0]]
+                    for event, id in zip(events, values[1], strict=True):
+                        self._apply(source, str(event), id, agent or planner, list(names))
+
+    def _apply(self, source: str, event: str, id: str, agent: str, names: list[str]) -> None:
+        action, _record, identity = event.split(" ")[:3]
+        stored = self._stored[source].setdefault(identity, [])
+        if action in ("s", "a") and is_id(id):  # "stored" and "stored again"
+            stored.append((id, agent, names))
+        elif action == "r":  # "released": now only another source has it
+            stored[:] = [claim for claim in stored if agent not in ("", claim[1])]
+
+    def claims(self, name: str) -> Iterator[_Claim]:
+        roots = {hash_name(named_location(form)) for form in (name, name.rstrip("/:"))}
+        wanted = hash_name(name.rstrip("/:"))
+        for source, locations in self._locations.items():
+            namers = [agent for agent, location in locations.items() if location[0] in roots]
+            depth = max(map(len, locations.values()))  # the source `crm/eu` is no folder of `crm`
+            for stored in self._stored[source].values():
+                for id, agent, names in stored:
+                    yield from (_Claim(id, {agent, namer}, True) for namer in namers)
+                    if wanted in names[-depth:]:
+                        yield _Claim(id, {agent}, False)
+
+
+async def imported_from(call: Call, namespaces: Sequence[str], source: str) -> list[Held]:
+    """The memories and links of a named source. If there is none, the links of such a file."""
+    node = call.node
+    wanted = set(namespaces)
+
+    def read(names: Sequence[str]) -> list[_Claim]:
+        return list(_History(node.home.path, names).claims(source))
+
+    def copies(claim: _Claim) -> list[Held]:
+        """An agent can assign only its own entries to a source."""
+        id = DeltaId(bytes.fromhex(claim.id))
+        original = node.store.delta(id)
+        if original and not claim.agents <= {"", original.delta.header.author.hex()}:
+            return []
+        return [
+            held
+            for held in map(call.get, (id, *node.store.reissues_of(id)))
+            if held and held.delta.header.namespace in wanted
+            if node.trust.org_of(RecordId(held.delta.header.leaf)) == node.own.org
+            if claim.is_named or held.delta.header.kind == Kind.LINK
+        ]
+
+    with_history = await trio.to_thread.run_sync(ImportLog(node.home.path).namespaces)
+    projects = {tuple(project_counterparts(call, name)) or (name,) for name in with_history}
+    found: dict[bool, list[Held]] = defaultdict(list)
+    for names in sorted(names for names in projects if not wanted.isdisjoint(names)):
+        claims = await trio.to_thread.run_sync(read, names)
+        for claim, held in zip(claims, await paced_map(copies, claims), strict=True):
+            found[claim.is_named] += held
+    return found[True] or found[False]

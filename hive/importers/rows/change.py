@@ -1,0 +1,126 @@
+"""The rows of one file, and what an import does to its source."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
+
+from hive.importers.formats.tables import with_cells
+from hive.importers.model import Document, Edits, Item
+from hive.importers.rows.conflicts import Conflict
+from hive.importers.rows.history import Kind, Source
+from hive.importers.rows.identities import column_digests
+from hive.importers.rows.planning import Action, Event, Record, Row, RowPlan
+from hive.importers.rows.sources import names_of
+from hive.store.import_history import hash_name
+
+
+@dataclass
+class Change:
+    """What an import does to one source."""
+
+    source: Source
+    document: Document
+    rows: list[Row]
+    similar: set[str] = field(default_factory=set)
+    """The sources that are copies of its table. What was erased there stays out here."""
+    has_moved: bool = False
+    may_sync: bool = True
+    """False for a missing file outside the imported folder."""
+    obsolete: set[str] = field(default_factory=set)
+    """The ids of outdated records that end even without a sync, because new ones repeat them."""
+    erased_earlier: set[Item] = field(default_factory=set)
+    """What was erased according to the history of a release before 0.10."""
+    stale: list[tuple[Row, Record]] = field(default_factory=list)
+    """Known rows whose memory has another file's name, or lacks their cells as metadata."""
+    repeats: list[tuple[Row, Item]] = field(default_factory=list)
+    """New rows, each with the item of another file whose memory it shares."""
+    plan: RowPlan = field(default_factory=RowPlan)
+    ended: list[Record] = field(default_factory=list)
+    replaced: list[Record] = field(default_factory=list)
+    """Links that have a new version."""
+    released: list[Record] = field(default_factory=list)
+    """What would be ended or replaced, if nobody else stated it."""
+    conflicts: list[Conflict] = field(default_factory=list)
+    """The surplus versions that a sync ends."""
+
+    def release(self, is_kept: Callable[[Record], bool]) -> None:
+        kept = dict.fromkeys(filter(is_kept, (*self.replaced, *self.ended)))
+        self.released += kept
+        self.replaced = [record for record in self.replaced if record not in kept]
+        self.ended = [record for record in self.ended if record not in kept]
+
+    @property
+    def is_note(self) -> bool:
+        return self.source.kind is Kind.TEXTS and self.document.edits is Edits.DOCUMENT
+
+    @property
+    def new_rows(self) -> list[Row]:
+        return [row for row, _ in (*self.plan.added, *self.plan.updated)]
+
+    @cached_property
+    def contents(self) -> set[str]:
+        return {row.content for row in self.rows}
+
+    @cached_property
+    def columns(self) -> list[str]:
+        return column_digests(self.document, self.source.key)
+
+    @cached_property
+    def hashed_name(self) -> str:
+        return hash_name(self.document.name)
+
+    @cached_property
+    def names(self) -> set[str]:
+        return names_of(self.document)
+
+    @cached_property
+    def places(self) -> dict[str, str]:
+        """The `FILE:LINE` of each memory's content. A link has none."""
+        if self.source.kind.has_links:
+            return {}
+        lines = {at: record.place for record in self.document.records for at in record.positions}
+        return {row.content: lines.get(at, row.item.source) for at, row in enumerate(self.rows)}
+
+    def contents_at(self, places: Sequence[str]) -> set[str]:
+        found = self.places.items() if places else ()
+        return {content for content, place in found if place in places}
+
+    @property
+    def withheld(self) -> list[str]:
+        """The places of the rows that stay out, although no memory of their own was erased."""
+        rows = (row for row, old in self.plan.forgotten if not (old and old.last.id))
+        return list(dict.fromkeys(self.places[row.content] for row in rows))
+
+    def cites_file(self, row: Row) -> bool:
+        """False if the row gives its memory a source of its own."""
+        return row.item.source_name == self.document.name
+
+    def is_from_other_file(self, row: Row, stored: Event) -> bool:
+        """Whether the memory names a file that is not the row's."""
+        return stored.name not in self.names and self._has_file_name and self.cites_file(row)
+
+    @property
+    def _has_file_name(self) -> bool:
+        """False if the name of the source stands for the file, whatever that is called."""
+        return bool(self.source.author) or "/" in self.document.named_location
+
+    def is_misnamed(self, row: Row, stored: Event) -> bool:
+        if self.has_moved and stored.name != self.hashed_name:
+            return self._has_file_name and self.cites_file(row)
+        return self.is_from_other_file(row, stored)
+
+    def find_stale(self, *, lacks_cells: bool) -> None:
+        self.stale = [
+            (row, record)
+            for row, record in self.plan.known
+            if record.last.action != Action.BORROWED
+            if self.is_misnamed(row, record.last)
+            or (lacks_cells and self.to_store(row) != row.item)
+        ]
+
+    def to_store(self, row: Row) -> Item:
+        if row.cells and row.item in self.document.passages:  # a table's row without a text
+            return with_cells(row.item, row.cells)
+        return row.item

@@ -1,0 +1,144 @@
+"""Decides whether a text without an id is a new version of one that its file no longer has. Pure.
+
+A wrong "yes" joins two records, so that erasing one erases both. A wrong "no" only ends a memory
+and adds another. So positions never count, and neither does a template with another name in it.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from itertools import product
+from typing import Final, NamedTuple
+
+from hive.importers.formats.numbers import readings
+from hive.importers.formats.tables import without_cells
+from hive.importers.model import Edits, Item
+from hive.importers.passages import split_headings
+from hive.memory.deltas.metadata import parse_metadata
+
+SIMILARITY_MIN: Final = 0.5
+"""The Jaccard index of two passages' words: one of three words may be replaced."""
+COMPARISON_COUNT_MAX: Final = 250_000
+_WORD: Final = re.compile(r"@?\w+(?:[-.@]\w+)*")
+_SECTION_NUMBER: Final = re.compile(r"^\d{1,2}(?:\.\d*)+ ")
+_CALENDAR_WORD: Final = re.compile(
+    "(?:mon|tues|wednes|thurs|fri|satur|sun)day|january|february|march|july"
+    "|september|october|november|december"
+)
+"""Capitalised, but nobody's name. The other months are also first names."""
+
+
+class _Words(NamedTuple):
+    """The words of a paragraph, in lower case."""
+
+    passage: frozenset[str]
+    headings: frozenset[str]
+    """Those that may say whose section it is: first words, numbers and names."""
+    names: frozenset[str]
+    """Those of the passage that may identify somebody."""
+    all_headings: frozenset[str]
+
+    @classmethod
+    def of(cls, item: Item) -> _Words:
+        headings, passage = split_headings(item)
+        words = _WORD.findall(passage)
+        labels = [
+            word
+            for heading in headings
+            for at, word in enumerate(_WORD.findall(_SECTION_NUMBER.sub("", heading)))
+            if at == 0 or not (word.isalpha() and word.islower())
+        ]
+        return cls(
+            frozenset(map(str.casefold, words)),
+            _without_dates(labels),
+            _without_dates(list(filter(_may_be_name, words))),
+            frozenset(_WORD.findall(" ".join(headings).casefold())),
+        )
+
+    def similarity(self, new: _Words) -> float:
+        """0 if a name in the passage or its headings was replaced by another."""
+        lost = (self.headings - new.all_headings) | (self.names - new.passage)
+        gained = (new.headings - self.all_headings) | (new.names - self.passage)
+        if lost and gained:
+            return 0
+        return len(self.passage & new.passage) / (len(self.passage | new.passage) or 1)
+
+
+def _may_be_name(word: str) -> bool:
+    """In a script without capitals, any word may be one."""
+    return "@" in word or (not word.islower() and any(map(str.isalpha, word)))
+
+
+def _without_dates(words: Sequence[str]) -> frozenset[str]:
+    return frozenset(
+        word for word in map(str.casefold, words) if not _CALENDAR_WORD.fullmatch(word)
+    )
+
+
+def find_edits(
+    dropped: Sequence[Item], added: Sequence[Item], edits: Edits
+) -> list[tuple[Item, Item]]:
+    """Pairs of an old text and its new version. No text is in two pairs."""
+    successors: dict[Item, Item] = {}
+    paired: set[Item] = set()
+    for old, new in _candidates(dropped, added, edits) if dropped and added else ():
+        if old not in successors and new not in paired:
+            successors[old] = new
+            paired.add(new)
+    return list(successors.items())
+
+
+def _candidates(
+    dropped: Sequence[Item], added: Sequence[Item], edits: Edits
+) -> Iterator[tuple[Item, Item]]:
+    """The most certain first."""
+    by_text = {old.text: old for old in dropped}
+    for new in added:
+        if (old := by_text.get(new.text)) and (edits is Edits.DOCUMENT or _completes(old, new)):
+            yield old, new
+    if edits is Edits.DOCUMENT:
+        yield from _similar(dropped, added)
+    elif edits is Edits.LOG:  # the last piece has grown, and may now be split
+        grown = "\n".join(new.text for new in added)
+        yield from ((old, added[0]) for old in dropped if grown.startswith(old.text))
+
+
+def _similar(dropped: Sequence[Item], added: Sequence[Item]) -> list[tuple[Item, Item]]:
+    """After a large edit, only paragraphs with the same headings or passage are compared."""
+    words = {item: _Words.of(item) for item in (*dropped, *added)}
+    is_small = len(dropped) * len(added) <= COMPARISON_COUNT_MAX
+    groups: dict[object, tuple[list[Item], list[Item]]] = defaultdict(lambda: ([], []))
+    for side, items in enumerate((dropped, added)):
+        for item in items:
+            for key in [None] if is_small else words[item][:2]:
+                groups[key][side].append(item)
+    ranks = {
+        (old, new): (len(words[old].all_headings ^ words[new].all_headings), -score)
+        for olds, news in groups.values()
+        if len(olds) * len(news) <= COMPARISON_COUNT_MAX
+        for old, new in product(olds, news)
+        if (score := words[old].similarity(words[new])) >= SIMILARITY_MIN
+    }
+    return sorted(ranks, key=ranks.__getitem__)
+
+
+def _completes(old: Item, new: Item) -> bool:
+    """Whether `new` only adds fields, as when an earlier release left them out of its import."""
+    metadata = parse_metadata(new.metadata)
+    return (
+        set(old.tags) <= set(new.tags)
+        and old.created_at_ms in (0, new.created_at_ms)
+        and (old.title, old.source_name) in (("", new.source_name), (new.title, new.source_name))
+        and all(
+            _is_same(value, metadata.get(key))
+            for key, value in parse_metadata(without_cells(old).metadata).items()
+        )
+    )
+
+
+def _is_same(old: object, new: object) -> bool:
+    """Also true for a table cell that one import read as text, and the other as a number."""
+    pairs = (old, new), (new, old)
+    return old == new or any(isinstance(text, str) and x in readings(text) for text, x in pairs)

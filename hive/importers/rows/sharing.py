@@ -1,0 +1,123 @@
+"""Entries that several files state. They are stored once, and end with the last of those files.
+
+That applies to links, to the entries of another product's exports, which have unique ids, and to
+equal texts with the same source, as in a second checkout of a folder.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from functools import cached_property
+
+from hive.importers.model import Item
+from hive.importers.rows.change import Change
+from hive.importers.rows.history import History, Kind
+from hive.importers.rows.identities import id_kind
+from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.sources import Sources
+
+
+class SharedRecords:
+    def __init__(self, history: History, sources: Sources) -> None:
+        self._history = history
+        self._sources = sources
+
+    @cached_property
+    def _by_identity(self) -> dict[str, list[tuple[str, Event]]]:
+        ids = [id for id, source in self._sources.own.items() if source.kind is Kind.TEXTS]
+        self._history.records(*ids)  # one request for all
+        found = defaultdict(list)
+        for id in ids:
+            for record in self._history.records(id):
+                if record.state is State.CURRENT:
+                    found[record.last.identity].append((id, record.last))
+        return found
+
+    def join(self, change: Change) -> bool:
+        """Gives new rows the memories that other files have for them. Returns whether it did."""
+        events = {}
+        for row, record in change.plan.added:
+            others = {
+                event.content: event
+                for source, event in (() if row.key else self._by_identity.get(row.identity, ()))
+                if source != change.source.id
+                if event.name == change.hashed_name or _is_independent_of_file(change, row)
+            }
+            if others:
+                event = others.get(row.content) or others.popitem()[1]
+                events[event.id] = event._replace(record=record.last.record if record else "")
+        self._history.note(change.source.id, change.document.name, list(events.values()))
+        return bool(events)
+
+    def write_once(self, changes: Sequence[Change]) -> None:
+        """Leaves a new memory to the first of the files that have it."""
+        first: dict[str, Item] = {}
+        for change in changes if len(changes) > 1 else ():
+            added = []
+            for row, record in change.plan.added:
+                is_shared = not (record or row.key) and _is_independent_of_file(change, row)
+                if is_shared and first.setdefault(row.content, row.item) is not row.item:
+                    change.repeats.append((row, first[row.content]))
+                else:
+                    added.append((row, record))
+            change.plan.added = added
+
+    def release(self, changes: Sequence[Change]) -> None:
+        """Keeps the plans from ending or changing what another file still states."""
+        edited = [
+            change
+            for change in changes
+            if change.replaced or change.ended or change.stale or change.plan.updated
+        ]
+        for has_links in (False, True):
+            if some := [change for change in edited if change.source.kind.has_links == has_links]:
+                self._release(some, has_links)
+
+    def _release(self, changes: Sequence[Change], has_links: bool) -> None:
+        history = self._history
+
+        def entry_of(record: Record) -> str:
+            event = record.last
+            is_exported = event.identity != event.content and not (
+                has_links or id_kind(event.identity)
+            )
+            return event.identity if is_exported else history.current_id(event.id)
+
+        def holds(record: Record) -> bool:
+            """An export of hive's own memories does not keep their file from changing them."""
+            return record.state is State.CURRENT and (
+                has_links or record.last.action != Action.BORROWED
+            )
+
+        ids = [
+            id
+            for id, source in history.sources.items()
+            if source.kind.has_links == has_links and source.kind is not Kind.PASSAGES
+            if id not in history.isolated
+        ]
+        history.records(*ids)  # one request for all
+        counts = Counter(
+            entry for id in ids for entry in set(map(entry_of, filter(holds, history.records(id))))
+        )
+
+        def is_still_stated(record: Record) -> bool:
+            counts[entry := entry_of(record)] -= 1
+            return counts[entry] > 0
+
+        for change in changes:
+            change.release(is_still_stated)
+        for change in changes:
+            change.stale = [step for step in change.stale if counts[entry_of(step[1])] <= 1]
+            updated = []
+            for row, record in change.plan.updated:
+                if not row.has_id and is_still_stated(record):
+                    change.released.append(record)
+                    change.plan.added.append((row, None))
+                else:
+                    updated.append((row, record))
+            change.plan.updated = updated
+
+
+def _is_independent_of_file(change: Change, row: Row) -> bool:
+    return row.has_id or not change.cites_file(row)

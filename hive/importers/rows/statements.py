@@ -1,0 +1,80 @@
+"""Writes the entities of an export and its links between memories, once. They never end."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cached_property
+from typing import Any, TypeVar
+
+from hive.graph.model import Fact
+from hive.importers.links import BATCH_COUNT, link_argument
+from hive.importers.marks import Marks, entity_mark, link_mark
+from hive.importers.model import Caller
+from hive.importers.rows.history import History, Kind, Source, chunks
+from hive.importers.rows.identities import digest_of
+from hive.importers.rows.planning import Action, Event
+from hive.importers.target import Target
+
+T = TypeVar("T")
+
+
+class Statements:
+    """The node skips those that it has, and the history keeps out the erased ones."""
+
+    def __init__(
+        self, client: Caller, history: History, target: Target, marks: Marks, *, again: bool
+    ) -> None:
+        self._client = client
+        self._history = history
+        self._target = target
+        self._marks = marks
+        self._again = again
+        self.ids: dict[object, str] = {}
+
+    @cached_property
+    def _imported(self) -> set[str]:
+        sources = self._history.sources.values()
+        authors = {self._target.author, *self._target.former_authors}
+        return {
+            record.last.identity
+            for source in sources
+            if source.kind is Kind.STATEMENTS
+            for record in self._history.records(source.id)
+            if source.author in authors or record.erased_marks
+        }
+
+    def missing(self, values: Iterable[T], mark_of: Callable[[str, T], str]) -> list[T]:
+        records = (self._target.record, *self._target.other_records)
+
+        def is_imported(value: T) -> bool:
+            is_marked = any(mark_of(where, value) in self._marks.taken for where in records)
+            return is_marked or mark_of("", value) in self._imported
+
+        return [value for value in dict.fromkeys(values) if self._again or not is_imported(value)]
+
+    def write_entities(self, names: Iterable[str]) -> Iterator[int]:
+        """Yields how many each batch wrote."""
+        entities = {name: {"name": name} for name in self.missing(names, entity_mark)}
+        return self._write("entity_register_many", "entities", entities, entity_mark)
+
+    def write_links(self, facts: Iterable[Fact]) -> Iterator[int]:
+        links = {fact: link_argument(fact) for fact in self.missing(facts, link_mark)}
+        return self._write("link_many", "links", links, link_mark)
+
+    def _write(
+        self, verb: str, name: str, arguments: Mapping[T, Any], mark_of: Callable[[str, T], str]
+    ) -> Iterator[int]:
+        author = self._target.author
+        source = Source(digest_of("statements", author), Kind.STATEMENTS, author, "", "", [])
+        for batch in chunks(list(arguments), BATCH_COUNT):
+            values = {name: [arguments[value] for value in batch]}
+            done = self._client.call(verb, namespace=self._target.namespace, agent=author, **values)
+            self.ids.update(zip(batch, done["ids"], strict=True))
+            if self._history.unsupported:
+                self._marks.take(mark_of(self._target.record, value) for value in batch)
+            ids = {mark_of("", value): self.ids[value] for value in batch}
+            events = [Event(Action.STORED, "", mark, "", mark, id) for mark, id in ids.items()]
+            self._history.declare(source)
+            self._history.note(source.id, "", events)
+            self._history.save()
+            yield done["written"]
