@@ -3,17 +3,20 @@
     python -m tests.importers.replay FOLDER [KEY_COLUMN]
 
 Without a key column, the files are graphs with the columns subject, relation and object.
+If FOLDER has folders, each is a revision of some notes, and the least similar updates are printed.
 """
 
 import csv
 import sys
 import tempfile
 from contextlib import nullcontext
+from difflib import SequenceMatcher
 from pathlib import Path
 from unittest.mock import patch
 
 from cli.common.session import Session
 from hive import connect, initialise
+from hive.importers.files import read
 from hive.node import clocks
 from tests.importers.spaces import run
 
@@ -52,6 +55,29 @@ def replay(home, client, files, key):
     print(f"{len(past)} present and past states equal their files")
 
 
+def replay_notes(home, client, revisions):
+    texts = {}
+    updates = set()
+    for folder in revisions:
+        done = run(home, "import", folder, "--source", "replay", "--sync", "--yes")
+        print(folder.name, {name: count for name, count in done.items() if count}, flush=True)
+        notes = [read(path, f"replay/{path.relative_to(folder)}") for path in folder.rglob("*.md")]
+        memories = list(client.memories())
+        found = sorted((memory["source"].rpartition(":")[0], memory["text"]) for memory in memories)
+        assert found == sorted({(note.name, item.text) for note in notes for item in note.items})
+        for memory in memories:
+            texts[memory["id"]] = memory["text"]
+            if (old := texts.get(memory.get("supersedes"), memory["text"])) != memory["text"]:
+                updates.add((old, memory["text"]))
+    print(
+        f"{len(revisions)} states equal their files. The least similar of {len(updates)} updates:"
+    )
+    for pair in sorted(
+        updates, key=lambda pair: SequenceMatcher(None, *map(str.split, pair)).ratio()
+    )[:15]:
+        print(*map(repr, pair), "", sep="\n")
+
+
 def main(folder, key=""):
     with tempfile.TemporaryDirectory() as temporary:
         initialise(home := Path(temporary, "home"), upgraded=True)
@@ -59,7 +85,10 @@ def main(folder, key=""):
             connect(home) as client,
             patch.object(Session, "client", lambda _: nullcontext(client)),
         ):
-            replay(home, client, sorted(Path(folder).glob("*.csv")), key)
+            if revisions := sorted(filter(Path.is_dir, Path(folder).iterdir())):
+                replay_notes(home, client, revisions)
+            else:
+                replay(home, client, sorted(Path(folder).glob("*.csv")), key)
 
 
 if __name__ == "__main__":

@@ -69,7 +69,12 @@ class Folder:
         write("d/team.md", "".join(f"## {person.entries()[1][1]}\n\n" for person in people))
         for own in (person.entries()[2:] for person in people):
             write(f"d/{own[0][0]}", "\n\n".join(text for _, text in own))
-        self.space.load("d", None, "--sync", "--yes")
+        for place in self.space.load("d", None, "--sync", "--yes")["withheld"]:
+            # A section with an erased one's words may be that one under a new heading.
+            file, _, line = place.partition(":")
+            if file.endswith("team.md") and people[int(line) // 4].name not in self.erased:
+                assert self.erased
+                self.space.load("d", None, "--again", place)
         links = [f"team,has,{person.name},2020,{2100 + person.level}" for person in people]
         self.space.load_links("links.csv", links, "--sync", "--yes")
         self.check([person for person in people if person.name not in self.erased])

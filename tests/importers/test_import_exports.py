@@ -14,6 +14,7 @@ from hive.importers.marks import Marks
 from hive.importers.model import Item
 from hive.importers.writing import Importer
 from hive.node import config
+from tests.importers.spaces import earlier_node
 
 CASES = Path(__file__).parents[3] / "shared/cases/agents"
 MAY = 1_714_521_600_000  # 2024-05-01
@@ -161,7 +162,8 @@ def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_reviv
         content = lines({"text": "a", "yard": "east"}, {"text": "b", "yard": "west"})
         earlier = parsed("a.jsonl", content)
         earlier.items = [Item(item.text, item.source) for item in earlier.items]
-        Importer(client, marks, [earlier]).run()
+        with earlier_node():
+            Importer(client, marks, [earlier]).run()
         assert Importer(client, marks, [parsed("a.jsonl", content)]).run().updated == 2
         assert sorted(each["metadata"]["yard"] for each in client.memories()) == ["east", "west"]
 
@@ -169,7 +171,8 @@ def test_a_file_that_an_earlier_release_imported_is_neither_duplicated_nor_reviv
         chat = [{"title": "t", "mapping": {"a": {"message": {"content": {"parts": [text]}}}}}]
         earlier = parsed("b.json", chat)
         earlier.items = [Item(text, item.source) for item in earlier.items]
-        Importer(client, marks, [earlier]).run()
+        with earlier_node():
+            Importer(client, marks, [earlier]).run()
         client.forget_matching(contains="Frost")
         assert Importer(client, marks, [parsed("b.json", chat)]).run().forgotten == 1
 

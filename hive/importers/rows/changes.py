@@ -13,7 +13,7 @@ from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
-from hive.importers.rows.edits import find_edits
+from hive.importers.rows.edits import find_edits, retitled
 from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
@@ -312,7 +312,8 @@ class Changes:
             texts = {row.erasure_mark for row in new.values()}
             candidates = [old for old in candidates if old.last.erasure_mark in texts]
         dropped = self._current_items(candidates)
-        pairs = find_edits(list(dropped), list(new), change.document.edits)
+        pairs = retitled(list(dropped), list(new)) if change.is_note and not plan.known else []
+        pairs = pairs or find_edits(list(dropped), list(new), change.document.edits)
         edits = {dropped[old]: new[item] for old, item in pairs}
         contents = {row.content for row in edits.values()}
         plan.updated += [(row, record) for record, row in edits.items()]

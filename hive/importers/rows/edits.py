@@ -90,6 +90,22 @@ def find_edits(
     return list(successors.items())
 
 
+def retitled(before: Sequence[Item], after: Sequence[Item]) -> list[tuple[Item, Item]]:
+    """The pairs of a whole note's paragraphs, if it has several and only its title has changed."""
+
+    def below_title(items: Sequence[Item]) -> dict[object, Item]:
+        parts = {split_headings(item): item for item in items}
+        if len({headings[:1] for headings, _ in parts}) > 1:
+            return {}
+        return {(headings[1:], passage): item for (headings, passage), item in parts.items()}
+
+    old = below_title(before)
+    new = below_title(after)
+    return (
+        [(old[key], new[key]) for key in old] if len(old) > 1 and old.keys() == new.keys() else []
+    )
+
+
 def _candidates(
     dropped: Sequence[Item], added: Sequence[Item], edits: Edits
 ) -> Iterator[tuple[Item, Item]]:
