@@ -109,6 +109,7 @@ def test_a_text_that_was_imported_again_survives_edits_of_its_heading(space):
 
 
 def test_a_note_from_the_same_template_does_not_replace_a_deleted_one(space):
+    space.is_named = False  # it is about sources that only their paths identify
     space.load("bo.md", "# Bo\n\nCustomer\n\nPays on time\n\nLives in Ulm")
     Path("bo.md").unlink()
     space.load("cy.md", "# Cy\n\nCustomer\n\nPays on time\n\nLives in Kiel")

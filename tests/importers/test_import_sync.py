@@ -134,6 +134,7 @@ def test_a_link_that_moves_within_a_folder_is_not_written_again(space):
 
 
 def test_a_renamed_table_continues_its_source(space):
+    space.is_named = False  # it is about sources that only their paths identify
     space.load("a.csv", table("1,a", "2,b", "3,c"))
     Path("a.csv").unlink()
     space.load("b.csv", table("1,a", "2,b", "3,d"))
@@ -191,6 +192,7 @@ def test_a_sync_without_the_right_to_end_writes_nothing(space):
 
 
 def test_the_later_of_two_concurrent_syncs_stops(space):
+    space.is_named = False  # it is about sources that only their paths identify
     write("a.csv", table("1,a"))
     documents = [read(Path("a.csv"), "a.csv")]
     late = Importer(space.client, Marks(None), documents, namespace=space.name)

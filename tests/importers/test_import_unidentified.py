@@ -52,6 +52,7 @@ def test_an_erased_paragraph_stays_out_of_another_file_of_a_named_folder(space):
 
 
 def test_a_note_is_edited_and_named_at_once(space):
+    space.is_named = False  # it is about sources that only their paths identify
     space.load("a.md", "# A\n\nThe gate closes at 9.\n\nIda is ill.")
     erase(space)
     done = space.load("a.md", "# A B\n\nThe gate closes at 10.\n\nIda is ill.", *NAMED)

@@ -18,6 +18,7 @@ needs_cases = pytest.mark.skipif(not CASES.is_dir(), reason="../shared/cases/inp
 
 
 def test_notes_that_share_a_line_each_keep_it_until_it_is_forgotten(space):
+    space.is_named = False  # it is about sources that only their paths identify
     for name in ("ada", "bo"):
         space.load(f"{name}.md", "Keeps bees.")
     space.client.forget([space.id("Keeps bees.")])
@@ -67,6 +68,7 @@ def test_another_file_of_the_same_name_ends_nothing(space):
 
 
 def test_a_moved_or_renamed_file_is_not_duplicated(space):
+    space.is_named = False  # it is about sources that only their paths identify
     space.load("x/a.md", "One.\n\nThe code is 11.")
     assert space.load(".")["imported"] == 0
     Path("x").rename("y")

@@ -68,7 +68,10 @@ class SharedRecords:
         edited = [
             change
             for change in changes
-            if change.replaced or change.ended or change.stale or change.plan.updated
+            if change.replaced
+            or change.ended
+            or change.stale
+            or not all(row.has_id for row, _ in change.plan.updated)
         ]
         for has_links in (False, True):
             if some := [change for change in edited if change.source.kind.has_links == has_links]:
