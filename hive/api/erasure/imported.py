@@ -45,7 +45,7 @@ class _History:
         blocks = (block.content for name in namespaces for block, _ in log.read(0, name))
         for entry in entries_in(blocks):
             agent = entry.stamp.agent
-            with suppress(ValueError, TypeError, LookupError, RecursionError):  # any agent's content
+            with suppress(ValueError, TypeError, LookupError, RecursionError):  # untrusted content
                 kind, *values = json.loads(entry.json_text)
                 if kind == SOURCE:
                     self._locations[values[0]][agent] = str(values[3]).split("/")
