@@ -144,6 +144,9 @@ ONCE: Final = (
     *("disrupt", "hand-over", "rotate-issuer", "roll-setting", "residency"),
 )
 """The verbs that a script has at most once, because each can cost as much as a whole run."""
+SLOW_VERBS: Final = ("skew", "jump", "away", "replace", "disrupt", "rotate-issuer", "roll-setting")
+SLOW_BUDGET: Final = 12
+"""A script has no further slow step once their number times the number of nodes reaches this."""
 AFTER: Final = {
     "outbox-retry": "offline",
     "outbox-discard": "offline",
@@ -284,6 +287,7 @@ class _Generator:
         self._unused = unused if BACKED_UP in self._nodes else {*unused, "backup"}
         self.namespaces = [COMMON, GRANTED, *[REGIONAL] * 2 * self._uses("residency")]
         self._verbs = [x for x, weight in WEIGHTS.items() if self._uses(x) for _ in range(weight)]
+        self._slow_cost = 0
         self._topics: list[str] = []
         """Those of the `state-add` steps that have not been ended."""
         self._written: list[tuple[Step, dict[str, str]]] = []
@@ -482,6 +486,9 @@ class _Generator:
         if step.verb == "coordinate":
             self._coordinated.add(step.options["in"])
         self._drawn.update((step.verb, *step.options))
+        self._slow_cost += len(self._nodes) * (step.verb in SLOW_VERBS)
+        if self._slow_cost >= SLOW_BUDGET:
+            self._verbs = [verb for verb in self._verbs if verb not in SLOW_VERBS]
         if step.verb in ONCE:
             self._verbs = [each for each in self._verbs if each != step.verb]
         return step
