@@ -126,6 +126,7 @@ OPTION_PERCENT: Final = {
     "strike": 4,
     "after": 70,
     "route": 30,
+    "change": 75,
 }
 """How often a step has each option that it can take. The default is 50."""
 RARE_FEATURES: Final = (*FAULTS, "backup", "retire", "audit")

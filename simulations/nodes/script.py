@@ -75,7 +75,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "area": ("regional",),
     "durability": ("quorum",),
     "route": ("balancer",),
-    "change": ("edit", "drop", "none"),
+    "change": ("edit", "drop", "erase"),
     "after": ("stays", "returns"),
     "victim": ("primary", "follower", "both"),
     "post": ("first", "standby", "writer", "partner"),

@@ -23,6 +23,7 @@ from ..deployments.setup import APP_AGENT
 from ..reference.model import Model
 from ..script import Step
 from ..session import Session
+from .clients import Clients
 from .properties import WorldLink
 from .reads import Reader
 
@@ -39,7 +40,8 @@ class _Source:
 
 
 class Sources:
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: Session, clients: Clients) -> None:
+        self._clients = clients
         self._session = session
         self._observer = session.observer
         self._sources: dict[str, _Source] = {}
@@ -59,22 +61,25 @@ class Sources:
                 source.is_exact = False
 
     async def run(self, step: Step) -> str:
+        """Adds a row. `change` instead edits one, also drops one, or erases the new one in hive."""
         session = self._session
         nodes = [node for node in self._importers(step.namespace) if session.is_serving(node)]
         if not nodes:
             return "skipped"
         source = self._sources.setdefault(step.namespace, _Source())
-        change = step.options.get("change") if source.rows else None
-        if change == "drop":
+        node = step.node if step.node in nodes else nodes[0]
+        change = step.options.get("change")
+        id = max(source.rows) if change == "edit" and source.rows else step.number
+        if change == "drop" and source.rows:
             del source.rows[min(source.rows)]
-        if change != "none":
-            id = max(source.rows) if change == "edit" else step.number
-            source.rows[id] = step.text
-            source.ids[step.text] = id
-        outcome = await self._sync(step.node if step.node in nodes else nodes[0], step.namespace)
+        source.rows[id] = step.text
+        source.ids[step.text] = id
+        outcome = await self._sync(node, step.namespace)
         for write in self._observer.writes.values():
             if write.text == step.text:
                 session.ids.setdefault(step.number, write.id)
+        if change == "erase" and step.number in session.ids:
+            await self._clients.run(Step(step.number, node, "forget", {"of": str(step.number)}))
         return outcome
 
     async def sync_all(self) -> None:
