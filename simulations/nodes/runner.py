@@ -302,6 +302,7 @@ class Runner:
             self._claims.doubt_all()
             self._deployment.guarantees.note_lost_cases(node)
         self._backups.discard(node)
+        await self._deployment.run(Step(step.number, node, "token"))  # to be revoked later
         await self._hand_overs.run(step, node, lambda: _issue_agents(self._world, node))
         await self._world.snapshot(node)
         self._moves.retake_disks()

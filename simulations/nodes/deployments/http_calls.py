@@ -8,7 +8,8 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Final
 
-from starlette.types import Message
+import trio
+from starlette.types import ASGIApp, Message
 
 from hive.api.service import Api
 from hive.server.http.app import open_app
@@ -45,6 +46,18 @@ class _Connection:
 
 
 _CONNECTION: Final = _Connection()
+_APPS: Final[dict[Api, ASGIApp]] = {}
+"""One for each running node, because concurrent requests with one key must share its locks."""
+
+
+async def _keep_app(api: Api, *, task_status: trio.TaskStatus[None]) -> None:
+    async with open_app(api) as app:
+        _APPS.setdefault(api, app)
+        try:
+            task_status.started()
+            await trio.sleep_forever()
+        finally:
+            _APPS.pop(api, None)
 
 
 async def post(
@@ -75,8 +88,9 @@ async def post(
         sent.append(message)
 
     async def serve(api: Api) -> None:
-        async with open_app(api) as app:
-            await app(scope, receive, send)
+        if api not in _APPS:
+            await api.node.nursery.start(_keep_app, api)
+        await _APPS[api](scope, receive, send)
 
     try:
         await machine.serve(operation, serve)

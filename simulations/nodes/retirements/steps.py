@@ -151,7 +151,7 @@ class HandOvers:
             sources.append(node.home.path.with_suffix(".keys"))
             node.keyring.backup(sources[0], PASSPHRASE)
         if step.options["kill"] == "stopped":
-            sources.append(node.home.path)
+            sources.append(node.home.store)
             await self._world.stop(post)
         else:
             if self._deployment.owners(self._namespace(post)) == [post]:
