@@ -9,16 +9,17 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 from contextlib import suppress
-from itertools import filterfalse, islice
+from functools import partial
+from itertools import islice
 from operator import itemgetter
 from typing import Any, Final, Generic, TypeVar
 
 from hive.graph.marks import in_turns, stance_of
 from hive.graph.model import Direction, Link, Origin
-from hive.graph.queries import NEAR_ENDS, Graph
-from hive.graph.sample import LinkRow, Quota, Sample
+from hive.graph.queries import NEAR_ENDS, Graph, LinkLookup
+from hive.graph.sample import Batch, LinkRow, Quota, Sample
 from hive.graph.shapes import EntityCount, RelationCount, Summary
-from hive.graph.view import End, View, WorkLimitReached
+from hive.graph.view import View, WorkLimitReached
 from hive.graph.words import ID, plain_spelling, relation_spelling
 
 K = TypeVar("K", bound=Hashable)
@@ -95,7 +96,7 @@ class Tally:
             examples.append((link, depth))
             self._example_count += 1
 
-    def add_examples(self, rows: Sequence[LinkRow], depth: int = 0) -> None:
+    def add_examples(self, rows: Sequence[LinkRow], depth: int = 0, via: str = "") -> None:
         """Loads the links of a batch that are among their organisation's first."""
         origins = self._view.index.origins
         if self._example_count == EXAMPLES_PER_ORG * len(self._view.index.orgs):
@@ -106,7 +107,7 @@ class Tally:
                 own = (row[0] for row in rows if origins[row[1]].org == org)
                 wanted += islice(own, missing_count)
         for link in sorted(self._view.links_in(wanted)) if wanted else ():
-            self.add_example(link, depth)
+            self.add_example(link._replace(via=via), depth)
 
     def relations(self, count: int) -> list[RelationCount]:
         spellings: dict[_Group, list[set[object]]] = defaultdict(list)
@@ -209,25 +210,27 @@ class _CountingWalk:
         lookups = self._graph.level(self._frontier, self._expanded, self._direction)
         self._limit_batch(distance)
         try:
-            for end, name, org, _ in lookups:
-                for rows in sample.rows_at(end, name, org):
-                    aliased = sample.with_namings(map(_FAR_NAME, rows))
-                    self._count(rows, end, name, aliased, distance)
+            for lookup in lookups:
+                for batch in sample.rows_at(lookup.end, lookup.name, lookup.org):
+                    aliased = sample.with_namings(map(_FAR_NAME, batch.rows))
+                    self._count(batch, lookup, aliased, distance)
                     if not is_last:
-                        self._reach(rows, aliased)
+                        self._reach(batch.rows, aliased)
                 if sample.is_exhausted:
                     break
         except WorkLimitReached:
             self._add_to_tally(distance)
             raise
         self._add_to_tally(distance)
-        self._frontier = [*filterfalse(self._expanded.__contains__, dict.fromkeys(self._reached))]
+        self._frontier = self._reached
         self._reached = []
 
     def second_level_quota(self) -> int:
         """Smaller if the level's counts will be lower bounds even with the full quota."""
         quota = self._shown_count + DEEP_LINK_COUNT_MAX
-        if self._sample.has_more_than(quota, NEAR_ENDS[self._direction], self._frontier):
+        first = dict.fromkeys(self._frontier[:quota])
+        names = [name for name in first if name not in self._expanded]
+        if self._sample.has_more_than(quota, NEAR_ENDS[self._direction], names):
             return min(quota, max(self._shown_count, CUT_LINK_COUNT_MIN))
         return quota
 
@@ -236,20 +239,25 @@ class _CountingWalk:
         if distance > 2:
             self._sample.batch_count = self._shown_count + 1 - len(self._counted)
 
-    def _count(
-        self, rows: Sequence[LinkRow], end: End, near: str, aliased: set[str], distance: int
-    ) -> None:
+    def _count(self, batch: Batch, lookup: LinkLookup, aliased: set[str], distance: int) -> None:
+        end, near, _, via = lookup
         counted = self._counted
-        new = [row for row in rows if row[0] not in counted]
-        counted.update(map(itemgetter(0), new))
-        self.tally.add_examples(new, distance)
-        far_names = self._far_names
+        numbers = set(map(itemgetter(0), batch.rows))
+        if not numbers.isdisjoint(counted):
+            batch = Batch.of([row for row in batch.rows if row[0] not in counted])
+        counted |= numbers
+        self.tally.add_examples(batch.rows, distance, via)
         is_outgoing = end == "subject"
-        for _, origin, relation, far in new:
-            name = self._graph.entities.canonical(self._org(origin), far) if far in aliased else far
-            far_names[origin, relation, is_outgoing or far == near].append(name)
+        for (origin, relation), names in batch.names.items():
+            if aliased or (not is_outgoing and near in names):  # a loop counts as outgoing
+                canonical = partial(self._graph.entities.canonical, self._org(origin))
+                for far in names:
+                    name = canonical(far) if far in aliased else far
+                    self._far_names[origin, relation, is_outgoing or far == near].append(name)
+            else:
+                self._far_names[origin, relation, is_outgoing] += names
         self._limit_batch(distance)
-        if new and distance > 2 and len(counted) > self._shown_count:
+        if batch.rows and distance > 2 and len(counted) > self._shown_count:
             self._sample.steps_left = 0
 
     def _reach(self, rows: Sequence[LinkRow], aliased: set[str]) -> None:
@@ -278,7 +286,7 @@ def count_graph(sample: Sample) -> tuple[Tally, list[EntityCount]]:
     names = _Ranking[str]()
     counts_pairs = sample.scope.relation is not None
     with suppress(WorkLimitReached):
-        for rows in sample.all_rows():
+        for rows, _ in sample.all_rows():
             tally.add_examples(rows)
             for _, number, relation, subject, object in rows:
                 origin = sample.index.origins[number]

@@ -170,15 +170,26 @@ class Graph:
                     if distance < depth:
                         far = link.object if end == "subject" else link.subject
                         reached += self.entities.names(link.origin.org, far)
-            frontier = [name for name in dict.fromkeys(reached) if name not in expanded]
+            frontier = reached
 
     def level(
-        self, frontier: Sequence[str], expanded: set[str], direction: Direction
+        self, reached: Iterable[str], expanded: set[str], direction: Direction
     ) -> Iterator[LinkLookup]:
-        """The lookups of one level of a traversal. Adds the frontier to the `expanded` names."""
+        """The lookups of one level of a traversal: those of the names not `expanded` before.
+
+        It adds each name there when its turn comes, because most queries end after a few.
+        """
+        frontier: list[str] = []
+
+        def expand() -> Iterator[str]:
+            for name in reached:
+                if name not in expanded:
+                    expanded.add(name)
+                    frontier.append(name)
+                    yield name
+
         is_first = not expanded
-        expanded.update(frontier)
-        yield from self._lookups(frontier, direction)
+        yield from self._lookups(expand(), direction)
         if not is_first:
             for lookup in self._lookups(self._crossed(frontier, expanded), direction):
                 yield lookup._replace(via="spelling")

@@ -25,6 +25,21 @@ LinkRow: TypeAlias = tuple[Any, ...]
 """A link's row number, the number of its origin, its relation, and the names that were selected."""
 
 
+class Batch(NamedTuple):
+    """Consecutive links of a scan."""
+
+    rows: list[LinkRow]
+    names: dict[tuple[int, str], list[str]]
+    """The first selected name of each row, by origin and relation."""
+
+    @classmethod
+    def of(cls, rows: list[LinkRow]) -> Batch:
+        names = defaultdict(list)
+        for row in rows:
+            names[row[1], row[2]].append(row[3])
+        return cls(rows, names)
+
+
 class Quota(NamedTuple):
     """The most links that are counted for one organisation."""
 
@@ -39,9 +54,11 @@ class Sample(View):
         super().__init__(parent._index, scope, parent.steps_left)
         self.share_index(parent.sharing)
         self._quota = quota
-        self._taken: dict[str, dict[str, int]] = defaultdict(lambda: defaultdict(int))
+        self._taken: dict[tuple[str, str], int] = defaultdict(int)
         """By organisation and relation."""
         self._totals: dict[str, int] = defaultdict(int)
+        self._room = min(quota)
+        """So many more links certainly reach no quota."""
         self._within_quota = ""
         """An SQL condition that excludes what has used up its quota."""
         self.cut_relations: set[str] = set()
@@ -64,7 +81,7 @@ class Sample(View):
         """Whether every organisation in scope has used up its quota."""
         return bool(self._cut_orgs) and not self._open_lanes
 
-    def rows_at(self, end: End, name: str, org: str | None) -> Iterator[list[LinkRow]]:
+    def rows_at(self, end: End, name: str, org: str | None) -> Iterator[Batch]:
         """The links that `links_at` would return, each with the name at its other end."""
         if self._open_lanes:  # a scan would pass over all links of the organisations that are cut
             sql = f"SELECT 1 FROM links WHERE {end} = ? AND lane IN ({self._open_lanes}) LIMIT 1"
@@ -74,7 +91,7 @@ class Sample(View):
         far = "object" if end == "subject" else "subject"
         return self._sample(far, f"{end} = :name", self._of_org(org), name)
 
-    def all_rows(self) -> Iterator[list[LinkRow]]:
+    def all_rows(self) -> Iterator[Batch]:
         """All links, each with its subject and object."""
         return self._sample("subject, object", "1", "", "")
 
@@ -95,7 +112,7 @@ class Sample(View):
         )
         sql = f"""SELECT 1 FROM ({in_scope} LIMIT {PROBED_MULTIPLE} * :count)
             WHERE counts LIMIT 1 OFFSET :count"""
-        values = {"names": json.dumps(names[:count]), "count": count}
+        values = {"names": json.dumps(names), "count": count}
         return bool(self._execute(sql, values).fetchall())
 
     def limit_later_levels(self, link_count: int) -> None:
@@ -103,8 +120,9 @@ class Sample(View):
         self.is_first_level_cut = self.is_org_cut
         self._quota = self._quota._replace(total=link_count)
         self._totals.clear()
+        self._room = min(self._room, link_count)
 
-    def _sample(self, ends: str, lookup: str, condition: str, name: str) -> Iterator[list[LinkRow]]:
+    def _sample(self, ends: str, lookup: str, condition: str, name: str) -> Iterator[Batch]:
         """Continues with a narrower condition whenever a quota runs out."""
         values: dict[str, object] = {"name": name}
         after = ""
@@ -112,12 +130,12 @@ class Sample(View):
             self.charge()
             rows = self._execute(self._scan_sql(ends, lookup + after, condition), values)
             while True:
-                count = max(1, min(self.batch_count, self.steps_left))
+                count = max(1, min(self.batch_count, self.steps_left, self._quota.total + 1))
                 batch, stop_row = self._take(rows, count)
-                if batch:
-                    self.charge(len(batch))
+                if batch.rows:
+                    self.charge(len(batch.rows))
                     yield batch
-                if len(batch) < count:
+                if len(batch.rows) < count:
                     break
             if stop_row is None:
                 return
@@ -134,31 +152,50 @@ class Sample(View):
         return f"""SELECT l.row, {origin}, relation, {ends} FROM links l
             WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat}) ORDER BY l.hlc, l.id"""
 
-    def _take(self, rows: Iterator[LinkRow], count: int) -> tuple[list[LinkRow], int | None]:
+    def _take(self, scan: Iterator[LinkRow], count: int) -> tuple[Batch, int | None]:
         """Up to `count` links, and the row at which a quota ran out, if one did."""
-        batch: list[LinkRow] = []
+        rows, stop_row = self._read(scan, count)
+        self._room -= len(rows)
+        allowed_count = len(rows) if self._room >= 0 else self._allowed_count(rows)
+        batch = Batch.of(rows[:allowed_count])
         origins = self._index.origins
-        totals = self._totals
-        per_relation_max, total_max = self._quota
-        for row in rows:
-            if (origin := row[1]) >= 0:
-                org = origins[origin].org
-                taken = self._taken[org]
-                if totals[org] == total_max or taken[row[2]] == per_relation_max:
-                    self._cut(org, row[2])
-                    return batch, row[0]
-                totals[org] += 1
-                taken[row[2]] += 1
-                batch.append(row)
-                if len(batch) == count:
+        for (origin, relation), names in batch.names.items():
+            org = origins[origin].org
+            self._totals[org] += len(names)
+            self._taken[org, relation] += len(names)
+        if allowed_count < len(rows):
+            stop_row, origin, relation, *_ = rows[allowed_count]
+            self._cut(origins[origin].org, relation)
+        return batch, stop_row
+
+    def _read(self, scan: Iterator[LinkRow], count: int) -> tuple[list[LinkRow], int | None]:
+        """Up to `count` links that hold, and the row that filled `at_other_times`, if one did."""
+        rows: list[LinkRow] = []
+        for row in scan:
+            if row[1] >= 0:
+                rows.append(row)
+                if len(rows) == count:
                     break
-            elif origin == _AT_OTHER_TIME:
+            elif row[1] == _AT_OTHER_TIME:
                 self.at_other_times.add(row[0])
                 if len(self.at_other_times) == OTHER_TIMES_COUNT_MAX:
-                    return batch, row[0]
+                    return rows, row[0]
             else:
                 self._note_heartbeat()
-        return batch, None
+        return rows, None
+
+    def _allowed_count(self, rows: Sequence[LinkRow]) -> int:
+        """How many of the rows precede the first that exceeds a quota."""
+        totals = self._totals.copy()
+        taken: dict[tuple[str, str], int] = {}
+        for position, row in enumerate(rows):
+            org = self._index.origins[row[1]].org
+            key = (org, row[2])
+            totals[org] += 1
+            taken[key] = taken.get(key, self._taken[key]) + 1
+            if totals[org] > self._quota.total or taken[key] > self._quota.per_relation:
+                return position
+        return len(rows)
 
     def _cut(self, org: str, relation: str) -> None:
         """Excludes the organisation from later scans, or only its links with this relation."""

@@ -320,6 +320,12 @@ def test_a_second_level_is_sampled_briefly_only_if_its_count_cannot_be_exact(
     assert columns(relations, "count", "at_least")[0] == expected
 
 
+def test_a_crowded_out_link_says_how_it_was_reached(index):
+    feed(index, [fact("Ada|in|Leeds"), fact("ADA|in|York", "bell")])
+    summary = ask(index, around("Ada"), 1, follow=True).summary
+    assert columns(summary["crowded_out"], "object", "via") == [("York", "spelling")]
+
+
 def test_a_query_passes_over_a_hubs_ended_links_once(index):
     """Thirty paths lead through the hub. SQLite's instructions measure the work."""
     old = [fact(f"Hub|r|old {number}", at_ms=1 + number) for number in range(1_000)]
