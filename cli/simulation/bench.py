@@ -129,7 +129,7 @@ _TEXTS: Final = click.Option(
 OPTIONS: Final = {
     "latency": [_TEXTS, _KEEP],
     "fleet": [_KEEP],
-    "postgres": [_KEEP],
+    "postgres": [_BASELINE, _KEEP],
     "quality": list(_QUESTION_SETS.values()),
     "agents": [_BASELINE],
     "compare": [_BASELINE, _HYPERCORE, _QUESTION_SETS["--locomo"], _TEXTS, _KEEP],

@@ -18,9 +18,9 @@ def test_texts_are_read_by_line_and_must_be_enough(tmp_path, encoding):
 
 def test_a_report_names_the_missed_goals():
     own = dict.fromkeys(RATIO_GOALS, 1) | {"exact_overlap": 0.98, "backup_slowest_read_s": 2}
-    baseline = dict.fromkeys(RATIO_GOALS, 10) | {"private_mb": 2}
+    baseline = dict.fromkeys(RATIO_GOALS, 10) | {"context_cpu_ms": 2}
     report = LargeStoreReport({"hive": own, "baseline": baseline})
-    assert report.missed == ["backup_slowest_read_s", "private_mb"]
+    assert report.missed == ["backup_slowest_read_s", "context_cpu_ms"]
     assert (report.goal_met, report.text().count("MISSED")) == (False, 2)
 
 

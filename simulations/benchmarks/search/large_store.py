@@ -9,6 +9,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, closing
 from dataclasses import asdict, dataclass
 from functools import partial
+from operator import eq
 from pathlib import Path
 from statistics import fmean, median
 from typing import Any, Final, NamedTuple
@@ -31,18 +32,19 @@ BULK_DIVISOR: Final = 50
 OVERLAP_GOAL: Final = 0.97
 READ_GOAL_S: Final = 1.0
 RATIO_GOALS: Final = {
-    "recall_cpu_ms": 1 / 4,
-    "customer_recall_cpu_ms": 1 / 5,
-    "private_mb": 1 / 3,
-    "restart_shared_recall_s": 1 / 3,
-    "bulk_written_mb": 1 / 5,
-    "catch_up_written_mb": 1 / 5,
+    "recall_cpu_ms": 0.7,
+    "context_cpu_ms": 1 / 3,
+    "long_context_cpu_ms": 1 / 6,
 }
-"""The largest ratios to release 0.8, at a million memories."""
+"""The largest ratios to release 0.9, at a million memories."""
+SENTENCE_COUNT: Final = 6
+"""In a long prompt."""
 
 Figures = dict[str, float]
 Question = tuple[str, int]
 """A text and a customer."""
+Chosen = dict[str, list[set[str]]]
+"""For each kind of `context` call: the texts that it chose for each prompt."""
 
 
 class Cost(NamedTuple):
@@ -66,8 +68,8 @@ class LargeStoreReport:
         """The figures that miss a required goal."""
         own = self.systems["hive"]
         missed = [name for name in own if "slowest_read" in name and own[name] > READ_GOAL_S]
-        if own["exact_overlap"] < OVERLAP_GOAL:
-            missed.append("exact_overlap")
+        shares = ("exact_overlap", "context_agreement", "long_context_agreement")
+        missed += [name for name in shares if own.get(name, 1) < OVERLAP_GOAL]
         if baseline := self.systems.get("baseline"):
             missed += [
                 name for name, goal in RATIO_GOALS.items() if own[name] > goal * baseline[name]
@@ -93,7 +95,13 @@ class LargeStoreReport:
 
 
 def measure_large(
-    file: Path | None, count: int, query_count: int, keep: Path | None, baseline: Path | None = None
+    file: Path | None,
+    count: int,
+    query_count: int,
+    keep: Path | None,
+    baseline: Path | None = None,
+    *,
+    calls_only: bool = False,
 ) -> LargeStoreReport:
     """The systems take turns, so that all see the same machine load."""
     if file is None:
@@ -107,14 +115,20 @@ def measure_large(
         stores = {}
         for name, program in programs(baseline).items():
             stores[name] = stack.enter_context(closing(SharedStore(folder / name, program, texts)))
-            stores[name].fill(count)
-        systems = _restarts(stores, questions[0][0])
-        callers = {name: _node_calls(store) for name, store in stores.items()}
+            stores[name].fill(count, is_replicated=not calls_only)
+        systems: dict[str, Figures] = {
+            name: {"memories_count": store.count} for name, store in stores.items()
+        }
+        if not calls_only:
+            systems = _restarts(stores, questions[0][0])
+        chosen: dict[str, Chosen] = {name: {} for name in stores}
+        callers = {name: _node_calls(store, chosen[name]) for name, store in stores.items()}
         if peer := stack.enter_context(search_peer(LANCEDB_CUSTOMERS, str(folder / "lancedb"))):
             callers["lancedb"] = _lancedb_calls(peer, texts[:count], questions)
-            systems["lancedb"] = {"memories_count": peer.count()}
+            overlaps = [peer.exact_overlap(text) for text, _ in questions[:EXACT_COUNT]]
+            systems["lancedb"] = {"memories_count": peer.count(), "exact_overlap": fmean(overlaps)}
         with ExitStack() as writing:
-            for store in stores.values():
+            for store in () if calls_only else stores.values():
                 writing.enter_context(_writing_partner(store))
             for call in callers["hive"]:
                 for name, figures in _in_turns(callers, call, questions).items():
@@ -123,7 +137,9 @@ def measure_large(
                 systems[name]["private_mb"] = heap_bytes(store.node.pid) / 1e6
             overlaps = [_overlap(stores["hive"], text) for text, _ in questions[:EXACT_COUNT]]
             systems["hive"]["exact_overlap"] = fmean(overlaps)
-        for name, store in stores.items():
+        if baseline:
+            systems["hive"] |= _agreements(chosen["hive"], chosen["baseline"])
+        for name, store in () if calls_only else stores.items():
             with _writing_partner(store):
                 systems[name] |= _routine_jobs(store)
             systems[name] |= _bulk(store)
@@ -146,12 +162,22 @@ def read_texts(file: Path, count_min: int) -> list[str]:
     return texts
 
 
-def draw_questions(texts: Sequence[str], count: int) -> list[Question]:
+def draw_questions(texts: Sequence[str], count: int, seed: bytes = b"bench") -> list[Question]:
     """Up to six words of a random text, without its first."""
-    stream = Stream(b"bench", "large store")
+    stream = Stream(seed, "large store")
     drawn = [texts[stream.below(len(texts))] for _ in range(count)]
     customer_count = min(CUSTOMER_COUNT, len(texts))
     return [(" ".join(text.split()[1:7]) or text, stream.below(customer_count)) for text in drawn]
+
+
+def _long_prompt(texts: Sequence[str], seed: str) -> str:
+    questions = draw_questions(texts, SENTENCE_COUNT, seed.encode())
+    return " ".join(f"{text.capitalize()}." for text, _ in questions)
+
+
+def _agreements(own: Chosen, baseline: Chosen) -> Figures:
+    """The share of the prompts for which both programs chose the same memories."""
+    return {f"{name}_agreement": fmean(map(eq, own[name], baseline[name])) for name in own}
 
 
 def _writing_partner(store: SharedStore) -> AbstractContextManager[object]:
@@ -195,7 +221,7 @@ def _restart(store: SharedStore, question: str) -> Figures:
     }
 
 
-def _node_calls(store: SharedStore) -> dict[str, Turn]:
+def _node_calls(store: SharedStore, chosen: Chosen) -> dict[str, Turn]:
     def turn(ask: Callable[[str, dict[str, Any]], object], questions: Sequence[Question]) -> Cost:
         before_s = cpu_s(store.node.pid)
         times_ms = []
@@ -205,10 +231,18 @@ def _node_calls(store: SharedStore) -> dict[str, Turn]:
             times_ms.append(1_000 * (time.perf_counter() - started))
         return Cost(times_ms, 1_000 * (cpu_s(store.node.pid) - before_s))
 
+    def context(name: str, prompt: str) -> None:
+        memories = call("context", prompt=prompt)["memories"]
+        chosen.setdefault(name, []).append({memory["text"] for memory in memories})
+
     call = store.node.call
     calls: dict[str, Callable[[str, dict[str, Any]], object]] = {
         "recall": lambda text, where: call("recall", text=text),
         "customer_recall": lambda text, where: call("recall", text=text, where=where),
+        "context": lambda text, where: context("context", text),
+        "long_context": lambda text, where: context(
+            "long_context", _long_prompt(store.texts, text)
+        ),
         "search": lambda text, where: call("search", text=text),
         "valid_now": lambda text, where: call("recall", text=text, valid_at="now"),
         "page": lambda text, where: call("list"),
@@ -239,10 +273,10 @@ def _lancedb_calls(
 def _in_turns(
     callers: Mapping[str, Mapping[str, Turn]], call: str, questions: Sequence[Question]
 ) -> dict[str, Figures]:
-    """The first turn is a warm-up. Only the two main recalls get all the questions."""
+    """The first turn is a warm-up. Only the two main recalls and `context` get all questions."""
     turns = [questions[at : at + TURN_COUNT] for at in range(0, len(questions), TURN_COUNT)]
-    if not call.endswith("recall"):
-        turns = [turns[0][:1], turns[1]]
+    if call not in ("recall", "customer_recall", "context"):
+        turns = [turns[0][:1], *([question] for question in turns[1])]
     costs: dict[str, list[Cost]] = {name: [] for name, calls in callers.items() if call in calls}
     for asked in turns:
         for name, own in costs.items():

@@ -13,7 +13,8 @@ metadata, and every tenth has a key. A question is up to six words of a random t
 restarted three times, and the median counts. Then the partner writes and forgets one memory a
 second. Calls are timed meanwhile, after a warm-up with other questions, so their CPU time includes
 that work. Private memory is read after them. Fifty answers are compared with exact recalls. Another
-client recalls in a small private namespace during an erasure pass and a backup.
+client recalls in a small private namespace during an erasure pass and a backup. `context` gets one
+question as its prompt, and `long_context` six.
 
 Last, the node writes and indexes a fiftieth more, and the partner catches up. The bytes are those
 that Linux charges to each process from its start to its exit, so use a disk and not tmpfs. `--keep`
@@ -21,7 +22,8 @@ reuses the homes, including that fiftieth.
 
 If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search gets the same texts and questions, in
 turns with the node. It has a full-text index, IVF_SQ with up to 256 partitions and a B-tree on the
-customer, and no writer. It answers every question once before it is timed.
+customer, and no writer. It answers every question once before it is timed. Its `exact_overlap` is
+with its own hybrid search without the vector index.
 """
 
 from __future__ import annotations

@@ -6,6 +6,9 @@
 4. A node process answers the queries, and again while it runs an erasure pass.
 5. With `added_count`, steps 1 and 2 add so many memories, which gives the rate at the full size.
 
+After step 4, idle nodes answer recalls and `context` calls for their CPU time alone. With
+`--baseline`, the two programs take turns on the same home and database.
+
 With `keep`, the first three steps resume, and a later run skips them. `queries_count=0` only loads.
 Added memories stay, so the next run computes the truth again.
 
@@ -21,7 +24,7 @@ import json
 import os
 import tempfile
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack, contextmanager
 from dataclasses import asdict, dataclass, field
@@ -40,11 +43,14 @@ from hive.node import config
 from hive.node.home import Home
 from hive.store.postgres.url import require_usable
 from hive.testbed.docstrings import docstrings
+from hive.testbed.federation import Federation
+from hive.testbed.member import Member
 from hive.wire.randomness import Stream
 
 from ..fixtures.homes import running
 from ..fixtures.postgres import Server, kept_server, temporary_server
-from ..fixtures.program import cpu_s
+from ..fixtures.program import cpu_s, is_idle, programs
+from ..fixtures.shared_store import WAIT_S
 from .recall import RARE_EVERY
 
 FILTERS: Final = {"no filter": NO_FILTER, "1% filter": RecallFilter(tags=("rare",))}
@@ -55,6 +61,8 @@ MEMORY_GOAL_MB: Final = 500
 BATCH_COUNT: Final = 1_000
 TEAM_COUNT: Final = 100
 TURN_COUNT: Final = 20
+CALLS_PER_TURN: Final = 50
+TEXT_ARGUMENTS: Final = {"recall": "text", "context": "prompt"}
 
 Call = tuple[str, dict[str, Any]]
 Hits = list[tuple[str, int]]
@@ -116,6 +124,8 @@ class PostgresReport:
     costs: dict[str, Cost] = field(default_factory=dict)
     erasure: ErasureFigures | None = None
     added_count: int = 0
+    node_cpu_ms: dict[str, dict[str, float]] = field(default_factory=dict)
+    """By program and call, without background work."""
 
     @property
     def goal_met(self) -> bool:
@@ -148,6 +158,9 @@ class PostgresReport:
             f"{each.server_cpu_ms:.1f} ms, recall@10 {each.recall_at_10:.3f} (goal {RECALL_GOAL})"
             for name, each in self.queries.items()
         ]
+        for program, costs in self.node_cpu_ms.items():
+            listed = ", ".join(f"{call} {cpu_ms:.1f} ms" for call, cpu_ms in costs.items())
+            lines.append(f"node CPU of {program}: {listed}")
         if erasure := self.erasure:
             lines.append(
                 f"erasure pass: {erasure.cost}; meanwhile {erasure.answered_count} recalls, "
@@ -163,8 +176,11 @@ def measure(
     erasure_count: int = 1,
     keep: Path | None = None,
     added_count: int = 0,
+    *,
+    baseline: Path | None = None,
 ) -> PostgresReport:
     """`erasure_count` memories are written and forgotten before the pass; 0 skips it."""
+    compared = programs(baseline)
     with ExitStack() as stack:
         folder = keep or Path(stack.enter_context(tempfile.TemporaryDirectory()))
         bench = _Bench(folder, memories_count)
@@ -183,12 +199,14 @@ def measure(
                 figures = {name: node.compare(each, *truth[name]) for name, each in calls.items()}
                 erasure = node.erase(erasure_count, calls["no filter"]) if erasure_count else None
                 peak_mb = node.note_memory()
+        texts = [arguments["text"] for _, arguments in calls["no filter"]]
+        cpu_ms = bench.in_turns(compared, texts) if texts else {}
         rate = bench.saved["indexed_count"] / costs["copy and index"].wall_s
         size = memories_count + bench.saved.get("added_count", 0)
         if added_count:
             costs |= bench.add(server, added_count)
             rate = added_count / costs["copy and index more"].wall_s
-        return PostgresReport(size, rate, peak_mb, figures, costs, erasure, added_count)
+        return PostgresReport(size, rate, peak_mb, figures, costs, erasure, added_count, cpu_ms)
 
 
 def batch(sentences: Sequence[str], number: int) -> tuple[str, list[dict[str, Any]]]:
@@ -318,6 +336,18 @@ class _Bench:
         with running(self._home.path) as pid, connect(self._home.path) as client:
             yield _Node(self._home.path, client, pid, server)
 
+    def in_turns(
+        self, compared: Mapping[str, Sequence[str]], texts: Sequence[str]
+    ) -> dict[str, dict[str, float]]:
+        """The mean CPU milliseconds of each program's calls."""
+        totals = {name: dict.fromkeys(TEXT_ARGUMENTS, 0.0) for name in compared}
+        for first in range(0, len(texts), CALLS_PER_TURN):
+            for name, program in compared.items():
+                used_s = _turn(self._home.path, program, texts[first : first + CALLS_PER_TURN])
+                for call, call_s in used_s.items():
+                    totals[name][call] += 1_000 * call_s / len(texts)
+        return totals
+
     def _use(self, url: str) -> None:
         config.write(self._home.config_file, self._home.settings(postgres_url=url))
 
@@ -389,6 +419,26 @@ def _timed(costs: dict[str, Cost], name: str, node_pid: int, server: Server) -> 
     began = [read() for read in clocks]
     yield
     costs[name] = Cost(*(read() - start for read, start in zip(clocks, began, strict=True)))
+
+
+def _turn(home: Path, program: Sequence[str], texts: Sequence[str]) -> dict[str, float]:
+    """Starts a node, and returns the CPU seconds that each kind of call took for all texts."""
+    node = Member("home", "home", "", home, answer_s=WAIT_S)
+    used_s = {}
+    node.start(program)
+    try:
+        node.await_ready(WAIT_S)
+        node.call("context", prompt="What does the function return?")
+        while not is_idle(node.pid):
+            pass
+        for call, argument in TEXT_ARGUMENTS.items():
+            before_s = cpu_s(node.pid)
+            for text in texts:
+                node.call(call, **{argument: text})
+            used_s[call] = cpu_s(node.pid) - before_s
+    finally:
+        Federation(home.parent, [node]).stop()
+    return used_s
 
 
 def _sync(client: Client) -> None:

@@ -36,8 +36,10 @@ As advised, `optimize` follows every 20 writes; it is not timed. LanceDB's time 
 the question. chromadb gets ready vectors and searches no keywords.
 
 With `--texts`, the table is instead that of `hive bench latency --texts`, with a column for the
-baseline. The programs run one after the other, and the goals are relative to release 0.8 at a
-million memories.
+baseline. The programs take turns, and the goals are relative to release 0.9 at a million memories.
+An "agreement" is the share of the prompts for which `context` chose the same memories in both.
+`calls_only=1` leaves out the restarts, the routine jobs and the bulk write. The partner then stops
+after writing its twentieth, so nobody writes during the calls, and filling takes half as long.
 """
 
 from __future__ import annotations
@@ -166,6 +168,7 @@ def measure(
     call_count: int = 300,
     client_count: int = 32,
     round_count: int = 3,
+    calls_only: int = 0,
     *,
     baseline: Path | None = None,
     hypercore: Path | None = None,
@@ -179,7 +182,9 @@ def measure(
             raise ConfigError(
                 "--texts and --keep exclude --hypercore and --locomo", hint="make two runs"
             )
-        return measure_large(texts, memories_count, call_count, keep, baseline)
+        return measure_large(
+            texts, memories_count, call_count, keep, baseline, calls_only=bool(calls_only)
+        )
     compared = programs(baseline)
     search = None
     if locomo or LANCEDB.python:
