@@ -81,6 +81,8 @@ class Recall:
     """Return the duplicates of a statement as one hit."""
     now_ms: int = 0
     """The time from which dates such as "yesterday" are counted; 0 for the node's clock."""
+    is_for_prompt: bool = False
+    """`context` set the filter. Unlike a caller's filter, it does not ask for an exact answer."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,6 +2,7 @@
 
 import zlib
 from contextlib import closing
+from unittest.mock import patch
 
 import pytest
 
@@ -11,8 +12,10 @@ from hive.memory.queries.where import compile_where, flatten
 from hive.search.backend import Attributes, Entry, Query
 from hive.search.index import SearchIndex
 from hive.search.ranking.page import build_page
+from hive.search.storage.signs import Probe
 from tests.postgres.postgres_world import is_in_files, sql
 from tests.search.test_search_queries import EMBEDDER
+from tests.search.test_search_shortlist import entry
 
 pytestmark = pytest.mark.slow
 psycopg = pytest.importorskip("psycopg")
@@ -107,6 +110,33 @@ def test_postings_are_the_same_across_sealed_segments(index, monkeypatch):
     assert len(index._sketch._sealed) > 1
     found = rows(index, "zebra", is_keyword=True, count=20)
     assert sorted(found) == list(range(1, 1_101, 97))
+
+
+def test_full_blocks_are_scanned_by_planes_that_follow_changes(index, monkeypatch):
+    monkeypatch.setattr("hive.search.postgres.sketch.BLOCK_ROWS", 128)
+    fill(index, [(f"horse number {n}", {}) for n in range(300)])
+    vector = EMBEDDER.embed(["zebra"])[0]
+    index.set_vectors({130: vector.tobytes()})
+    index.forget([5, 5, 299])
+    sketch = index._sketch
+    probe = Probe(vector)
+    with patch.object(probe, "in_signs", wraps=probe.in_signs) as by_rows:
+        counts = sketch.equal_signs(probe, 300, None)
+    assert by_rows.call_args.args[0].shape[1] == 300 - 256
+    assert counts.tolist() == probe.in_signs(sketch.signs[:, :300]).tolist()
+    assert counts.argmax() == 129
+    assert sketch.total_length(sketch.live[:200]) == sketch.lengths[:200].sum()
+
+
+@pytest.mark.parametrize("is_keyword", [False, True])
+def test_a_longer_page_of_equal_scores_includes_a_shorter_one(index, is_keyword):
+    index.feed(entry(row, "The pump leaks") for row in range(1, 600))
+    earlier = set()
+    for count in range(10, 90, 10):
+        query = Query("pump", ("n",), count, is_keyword=is_keyword)
+        found = {hit.delta_id for hit in build_page(index.query, query, lambda id: "").hits}
+        assert earlier < found
+        earlier = found
 
 
 def test_rights_are_exact_among_20_000_namespaces(index):

@@ -2,23 +2,26 @@
 
 import hashlib
 from dataclasses import replace
-from statistics import median
+from itertools import islice, product
+from statistics import mean, median
 from unittest.mock import patch
 
 import pytest
 
-from hive.memory.queries.filters import NO_FILTER, RecallFilter
+from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.search import selection
-from hive.search.backend import Attributes, Entry, Query
+from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig
 from hive.search.ranking.page import build_page
 from hive.search.ranking.question import read_question
 from hive.search.ranking.scoring import Corpus
+from hive.search.storage.catalogue import Catalogue
 from hive.search.storage.dictionary import Dictionary
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
 from hive.search.storage.segments import columns
+from hive.search.storage.signs import Probe
 from hive.testbed.docstrings import docstrings
 from hive.wire.randomness import Stream
 
@@ -80,6 +83,10 @@ def scored(monkeypatch):
 
     monkeypatch.setattr(Corpus, "blend", counting)
     return sizes
+
+
+def counted(owner, name):
+    return patch.object(owner, name, autospec=True, side_effect=getattr(owner, name))
 
 
 def questions(texts):
@@ -236,3 +243,84 @@ def test_neither_another_organisation_nor_ended_rows_crowd_out_an_answer(flood):
     better = [entry(row, f"Who is the audit vendor? {row}", **flood) for row in range(2, 2_000)]
     query = Query("Who is the audit vendor?", ("n",), 10, now_ms=9_999, is_pooled=True)
     assert answer.delta_id in [hit.delta_id for hit in index_of([answer, *better]).query(query)[0]]
+
+
+def test_copies_by_many_organisations_do_not_use_up_the_shortlist(texts):
+    copies = enumerate(product(texts[:300], range(16)), 1)
+    index = index_of(entry(row, text, org=b"org%d" % org) for row, (text, org) in copies)
+    equal = []
+    for query in islice(questions(texts[:300]), 10):
+        found, exact = (
+            [hit.delta_id for hit in build_page(index.query, asked, lambda id: "").hits]
+            for asked in (replace(query, count=30), replace(query, count=30, is_exact=True))
+        )
+        equal += [id in found for id in exact]
+    assert mean(equal) >= 0.97
+
+
+def test_pages_of_equal_scores_are_those_of_an_exact_search():
+    index = index_of(entry(row, "The pump leaks at night") for row in range(1, 2_000))
+    earlier = set()
+    for count in range(10, 70, 10):
+        query = Query("leaking pump", ("n",), count)
+        found, exact = (
+            {hit.delta_id for hit in build_page(index.query, asked, lambda id: "").hits}
+            for asked in (query, replace(query, is_exact=True))
+        )
+        assert earlier < found == exact
+        earlier = found
+
+
+def test_prompts_score_few_rows_and_share_their_passes(large, texts, scored):
+    def ask(query, now_ms, **options):
+        for orgs in ((), (b"acme",)):
+            filter = RecallFilter(valid_at_ms=now_ms, orgs=orgs, without_kind="message")
+            found, is_exact = large.query(replace(query, filter=filter, **options))
+            yield [hit.delta_id for hit in found[:3]], is_exact
+
+    queries = list(islice(questions(texts), 5))
+    with counted(Catalogue, "matching") as filtered, counted(Probe, "in_planes") as scanned:
+        found = [list(ask(query, now, is_for_prompt=True)) for now, query in enumerate(queries)]
+    assert (filtered.call_count, scanned.call_count) == (len(queries[0].namespaces), len(queries))
+    assert max(scored) < COUNT / 5
+    for query, answers in zip(queries, found, strict=True):
+        assert [(ids, not is_exact) for ids, is_exact in answers] == list(ask(query, 0))
+
+
+@pytest.mark.parametrize("is_for_prompt", [False, True])
+def test_a_reused_scope_follows_the_start_and_end_of_validity(is_for_prompt):
+    index = index_of(entry(row, f"Ladder {row} is red") for row in range(10, 200))
+    pumps = [
+        entry(201, "The pump leaks"),
+        entry(202, "The pump is loud", valid_from_ms=20),
+        entry(203, "The pump is new", valid_until_ms=30),
+    ]
+
+    def valid_rows(at_ms, **conditions):
+        filter = RecallFilter(valid_at_ms=at_ms, **conditions)
+        found, _ = index.query(Query("pump", ("n",), 3, filter=filter, is_for_prompt=is_for_prompt))
+        return [pump.row_id - 200 for pump in pumps if pump.delta_id in [hit[0] for hit in found]]
+
+    index.feed(pumps[:1])
+    corrections = Corrections(ends_ms=frozenset([(pumps[0].delta_id, 15)]))
+    assert [valid_rows(at_ms, corrections=corrections) for at_ms in (14, 15)] == [[1], []]
+    index.feed(pumps[1:])
+    expected = [[1, 3], [1, 2, 3], [1, 2, 3], [1, 2], [1, 3]]
+    assert list(map(valid_rows, (19, 20, 29, 30, 19))) == expected
+    index.feed([entry(204, "", role=Role.INVALIDATE, target=pumps[0].delta_id, valid_until_ms=25)])
+    assert list(map(valid_rows, (24, 25))) == [[1, 2, 3], [2, 3]]
+
+
+def test_context_uses_the_shortlist_of_a_large_store(in_world, texts, scored):
+    @in_world
+    async def _(world):
+        items = [{"text": text} for text in texts[:500]]
+        await world.call("acme-1", "remember_many", items=items, namespace="acme/notes")
+        prompt = f"{texts[7]}. {texts[70]}"
+        exact = await world.call("acme-1", "context", prompt=prompt)
+        assert min(scored) == len(items)
+        scored.clear()
+        world.node("acme-1").indexer.projection._config = CONFIG
+        found = await world.call("acme-1", "context", prompt=prompt)
+        assert found["memories"] == exact["memories"] != []
+        assert max(scored) < len(items) / 2

@@ -92,7 +92,7 @@ _DELETE_ROWS: Final = """
     WHERE each > last_row ON CONFLICT DO NOTHING
 """
 _SKETCH_ROWS: Final = f"""
-    SELECT row_id, namespace, org, created_ms, thread, position,
+    SELECT row_id, id, namespace, org, created_ms, thread, position,
         substr(varbit_send(binary_quantize(embedding)), 5), label_terms, terms
     FROM entries WHERE row_id > %s AND row_id <= %s AND role <> {Role.INVALIDATE.value}
         AND {label_hash(UNINDEXED, "")} <> ALL(labels)

@@ -18,6 +18,7 @@ from numpy.typing import NDArray
 from hive.memory.queries.filters import RecallFilter
 from hive.search.ranking.scoring import TRAILER_TERMS, UNIT
 from hive.search.storage.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
+from hive.search.storage.contents import inner_products
 from hive.search.storage.postings import (
     NO_POSTING,
     Posting,
@@ -25,11 +26,12 @@ from hive.search.storage.postings import (
     SealedPostings,
     joined_postings,
 )
-from hive.search.storage.signs import Probe, sign_words, signs_of
+from hive.search.storage.signs import Bits, Probe, planes_of, set_in_planes, sign_words, signs_of
 from hive.search.text.dates import Period
 
 SEGMENT_TERMS: Final = 1 << 20
 """So many terms are sealed into one segment of postings, after which only the postings are kept."""
+BLOCK_ROWS: Final = 1 << 16
 
 Name = TypeVar("Name", str, bytes)
 
@@ -38,6 +40,7 @@ class SketchRow(NamedTuple):
     """One searchable row of `entries`. Terms are little-endian 32-bit integers."""
 
     row_id: int
+    id: bytes
     namespace: str
     org: bytes
     created_ms: int
@@ -77,11 +80,17 @@ class Sketch:
         self.namespaces = np.zeros(0, dtype=np.int32)
         self.orgs = np.zeros(0, dtype=np.int32)
         self.created = np.zeros(0, dtype=np.int64)
-        self.lengths = np.zeros(0, dtype=np.float32)
+        self.lengths = np.zeros(0, dtype=np.int32)
+        self._total_length = 0
         self.fingerprints = np.zeros(0, dtype=np.uint32)
+        self.id_prefixes = np.zeros(0, dtype=np.uint32)
+        self.is_unembedded = np.zeros(0, dtype=np.bool_)
         self.has_neighbour = np.zeros(0, dtype=np.bool_)
         """Whether the row continues the source of the slot before it."""
         self.signs = np.zeros((-(-dimensions // 64), 0), dtype=np.uint64)
+        self._dimensions = dimensions
+        self._planes: list[Bits] = []
+        """The `signs` of each full block by component, so that a scan reads a quarter of them."""
         self.org_numbers: dict[bytes, int] = {}
         self._namespace_numbers: dict[str, int] = {}
         self._namespace_names: list[str] = []
@@ -104,16 +113,29 @@ class Sketch:
     def forget(self, row_ids: Sequence[int]) -> None:
         """Hides the rows and zeroes their columns. Their postings stay until the next load."""
         with self._lock:
-            slots = self.slots_of(row_ids)
+            slots = np.unique(self.slots_of(row_ids))
+            self._total_length -= int(self.lengths[slots].sum())
             self.forgotten_count += int(np.count_nonzero(self.live[slots]))
-            for column in (self.live, self.created, self.lengths, self.fingerprints, self.signs):
-                column[..., slots] = 0
+            for column in (self.live, self.created, self.lengths, self.fingerprints):
+                column[slots] = 0
+            self._set_signs(slots, np.zeros(self._dimensions, dtype=np.int8))
 
     def set_vector(self, row_id: int, vector: NDArray[np.int8]) -> None:
         """Replaces the sign bits of a row, if it was added and not forgotten."""
         with self._lock:
             slots = self.slots_of([row_id])
-            self.signs[:, slots[self.live[slots]]] = signs_of(vector[None])
+            self._set_signs(slots[self.live[slots]], vector)
+
+    def _set_signs(self, slots: Integers, vector: NDArray[np.int8]) -> None:
+        self.signs[:, slots] = signs_of(vector[None])
+        self.is_unembedded[slots] = not vector.any()
+        for slot in slots[slots < BLOCK_ROWS * len(self._planes)].tolist():
+            set_in_planes(self._planes[slot // BLOCK_ROWS], slot % BLOCK_ROWS, vector)
+
+    def _bits_at(self, slots: Integers) -> NDArray[np.int8]:
+        """For each slot: 1 where its vector is positive, and 0 elsewhere."""
+        packed = np.ascontiguousarray(self.signs.take(slots, axis=1).T).view(np.uint8)
+        return np.unpackbits(packed, axis=1, count=self._dimensions).view(np.int8)
 
     def slots_of(self, row_ids: Sequence[int] | Integers) -> Integers:
         """The slots of those rows that were added."""
@@ -185,11 +207,16 @@ class Sketch:
         return self.rows.take(slots)
 
     def total_length(self, allowed: Mask) -> int:
-        lengths = self.lengths[: len(allowed)]
-        return int((lengths if allowed.all() else lengths * allowed).sum())
+        with self._lock:
+            left_out = self.lengths.take(np.flatnonzero(~allowed))
+            newer = self.lengths[len(allowed) : self.count]
+            return self._total_length - int(left_out.sum()) - int(newer.sum())
 
     def has_neighbours(self, allowed: Mask) -> bool:
         return bool((self.has_neighbour[: len(allowed)] & allowed).any())
+
+    def is_linked(self, slots: Integers) -> Mask:
+        return self.has_neighbour.take(slots) | self.has_neighbour.take(slots + 1, mode="clip")
 
     def previous(self, slots: Integers) -> Integers:
         return slots - self.has_neighbour.take(slots)
@@ -206,36 +233,41 @@ class Sketch:
         return found
 
     def lacks_vector(self, slots: Integers) -> Mask:
-        found: Mask = self.signs[0].take(slots) == 0
-        return found
+        return self.is_unembedded.take(slots)
 
     def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
-        signs = self.signs[:, :count] if slots is None else self.signs.take(slots, axis=1)
-        return probe.in_signs(signs)
+        if slots is not None:
+            return probe.in_signs(self.signs.take(slots, axis=1))
+        blocks = self._planes[: count // BLOCK_ROWS]
+        rest = self.signs[:, BLOCK_ROWS * len(blocks) : count]
+        return np.concatenate([*probe.in_planes(blocks), probe.in_signs(rest)])
 
     def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
         """The product of the rows' signs with the whole vector."""
-        packed = np.ascontiguousarray(self.signs.take(slots, axis=1).T).view(np.uint8)
-        bits = np.unpackbits(packed, axis=1, count=len(vector)).astype(np.float32)
-        found: NDArray[np.float32] = 2 * (bits @ vector.astype(np.float32)) - int(vector.sum())
+        of_positive = inner_products(self._bits_at(slots), vector)
+        found = (2 * of_positive - int(vector.sum())).astype(np.float32)
         # The mean magnitude of a normally distributed component of an embedding.
         found *= sqrt(2 / pi * UNIT / len(vector))
         return found
 
     def _append(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        ids, namespaces, orgs, created, threads, positions, signs, labels, words = zip(
+        row_ids, ids, namespaces, orgs, created, threads, positions, signs, labels, words = zip(
             *rows, strict=True
         )
         added = slice(self.count, self.count + len(rows))
         if added.stop > len(self.rows):
             self._grow(added.stop + added.stop // 2)
-        self.rows[added], self.created[added], self.live[added] = ids, created, True
+        self.rows[added] = row_ids
+        self.id_prefixes[added] = np.frombuffer(b"".join([id[:4] for id in ids]), ">u4")
+        self.created[added] = created
+        self.live[added] = True
         self.namespaces[added] = _numbered(self._namespace_numbers, namespaces)
         if len(self._namespace_names) < len(self._namespace_numbers):
             self._namespace_names = list(self._namespace_numbers)
         self.orgs[added] = _numbered(self.org_numbers, orgs)
         packed = np.frombuffer(b"".join(signs), np.uint8).reshape(len(rows), -1)
         self.signs[:, added] = sign_words(packed)
+        self.is_unembedded[added] = self.signs[0, added] == 0
         sources = [self._last_in_source, *zip(threads, created, strict=True)]
         self.has_neighbour[added] = [
             thread is not None
@@ -248,10 +280,13 @@ class Sketch:
         self._last_in_source = sources[-1]
         trailers = np.frombuffer(b"".join([each[-4 * TRAILER_TERMS :] for each in words]), "<u4")
         self.fingerprints[added], _, self.lengths[added] = trailers.reshape(len(rows), -1).T
+        self._total_length += int(self.lengths[added].sum())
         # Of the trailer, only the fingerprint's low half is ever looked up.
         indexed = [a + b[: -4 * (TRAILER_TERMS - 1)] for a, b in zip(labels, words, strict=True)]
         self._index(indexed)
         self._sort_in(added)
+        while (first := BLOCK_ROWS * len(self._planes)) + BLOCK_ROWS <= added.stop:
+            self._planes.append(planes_of(self._bits_at(np.arange(first, first + BLOCK_ROWS))))
         self.count = added.stop
 
     def _sort_in(self, added: slice) -> None:

@@ -21,10 +21,12 @@ import re
 from collections import Counter
 from collections.abc import Sequence
 from functools import cache
+from itertools import chain
 from operator import eq
 from typing import Final, NamedTuple
 
 import numpy as np
+from numpy.typing import NDArray
 
 from hive.search.embedders.coverage import embed_covered
 from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
@@ -73,6 +75,11 @@ class Match(NamedTuple):
     item: str
 
 
+class Analysed(NamedTuple):
+    vector: NDArray[np.int8]
+    words: set[int]
+
+
 def queries_of(prompt: str) -> list[str]:
     """The prompt, and its first and last sentences, because pasted text would hide the request."""
     parts = [each.strip() for each in _SENTENCE_END.split(prompt)]
@@ -91,32 +98,49 @@ def split_list(text: str) -> tuple[str, list[str]]:
     return lead.strip(), [each.strip() for each in items]
 
 
-def matches(query: str, candidates: Sequence[Candidate], score_min: float) -> list[Match]:
-    """The candidates, and the items of their lists, that reach the score."""
+def matches(
+    query: str,
+    candidates: Sequence[Candidate],
+    score_min: float,
+    analysed: dict[str, Analysed] | None = None,
+) -> list[Match]:
+    """The candidates, and the items of their lists, that reach the score.
+
+    The queries of one prompt share `analysed`, to which each adds the texts that are new.
+    """
     asked = _words(query)
     parts = [(at, "", f"{x.title}\n{x.text}".strip()) for at, x in enumerate(candidates)]
     parts += [(at, x, x) for at, each in enumerate(candidates) for x in _items(each.text, asked)]
     texts = [text[:TEXT_LENGTH_MAX] for _, _, text in parts]
-    wanted, *vectors = embed_covered(_embedder(), [query, *texts]) / VECTOR_LENGTH
-    cosines, words = [float(each @ wanted) for each in vectors], list(map(_words, texts))
+    read = _analyse([query, *texts], {} if analysed is None else analysed)
+    vectors = np.array([vector for vector, _ in read]) / VECTOR_LENGTH
+    cosines = (vectors[1:] @ vectors[0]).tolist()
+    is_query_embedded, *are_embedded = vectors.any(axis=1).tolist()
+    words = [own for _, own in read[1:]]
     chance = _chance_cosine(cosines)
-    counts = Counter(word for each in words[: len(candidates)] for word in each)
+    counts = Counter(chain(*words[: len(candidates)]))
+    rarities = [
+        math.log((CANDIDATE_COUNT + 1) / (count + 0.5)) ** 2 for count in range(len(candidates) + 1)
+    ]
 
     def weight(some: set[int]) -> float:
-        return math.fsum(math.log((CANDIDATE_COUNT + 1) / (counts[x] + 0.5)) ** 2 for x in some)
+        return math.fsum([rarities[counts[word]] for word in some])
 
+    asked_weight = weight(asked)
     found = []
     languages = detect(query).candidates  # a short prompt counts as English, whatever these are
-    for (at, item, text), vector, cosine, own in zip(parts, vectors, cosines, words, strict=True):
+    for (at, item, text), is_embedded, cosine, own in zip(
+        parts, are_embedded, cosines, words, strict=True
+    ):
         shared = asked & own
-        overlap = weight(shared) / math.sqrt(weight(asked) * weight(own)) if shared else 0
-        if wanted.any() and vector.any():
+        overlap = weight(shared) / math.sqrt(asked_weight * weight(own)) if shared else 0
+        if is_query_embedded and is_embedded:
             missing_count = max(0, ITEM_WORD_COUNT - len(own)) if item else 0
             score = cosine - chance + overlap - MISSING_WORD_PENALTY * missing_count
             if shared and score >= score_min:
                 found.append(Match(score - score_min, at, item))
         elif candidates[at].is_strong and not item:
-            is_other_language = not wanted.any() or detect(text).code in languages
+            is_other_language = not is_query_embedded or detect(text).code in languages
             if is_other_language or overlap >= score_min:
                 found.append(Match(0, at, ""))
     return found
@@ -151,12 +175,21 @@ def without_other_numbers(
     return [match for match in found if not (asked and has_only_others(match))]
 
 
+def _analyse(texts: list[str], known: dict[str, Analysed]) -> list[Analysed]:
+    if new := [text for text in texts if text not in known]:
+        for text, vector in zip(new, embed_covered(_embedder(), new), strict=True):
+            known[text] = Analysed(vector, _words(text))
+    return [known[text] for text in texts]
+
+
 def _words(text: str) -> set[int]:
     return set(stem_terms(text)) - STOP_TERMS
 
 
 def _items(text: str, asked: set[int]) -> list[str]:
-    shared = Counter({each: len(asked & _words(each)) for each in split_list(text)[1]})
+    if not (items := split_list(text)[1]):
+        return []
+    shared = Counter({item: len(asked & _words(item)) for item in items})
     return [item for item, count in shared.most_common(ITEM_COUNT_MAX) if count]
 
 

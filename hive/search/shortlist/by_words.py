@@ -13,9 +13,10 @@ from typing import Final
 import numpy as np
 
 from hive.search.ranking.retrieval import CLOSE_PERCENT, OTHERS_COUNT
-from hive.search.ranking.scoring import LENGTH_PERCENT, term_weights
-from hive.search.shortlist.estimate import Estimate, top_indexes
-from hive.search.shortlist.matches import Scores
+from hive.search.ranking.scoring import LENGTH_PERCENT
+from hive.search.shortlist.estimate import Estimate
+from hive.search.shortlist.matches import Scores, summed
+from hive.search.shortlist.picking import top_indexes
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
 
@@ -27,10 +28,8 @@ def deciding_slots(
     sketch: RowSketch, estimate: Estimate, ended: Callable[[Integers, int], Mask]
 ) -> Integers:
     """Every slot that may be a candidate without the second hop, or may have the best BM25."""
-    slots, scores = estimate.bm25
-    count = estimate.statistics.count
-    weights = term_weights(estimate.question.words, count, estimate.statistics.frequencies)
-    margin = ROUNDING_SHARE * sum(weights)
+    slots, scores = summed(estimate.matches.scored)
+    margin = ROUNDING_SHARE * sum(estimate.matches.weights)
     best = float(scores.max(initial=0))
     if estimate.query.is_keyword:
         return np.concatenate((estimate.rewarded, slots[scores >= best - margin]))

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
-from itertools import accumulate, chain
+from itertools import accumulate
 from typing import Any, Final
 
 import numpy as np
@@ -22,21 +22,21 @@ from hive.search.ranking.retrieval import SEED_COUNT
 from hive.search.ranking.scoring import Part, inverted_indexes, languages_in, names_in
 from hive.search.shortlist.by_words import deciding_slots
 from hive.search.shortlist.estimate import Allowed, Estimate, of_orgs
+from hive.search.shortlist.picking import turns_of
 from hive.search.shortlist.ranking import rank_shortlist, score_chosen
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import inner_products
-from hive.search.storage.layout import Layout, layout_key
+from hive.search.storage.layout import Layout
 from hive.search.storage.postings import NO_POSTING, Posting, joined_postings
-from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns, split
+from hive.search.storage.segments.columns import AnyColumns, Filtered, SegmentedColumns, split
 from hive.search.storage.segments.excerpts import COPIED_ROWS_MAX, excerpt
 from hive.search.storage.segments.segment import Segment, renumbered
 from hive.search.storage.signs import Probe, Signs, signs_of
 from hive.search.text.dates import Period
 
-SCAN_SEGMENTS: Final = 6
-"""Segments whose planes are added at a time, so that the sums stay in the CPU's cache."""
 CHOSEN_DIVISOR: Final = 32
 """If more than one row in so many needs a score, scoring all is as fast."""
+NARROWED_COUNT_MAX: Final = 2
 GRAPH_COUNT: Final = 512
 """The nearest rows that an HNSW graph proposes."""
 
@@ -65,30 +65,31 @@ class ScopeSketch:
 
     def __init__(
         self,
-        namespaces: Sequence[tuple[str, AnyColumns]],
-        filter: RecallFilter,
+        namespaces: Sequence[Filtered],
         config: RankingConfig,
         propose: Propose,
     ) -> None:
-        key = layout_key(filter)
-        self.parts = [_part(name, columns, filter, key) for name, columns in namespaces]
+        self.parts = [_part(*filtered) for filtered in namespaces]
         self.parts.sort(key=lambda x: (not _is_segmented(x), -x.columns.count))
         self.offsets = [0, *accumulate(part.columns.count for part in self.parts[:-1])]
         self._config = config
         self._propose = propose
         self._visible = np.concatenate([part.visible for part in self.parts])
         self._indexes = inverted_indexes(self.parts, self.offsets)
-        self._compared: tuple[bytes, NDArray[np.uint8]] | None = None
-        """The last vector and its counts, because flood protection repeats a query."""
+        self._compared: tuple[Probe, NDArray[np.uint8]] | None = None
+        """The last probe and its counts. Flood protection and `context` repeat a question."""
+        self._asked_terms: list[int] = []
         self._postings: dict[int, dict[int, Posting]] = {}
         """Those of the last query by `rows_min`, for the same reason."""
-        self._narrowed: tuple[tuple[bytes, ...], Allowed] | None = None
+        self._narrowed: dict[tuple[bytes, ...], Allowed] = {}
+        """For the latest sets of organisations. Each sentence of a prompt asks for two."""
         columns = [part.columns for part in self.parts]
         self.org_numbers: dict[bytes, int] = {}
         self.orgs = np.concatenate([_owners(own, self.org_numbers) for own in columns])
         self.lengths = _JoinedColumn([own.word_counts() for own in columns])
         self.fingerprints = _JoinedColumn([own.short_fingerprints() for own in columns])
         self.created = _JoinedColumn([own.catalogue.created for own in columns])
+        self.id_prefixes = _JoinedColumn([own.catalogue.id_prefixes for own in columns])
         self._threaded = [
             (offset, part.layout)
             for offset, part in zip(self.offsets, self.parts, strict=True)
@@ -132,8 +133,10 @@ class ScopeSketch:
         return None
 
     def _estimate(self, query: Query, question: Question) -> Estimate:
-        if not query.is_narrowed:
+        if question.words.terms != self._asked_terms:
+            self._asked_terms = question.words.terms
             self._postings = {}
+            self._compared = None
         allowed = self._allowed(query.filter.orgs)
         languages = (
             self._languages if question.words.inflected and not question.has_vector else None
@@ -147,10 +150,12 @@ class ScopeSketch:
     def _allowed(self, orgs: tuple[bytes, ...]) -> Allowed:
         if not orgs:
             return self._all_allowed
-        if self._narrowed is None or self._narrowed[0] != orgs:
+        if orgs not in self._narrowed:
+            if len(self._narrowed) == NARROWED_COUNT_MAX:
+                del self._narrowed[next(iter(self._narrowed))]
             is_wanted = np.array([org in orgs for org in self.org_numbers])
-            self._narrowed = orgs, Allowed.of(self, self._visible & of_orgs(self.orgs, is_wanted))
-        return self._narrowed[1]
+            self._narrowed[orgs] = Allowed.of(self, self._visible & of_orgs(self.orgs, is_wanted))
+        return self._narrowed[orgs]
 
     @cached_property
     def _all_allowed(self) -> Allowed:
@@ -158,7 +163,9 @@ class ScopeSketch:
 
     def _likely_links(self, estimate: Estimate, groups: list[list[int]]) -> list[int]:
         """The rows that the final ranking will probably ask for, so that it runs only once."""
-        seeds = np.array(sorted(groups[0][:SEED_COUNT]), dtype=np.int64)
+        best = np.array(groups[0], dtype=np.int64)
+        best = best[turns_of(self.fingerprints.take(best)) == 0]
+        seeds = np.sort(best[:SEED_COUNT])
         names = [
             names_in(self.parts[number].columns.terms_of(slot))
             for number, slots in split(seeds, self.offsets)
@@ -167,7 +174,10 @@ class ScopeSketch:
         org_ids = list(self.org_numbers)
         orgs = [org_ids[number] for number in self.orgs.take(seeds).tolist()]
         count = estimate.query.count if estimate.query.folds else 0
-        leading = [*groups[0][:count], *(x for group in groups[1:] for x in group[: count // 2])]
+        leading = [
+            *best[:count].tolist(),
+            *(x for group in groups[1:] for x in group[: count // 2]),
+        ]
         prints = self.fingerprints.take(np.array(leading, dtype=np.int64)).tolist()
         return estimate.likely_links(names, orgs, prints)
 
@@ -208,10 +218,17 @@ class ScopeSketch:
         return sum(part.columns.total_word_count() for part in self.parts)
 
     def has_neighbours(self, allowed: Mask) -> bool:
-        return any(
-            (layout.has_neighbour & allowed[offset : offset + len(layout.visible)]).any()
-            for offset, layout in self._threaded
-        )
+        return bool(self._threaded) and bool((self._is_linked & allowed).any())
+
+    def is_linked(self, slots: Integers) -> Mask:
+        return self._is_linked.take(slots)
+
+    @cached_property
+    def _is_linked(self) -> Mask:
+        found = np.zeros(len(self._visible), dtype=np.bool_)
+        for offset, layout in self._threaded:
+            found[offset : offset + len(layout.visible)] = layout.has_neighbour
+        return found
 
     def previous(self, slots: Integers) -> Integers:
         return self._previous(slots)
@@ -275,18 +292,15 @@ class ScopeSketch:
         return [np.concatenate(signs, axis=1)] if signs else []
 
     def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
-        if self._compared is None or self._compared[0] != probe.vector.tobytes():
-            self._compared = probe.vector.tobytes(), self._compare(probe)
+        if self._compared is None or not probe.resembles(self._compared[0]):
+            self._compared = probe, self._compare(probe)
         return self._compared[1] if slots is None else self._compared[1].take(slots)
 
     def _compare(self, probe: Probe) -> NDArray[np.uint8]:
         large = [(x.columns, self._by_graph(x, probe)) for x in self.parts if _is_segmented(x)]
         scanned = [block for columns, counts in large if counts is None for block in columns.blocks]
         planes = [block.planes for block in scanned if isinstance(block, Segment)]
-        by_segment = chain.from_iterable(
-            probe.in_planes(planes[at : at + SCAN_SEGMENTS])
-            for at in range(0, len(planes), SCAN_SEGMENTS)
-        )
+        by_segment = iter(probe.in_planes(planes))
         found = []
         for columns, counts in large:
             if counts is None:

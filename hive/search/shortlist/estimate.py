@@ -9,7 +9,7 @@ source. The second hop is left to the final ranking.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import numpy as np
 from numpy.typing import NDArray
@@ -31,15 +31,17 @@ from hive.search.ranking.scoring import (
     MASK_BITS,
     SIMILARITY_GAIN,
     UNIT,
-    term_weights,
 )
-from hive.search.shortlist.matches import Scores, WordMatches, is_among, summed
+from hive.search.shortlist.matches import Scores, WordMatches, is_among
+from hive.search.shortlist.picking import distinct_count, top_indexes, turns_of
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
 from hive.search.storage.signs import Probe
 
 POOL_RATIO: Final = 16
 """Rows that get the second estimate, for each row that is fetched."""
+POOL_GROWTH_MAX: Final = 32
+"""The pool grows up to so many times, to make up for the places that duplicates take."""
 OTHER_ORG_COUNT: Final = 16
 """Statements fetched at least of each organisation, so that none can crowd out another."""
 BY_WORDS_COUNT: Final = 16
@@ -50,8 +52,7 @@ CLOSE_SHARE: Final = 0.8
 FOLDED_DUPLICATES_COUNT: Final = 4
 """Duplicates fetched of a statement at first, if the query folds them."""
 STEP_COUNT: Final = 4_096
-"""The first estimate has 16 bits. So many steps are the best BM25 plus a similarity of 1."""
-SAMPLE_STEP: Final = 61
+"""The first estimate has 16 bits. The best BM25 plus a similarity of 1 are at most so many."""
 COMPARED_ORGS_MAX: Final = 8
 
 
@@ -105,6 +106,7 @@ class Estimate:
         self._size = len(allowed.mask)
         self._gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
         self._steps = STEP_COUNT / (1 + self._gain)
+        """What the best BM25 adds to the first estimate."""
         self._vector: NDArray[np.int8] | None = None
         """The vector for the second estimate, if the first is not exact already."""
         self._slots_by_term: dict[int, Integers] = {}
@@ -121,10 +123,11 @@ class Estimate:
             context_percent,
             languages,
         )
+        self.matches = matches
         self.statistics = matches.statistics
         self._witnesses: list[int] = []
         """Slots without which the final ranking would give other bonuses."""
-        self._score_words(matches)
+        self._find_bonuses(matches)
         self._dated = sketch.dated(question.periods, self._size) if question.periods else None
         asks_only_when = question.asks_only_when and not question.words.identifier_count
         self._date_bonus = (4 if asks_only_when else 1) * DATE_PERCENT / 100
@@ -133,26 +136,36 @@ class Estimate:
         self.vector = question.vector if question.has_vector else None
         """See `weighted_vector`."""
         if question.has_vector and has_context:
-            count = self.statistics.count
-            weights = term_weights(question.words, count, self.statistics.frequencies)
-            self.vector = rarity_vector(question, weights, question.embedder)
+            self.vector = rarity_vector(question, matches.weights, question.embedder)
 
     def compare(self) -> None:
-        """Adds the similarity to `vector`, as estimated from the sign bits."""
+        """Makes the first estimate, with the similarity to `vector` that the sign bits suggest."""
         self._vector = self.vector
+        self._score_words()
+        is_allowed = self._allowed if self._few is None else np.ones(len(self._few), np.bool_)
         if self.vector is None:
-            count = self._size if self._few is None else len(self._few)
-            self._finish(np.ones(count, dtype=np.uint16))
+            self._finish(is_allowed.astype(np.uint16))
             return
-        probe = Probe(self.vector)
-        counts = self._sketch.equal_signs(probe, self._size, self._few)
+        probe = Probe(self.vector, is_coarse=self._is_led_by_words)
+        counts = self._sketch.equal_signs(probe, self._size, self._few) * is_allowed.view(np.uint8)
+        np.maximum(counts, is_allowed.view(np.uint8), out=counts)
         cosine_per_bit = min(probe.cosine_per_bit, 2 / probe.bit_count)
-        scores = counts * np.uint16(round(self._steps * self._gain * cosine_per_bit))
-        scores += 1
-        self._finish(scores)
+        self._finish(counts * np.uint16(max(1, round(self._steps * self._gain * cosine_per_bit))))
+
+    @property
+    def _is_led_by_words(self) -> bool:
+        """Whether word matches alone can fill the pool.
+
+        A row without a match then competes only if it is very similar, which few sign bits show.
+        """
+        config = self.config
+        if self.question.crosses_languages or config.words_weight < config.vectors_weight:
+            return False
+        return self.matches.stored_count >= POOL_RATIO * self.depth
 
     def compare_exactly(self, row_ids: Integers, products: Scores) -> None:
-        """Adds known inner products instead, and allows only their rows. Both are in row order."""
+        """Uses known inner products instead, and allows only their rows. Both are in row order."""
+        self._score_words()
         self._allowed &= mask_of(self._sketch, row_ids, self._size)
         slots = np.flatnonzero(self._allowed)
         self._few = slots
@@ -187,7 +200,7 @@ class Estimate:
             [not wanted or org in wanted for org in list(self._sketch.org_numbers)]
         )
         ranked, truncated, is_complete = self._ranked(self._few, depth, limit, with_duplicates)
-        groups = [ranked[:depth]]
+        groups = [ranked[:depth] if with_duplicates else self._leading(ranked, depth)]
         # Each round serves the organisations that have enough rows among the best that are left.
         while len(ranked):
             owners = orgs[ranked]
@@ -209,10 +222,18 @@ class Estimate:
             truncated += more
         if self.question.crosses_languages:
             groups.append(self._by_similarity(depth // 2))
-        witnesses = np.array(self._witnesses, dtype=np.int64)
-        slots = np.unique(np.concatenate([*groups, self._by_words(), witnesses]))
-        groups += [each for each in truncated if each[0] in slots]
+        chosen = {*np.concatenate([*groups, self._by_words()]).tolist(), *self._witnesses}
+        groups += [copies for copies in truncated if copies[0] in chosen]
+        slots = np.array(sorted(chosen), dtype=np.int64)
         return Choice(rows_at(slots).tolist(), [rows_at(group).tolist() for group in groups])
+
+    def _leading(self, ranked: Integers, depth: int) -> Integers:
+        """The first `depth` hits. If duplicates fold, those of all organisations count as one."""
+        if not self.query.folds:
+            return ranked[:depth]
+        turns = turns_of(self._sketch.fingerprints.take(ranked))
+        is_leading = (turns == 0).cumsum() <= depth
+        return ranked.compress(is_leading & (turns < FOLDED_DUPLICATES_COUNT))
 
     def rare_names(self, names: list[list[int]], orgs: list[bytes]) -> list[list[int]]:
         """For each row and its organisation: those of its names that the second hop can follow."""
@@ -286,45 +307,62 @@ class Estimate:
 
     def _by_similarity(self, count: int) -> Integers:
         """The best rows by vector alone, because one in another language shares no words."""
-        similarities = self._scores.astype(np.float32)
-        similarities[self._matched] -= self._base * self._steps
+        similarities = self._scores - np.minimum(self._base, self._scores)
         pool = top_indexes(similarities, count * POOL_RATIO)
         pool = pool[self._allowed[pool]]
         if self._vector is None or not len(pool):
             return pool[top_indexes(similarities[pool], count)]
         return pool[top_indexes(self._sketch.products(pool, self._vector), count)]
 
-    def _score_words(self, matches: WordMatches) -> None:
-        """Sets `_base`: BM25 and the bonuses for words, of the ascending slots in `_matched`."""
+    def _find_bonuses(self, matches: WordMatches) -> None:
         words = self.question.words
         has_all = matches.with_terms(range(len(words.terms)))
         subjects = has_all[:0] if self.query.is_keyword else self._with_subject_bonus(matches)
-        slots, base = summed([*matches.scored, (subjects, np.zeros(len(subjects), np.float32))])
-        self.bm25 = slots, base
-        """The ascending slots that a term reaches, and their BM25."""
         if self.query.is_keyword:
             self._allowed = np.zeros(self._size, dtype=np.bool_)
             self._allowed[has_all] = True
             self._few = has_all
-            base = base * self._allowed.take(slots)
-        best = float(base.max(initial=0)) or 1
-        close = np.flatnonzero(base >= CLOSE_SHARE * best)
-        self._close = slots[close], base[close]
-        base = base * np.float32(bool(self.config.words_weight) / best)
-        if self.question.has_vector:
-            base[self._sketch.lacks_vector(slots)] *= 1 + self._gain * SIMILARITY_PERCENT / 100
-        identified = matches.with_terms(range(words.identifier_count))
-        self.rewarded = np.concatenate((has_all, identified, subjects))
-        """The slots with a bonus for their words. Some are repeated."""
         tier = 1 + self._gain
-        for rewarded, bonus in (
+        self._bonuses = [
             (has_all, self.config.all_terms_percent / 100 + tier * words.is_literal),
-            (identified, tier * 3 / 4),
+            (matches.with_terms(range(words.identifier_count)), tier * 3 / 4),
             (subjects, SUBJECT_PERCENT / 100),
-        ):
-            base[slots.searchsorted(rewarded)] += bonus
-        self._matched = slots
+        ]
+        self.rewarded = np.concatenate([slots for slots, _ in self._bonuses])
+        """The slots with a bonus for their words. Some are repeated."""
+
+    def _score_words(self) -> None:
+        """Sets `_base`: every slot's BM25 and bonuses, in steps."""
+        base = self._bm25()
+        best = int(base.max(initial=0))
+        close = np.flatnonzero(base > int(CLOSE_SHARE * best))
+        self._close = close, base.take(close)
+        if best and self.config.words_weight:
+            shift = int(best / self._steps).bit_length()  # far faster than a division
+            base >>= shift
+            self._steps = best / (1 << shift)
+        else:
+            base.fill(0)
+        if self.question.has_vector:
+            parts = (slots[self._sketch.lacks_vector(slots)] for slots, _ in self.matches.scored)
+            bare = np.concatenate([close[:0], *parts])
+            base[bare] = base.take(bare) * (1 + self._gain * SIMILARITY_PERCENT / 100)
+        for slots, bonus in self._bonuses:
+            base[slots] += round(bonus * self._steps)
+        if self._dated is not None:
+            base += (self._dated & self._allowed) * np.uint16(self._date_bonus * self._steps)
         self._base = base
+
+    def _bm25(self) -> NDArray[np.uint16]:
+        """By slot, scaled to fit. Adding into one array costs less than merging the postings."""
+        found = np.zeros(self._size, dtype=np.uint16)
+        weights = zip(self.matches.weights, self.statistics.frequencies, strict=True)
+        limit = sum(max(1, weight) for weight, frequency in weights if frequency)
+        for slots, amounts in self.matches.scored:
+            np.add.at(found, slots, (amounts * (0xFFFF / limit)).astype(np.uint16))
+        if self.query.is_keyword:
+            found *= self._allowed
+        return found
 
     def _with_subject_bonus(self, matches: WordMatches) -> Integers:
         """The rows about a subject of the question, and those with more of its terms than these."""
@@ -341,16 +379,6 @@ class Estimate:
         equal = matches.with_terms(theirs)
         return np.concatenate([subjects, *(equal[is_among(equal, slots)] for slots in others)])
 
-    def _base_at(self, slots: Integers) -> Scores:
-        """BM25 and all bonuses."""
-        found = np.zeros(len(slots), dtype=np.float32)
-        if len(self._matched):
-            places = self._matched[:-1].searchsorted(slots)
-            found += self._base.take(places) * (self._matched.take(places) == slots)
-        if self._dated is not None:
-            found[self._dated.take(slots)] += self._date_bonus
-        return found
-
     def _by_words(self) -> Integers:
         """The best rows by BM25, and the newest of the close matches, such as daily readings."""
         slots, scores = self._close
@@ -360,19 +388,13 @@ class Estimate:
         return np.concatenate((slots[top_indexes(scores, BY_WORDS_COUNT)], slots[newest]))
 
     def _finish(self, scores: NDArray[np.uint16]) -> None:
-        """Adds words and dates to the positive similarities of the `_few`, or else of all slots."""
-        if self._dated is not None:
-            is_dated = self._dated if self._few is None else self._dated.take(self._few)
-            scores += is_dated * np.uint16(self._date_bonus * self._steps)
+        """Adds `_base` to the similarities of the `_few`, or else of all slots."""
         if self._few is None:
+            scores += self._base
             self._scores = scores
-            scores[np.flatnonzero(~self._allowed)] = 0
         else:
             self._scores = np.zeros(self._size, dtype=np.uint16)
-            self._scores[self._few] = scores
-        own = self._scores.take(self._matched)
-        own += (self._base * self._steps).astype(np.uint16) * (own > 0)
-        self._scores[self._matched] = own
+            self._scores[self._few] = scores + self._base.take(self._few)
 
     def _ranked(
         self, among: Integers | None, depth: int, limit: int, with_duplicates: bool
@@ -381,34 +403,54 @@ class Estimate:
 
         Also the slots kept of each statement that has more, and whether no other slot is left.
         """
-        sketch, pool_count = self._sketch, depth * (1 if with_duplicates else POOL_RATIO)
+        sketch = self._sketch
+        pool, is_complete = self._pool(among, depth, with_duplicates)
+        pool = self._sorted(pool)
+        keys = sketch.orgs.take(pool).astype(np.int64) << 32 | sketch.fingerprints.take(pool)
+        turns = turns_of(keys)
+        truncated = [pool[keys == key][:limit] for key in keys[turns == limit][:depth]]
+        return pool[turns < limit], truncated, is_complete
+
+    def _pool(
+        self, among: Integers | None, depth: int, with_duplicates: bool
+    ) -> tuple[Integers, bool]:
+        """The best slots by the first estimate, ascending, and whether no other slot is left."""
+        sketch = self._sketch
         scores = self._scores if among is None else self._scores.take(among)
+
+        def slots_at(indexes: Integers) -> Integers:
+            return indexes if among is None else among.take(indexes)
+
+        def ids_at(indexes: Integers) -> Integers:
+            return sketch.id_prefixes.take(slots_at(indexes))
+
+        wanted = depth * (1 if with_duplicates else POOL_RATIO)
+        count = wanted
         while True:
-            pool = top_indexes(scores, pool_count)
-            pool = pool[scores[pool] > 0]
-            pool = self._sorted(pool if among is None else among[pool])
-            keys = sketch.orgs[pool].astype(np.int64) << 32 | sketch.fingerprints.take(pool)
-            order = keys.argsort(kind="stable")
-            turns = np.empty_like(order)
-            turns[order] = np.arange(len(pool)) - keys[order].searchsorted(keys[order])
-            is_complete = len(pool) < pool_count
-            if is_complete or with_duplicates or np.count_nonzero(turns == 0) >= depth:
-                truncated = [pool[keys == key][:limit] for key in keys[turns == limit][:depth]]
-                return pool[turns < limit], truncated, is_complete
-            pool_count *= 8
+            pool = slots_at(top_indexes(scores, count, ids_at))
+            if len(pool) < count or with_duplicates:
+                return pool, len(pool) < count
+            statement_count = distinct_count(sketch.fingerprints.take(pool))
+            if statement_count >= (depth if count >= POOL_GROWTH_MAX * wanted else wanted * 2 // 3):
+                return pool, False
+            count = min(8 * count, count * wanted // statement_count)
 
     def _sorted(self, slots: Integers) -> Integers:
-        """The slots in descending order of the second estimate."""
+        """The slots in descending order of the second estimate. Ties go to the lowest id."""
         if self._vector is not None and len(slots):
-            scores = self._base_at(slots)
+            scores = self._base.take(slots) / self._steps
             scores += self._sketch.products(slots, self._vector) * (self._gain / UNIT)
         else:
-            scores = (self._scores[slots] / self._steps).astype(np.float32)
+            scores = self._scores.take(slots) / self._steps
         if self.spreads:  # short turns of a conversation lose a little
             missing = np.maximum(FULL_LENGTH - self._sketch.lengths.take(slots), 0)
-            missing *= self._sketch.previous(slots) != self._sketch.next(slots, self._size)
+            missing *= self._sketch.is_linked(slots)
             scores -= missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
-        return slots[np.argsort(-scores, kind="stable")]
+        # Two plain sorts are faster than `lexsort`.
+        by_id = self._sketch.id_prefixes.take(slots).argsort()
+        keys = (scores.take(by_id) * -UNIT).astype(np.int64) << 32 | np.arange(len(slots))
+        keys.sort()
+        return slots.take(by_id.take(keys & 0xFFFFFFFF))
 
 
 def mask_of(sketch: RowSketch, row_ids: Sequence[int] | Integers, size: int) -> Mask:
@@ -424,21 +466,3 @@ def of_orgs(orgs: NDArray[np.integer], is_wanted: Mask) -> Mask:
     if len(numbers) > COMPARED_ORGS_MAX:
         return is_wanted.take(orgs)
     return np.isin(orgs, numbers.astype(orgs.dtype), kind="sort")
-
-
-def top_indexes(values: NDArray[Any], count: int) -> Integers:
-    """The ascending indexes of the `count` highest values, with arbitrary ties."""
-    if len(values) <= count:
-        return np.arange(len(values))
-    wide = np.promote_types(values.dtype, np.uint32)  # numpy partitions 16 bits slowly
-    sample = values[::SAMPLE_STEP].astype(wide)
-    rank = 2 * count // SAMPLE_STEP + 8
-    if len(sample) > 4 * rank:  # a threshold from a sample is far cheaper than a full partition
-        threshold = np.partition(sample, -rank).item(-rank)
-        above = np.flatnonzero(values > threshold)
-        if len(above) >= count:
-            return np.sort(above[np.argpartition(values[above].astype(wide), -count)[-count:]])
-        tied = np.flatnonzero(values == threshold)[: count - len(above)]
-        if len(above) + len(tied) == count:
-            return np.sort(np.concatenate((above, tied)))
-    return np.sort(np.argpartition(values.astype(wide), -count)[-count:])

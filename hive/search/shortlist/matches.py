@@ -7,7 +7,6 @@ from collections.abc import Iterable, Sequence
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.ranking import inverse_document_frequency
 from hive.search.ranking.question import Question
 from hive.search.ranking.scoring import (
     B_PERCENT,
@@ -17,6 +16,7 @@ from hive.search.ranking.scoring import (
     OCCURRENCE,
     Statistics,
     most_frequent,
+    term_weights,
 )
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
@@ -26,6 +26,8 @@ from hive.search.text.languages import WITH_VARIANTS
 Scores = NDArray[np.float32]
 
 _NO_SLOTS = np.zeros(0, dtype=np.int64)
+_NEIGHBOUR_SHARES = np.array([1, 2 / 3, 1 / 2, 1 / 2], dtype=np.float32)
+"""For the next row, the previous one, and the two beyond them."""
 
 
 class WordMatches:
@@ -53,8 +55,13 @@ class WordMatches:
         """The allowed slots with each term, ascending."""
         frequencies = list(map(len, self.by_term))
         self.statistics = Statistics(count, total_length, frequencies)
-        self.scored = [self._scored(number, *posting) for number, posting in enumerate(postings)]
-        """The slots that each term reaches, and what it adds to their BM25."""
+        self.weights = term_weights(question.words, count, frequencies)
+        self.scored = [
+            part
+            for weight, posting in zip(self.weights, postings, strict=True)
+            for part in self._scored(max(1, weight), *posting)
+        ]
+        """Distinct slots that a term reaches, and what it adds to their BM25: below its weight."""
 
     def with_terms(self, numbers: Iterable[int]) -> Integers:
         """The slots that have all of these terms; none if no term is given."""
@@ -68,7 +75,10 @@ class WordMatches:
         """The allowed postings of each term with its variants, and then of each name."""
         variants = self._words.variants(WITH_VARIANTS if languages is None else languages)
         terms = [*self._words.terms, *names, *(term for _, term in variants)]
-        found = list(map(self._visible, self._sketch.postings(terms, len(self._allowed))))
+        stored = self._sketch.postings(terms, len(self._allowed))
+        self.stored_count = sum(len(slots) for slots, _ in stored)
+        """The postings of all rows, whether they are allowed or not."""
+        found = list(map(self._visible, stored))
         count = len(self._words.terms) + len(names)
         pieces = [[posting] for posting in found[:count]]
         for (number, _), posting in zip(variants, found[count:], strict=True):
@@ -84,10 +94,11 @@ class WordMatches:
         return slots.take(kept), occurrences.take(kept)
 
     def _scored(
-        self, number: int, slots: Integers, occurrences: NDArray[np.uint8]
-    ) -> tuple[Integers, Scores]:
+        self, weight: int, slots: Integers, occurrences: NDArray[np.uint8]
+    ) -> list[tuple[Integers, Scores]]:
+        if not len(slots):
+            return []
         count = self.statistics.count
-        weight = self._words.weight(number, inverse_document_frequency(count, len(slots)))
         k1 = K1 / OCCURRENCE
         b = B_PERCENT / 100
         ratios = self._sketch.lengths.take(slots).astype(np.float32, copy=False)
@@ -95,28 +106,28 @@ class WordMatches:
         ratios += k1 * (1 - b)
         np.divide(occurrences, ratios, out=ratios)
         is_rare = len(slots) <= max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
+        parts = [(slots, ratios)]
         if self._context_percent and is_rare:
-            slots, ratios = self._spread(slots, ratios)
-        ratios /= ratios + 1
-        ratios *= max(1, weight)
-        return slots, ratios
+            is_linked = self._sketch.is_linked(slots)
+            if len(linked := is_linked.nonzero()[0]):
+                parts.append(self._spread(slots.take(linked), ratios.take(linked)))
+                ratios[linked] = 0
+        for _, amounts in parts:
+            amounts /= amounts + 1
+            amounts *= weight
+        return parts
 
     def _spread(self, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
         """Gives adjacent slots of one source the shares of a term that `Corpus` gives them."""
         size = len(self._allowed)
         earlier = self._sketch.previous(slots)
         later = self._sketch.next(slots, size)
-        parts = [(slots, ratios)]
-        for share, nearer, further in (
-            (1, slots, later),
-            (2 / 3, slots, earlier),
-            (1 / 2, later, self._sketch.next(later, size)),
-            (1 / 2, earlier, self._sketch.previous(earlier)),
-        ):
-            is_linked = (nearer != further) & self._allowed.take(further)
-            amounts = ratios[is_linked] * np.float32(share * self._context_percent / 100)
-            parts.append((further[is_linked], amounts))
-        return summed(parts)
+        nearer = np.concatenate((slots, slots, later, earlier))
+        second = self._sketch.next(later, size), self._sketch.previous(earlier)
+        further = np.concatenate((later, earlier, *second))
+        amounts = np.outer(_NEIGHBOUR_SHARES * (self._context_percent / 100), ratios)
+        reached = ((nearer != further) & self._allowed.take(further)).nonzero()[0]
+        return summed([(slots, ratios), (further.take(reached), amounts.take(reached))])
 
 
 def summed(parts: Sequence[tuple[Integers, Scores]]) -> tuple[Integers, Scores]:
@@ -144,5 +155,14 @@ def is_among(slots: Integers, ascending: Integers) -> Mask:
 def _joined(postings: list[Posting]) -> Posting:
     if len(postings) == 1:
         return postings[0]
-    slots, occurrences = zip(*postings, strict=True)
-    return most_frequent(np.concatenate(slots), np.concatenate(occurrences))
+    # Variants are usually rare, so they are inserted. Sorting all would cost far more.
+    *others, (slots, occurrences) = sorted(postings, key=lambda posting: len(posting[0]))
+    added, counts = most_frequent(*map(np.concatenate, zip(*others, strict=True)))
+    places = slots.searchsorted(added)
+    is_new = slots.take(places, mode="clip") != added
+    occurrences = occurrences.copy()
+    np.maximum.at(occurrences, places[~is_new], counts[~is_new])
+    if is_new.any():
+        slots = np.insert(slots, places[is_new], added[is_new])
+        occurrences = np.insert(occurrences, places[is_new], counts[is_new])
+    return slots, occurrences

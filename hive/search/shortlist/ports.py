@@ -38,6 +38,10 @@ class RowSketch(Protocol):
     @property
     def created(self) -> Column: ...
 
+    @property
+    def id_prefixes(self) -> Column:
+        """The first bytes of each delta id, as a number. The lowest id wins a tie."""
+
     def rows_at(self, slots: Integers) -> Integers:
         """The numbers by which the backend reads these rows."""
 
@@ -50,6 +54,9 @@ class RowSketch(Protocol):
     def total_length(self, allowed: Mask) -> int: ...
 
     def has_neighbours(self, allowed: Mask) -> bool: ...
+
+    def is_linked(self, slots: Integers) -> Mask:
+        """Whether each slot has a neighbour on either side."""
 
     def previous(self, slots: Integers) -> Integers:
         """The slot before each in its source, or itself."""

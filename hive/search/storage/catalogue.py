@@ -17,7 +17,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import lru_cache
 from itertools import chain
-from typing import Final, TypeAlias
+from typing import Final, NamedTuple, TypeAlias
 
 import numpy as np
 from numpy.typing import NDArray
@@ -56,6 +56,17 @@ FIELD_COUNT: Final = NEXT + 1
 _READING_ORDER: Final = [THREAD, POSITION, CREATED, HLC, ID]
 
 
+class _SteadyPeriod(NamedTuple):
+    """No validity of the first `slot_count` slots starts or ends strictly between these times."""
+
+    slot_count: int
+    since_ms: int
+    until_ms: int
+
+
+_NOT_SCANNED: Final = _SteadyPeriod(0, -FOREVER, FOREVER)
+
+
 class Catalogue:
     """Attributes by slot, parallel to `Columns`. The caller holds the lock."""
 
@@ -74,6 +85,7 @@ class Catalogue:
         self._ordered_count = 0
         self._has_gaps = False
         """Whether `_order` may have forgotten slots."""
+        self._steady = _NOT_SCANNED
 
     @classmethod
     def of(
@@ -191,6 +203,24 @@ class Catalogue:
             endings = endings[self._column(UNTIL)[endings] <= filter.valid_at_ms]
             found[self._column(TARGET)[endings]] = False
 
+    def steady_since(self, at_ms: int) -> int | None:
+        """The last start or end of a validity up to this time. None if no row has either."""
+        steady = self._steady
+        if not steady.since_ms <= at_ms < steady.until_ms:
+            steady = _NOT_SCANNED
+        if steady.slot_count < self._count:
+            added = self._table[:, steady.slot_count : self._count]
+            is_bounded = (added[FROM] > -FOREVER) | (added[UNTIL] < FOREVER)
+            is_bounded &= added[CREATED] != NONE  # forgotten
+            bounds = added[FROM : UNTIL + 1, is_bounded]
+            steady = self._steady = _SteadyPeriod(
+                self._count,
+                int(bounds.max(where=bounds <= at_ms, initial=steady.since_ms)),
+                int(bounds.min(where=bounds > at_ms, initial=steady.until_ms)),
+            )
+        is_unbounded = steady.since_ms == -FOREVER and steady.until_ms == FOREVER
+        return None if is_unbounded else steady.since_ms
+
     def written_by(self, as_of_ms: int | None, among: Mask) -> Mask:
         """Those of the rows whose timestamp is not after this time."""
         return among if as_of_ms is None else among & (self.stamps < (as_of_ms + 1) << 16)
@@ -215,6 +245,10 @@ class Catalogue:
     @property
     def created(self) -> Integers:
         return self._column(CREATED)
+
+    @property
+    def id_prefixes(self) -> Integers:
+        return self._column(ID)
 
     def thread_of(self, slot: int) -> int:
         """The hash of the row's author and source, or `NONE` if it can have no neighbours."""

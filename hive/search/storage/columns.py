@@ -82,6 +82,18 @@ class BaseColumns(ABC):
         found[self.catalogue.unindexed()] = False
         return found
 
+    def earliest_valid_at(self, filter: RecallFilter) -> int | None:
+        """The earliest `valid_at_ms` that matches the same rows; None if it leaves out no row.
+
+        "Valid now" is another filter every millisecond. With this time instead, its layout lasts.
+        """
+        if (at_ms := filter.valid_at_ms) is None:
+            return None
+        times = [end_ms for _, end_ms in filter.corrections.ends_ms if end_ms <= at_ms]
+        if (since_ms := self.catalogue.steady_since(at_ms)) is not None:
+            times.append(since_ms)
+        return max(times, default=None)
+
     def total_word_count(self) -> int:
         return int(self.word_counts().sum())
 

@@ -7,7 +7,7 @@ the bits by component (*planes*), so that a query also reads only that quarter.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from math import pi, sqrt
 from typing import Final, TypeAlias
 
@@ -19,6 +19,7 @@ Signs: TypeAlias = NDArray[np.uint64]
 Bits: TypeAlias = NDArray[np.uint8]
 """One bit for each vector, packed."""
 
+RESEMBLING_COSINE: Final = 0.98
 SCAN_ROWS: Final = 16_384
 """Vectors compared at a time, so that the intermediate arrays stay in the CPU's cache."""
 
@@ -51,17 +52,26 @@ def set_in_planes(planes: Bits, slot: int, vector: NDArray[np.int8]) -> None:
 class Probe:
     """Counts in how many of a vector's largest components other vectors have the same sign."""
 
-    def __init__(self, vector: NDArray[np.int8]) -> None:
+    def __init__(self, vector: NDArray[np.int8], *, is_coarse: bool = False) -> None:
+        """A coarse probe compares half as many components."""
         self.vector = vector
         quarter = min(255, max(63, len(vector) // 4 - 1))
-        self._digit_count = min(quarter.bit_length(), (len(vector) + 1).bit_length() - 1)
-        self.bit_count = (1 << self._digit_count) - 1
+        digit_count = min(quarter.bit_length() - is_coarse, (len(vector) + 1).bit_length() - 1)
+        self.bit_count = (1 << digit_count) - 1
         sizes = np.abs(vector.astype(np.float64))
         self._components = np.argsort(-sizes, kind="stable")[: self.bit_count]
         typical_size = sqrt(np.mean(sizes * sizes))
         total_size = max(1.0, float(sizes[self._components].sum()))
         self.cosine_per_bit = sqrt(2 * pi) * typical_size / total_size
         """What one more equal sign adds to the cosine, if components are normally distributed."""
+
+    def resembles(self, other: Probe) -> bool:
+        """Whether the other's counts serve as well, as when only the words' weights have moved."""
+        if self.bit_count != other.bit_count:
+            return False
+        own = self.vector.astype(np.float64)
+        theirs = other.vector.astype(np.float64)
+        return bool(own @ theirs >= RESEMBLING_COSINE * sqrt((own @ own) * (theirs @ theirs)))
 
     def in_signs(self, signs: Signs) -> NDArray[np.uint8]:
         chosen = np.zeros_like(self.vector)
@@ -78,33 +88,57 @@ class Probe:
 
     def in_planes(self, blocks: Sequence[Bits]) -> list[NDArray[np.uint8]]:
         """The counts for each block, up to a multiple of eight vectors."""
-        *lower, highest = _bit_sums(self._equal_signs(blocks), self._digit_count)
+        is_positive = self.vector.take(self._components) > 0
+        components = self._components.take(is_positive.argsort())
+        negative_count = self.bit_count - np.count_nonzero(is_positive)
+        adder = None
+        found = []
+        for block in blocks:
+            if adder is None or adder.planes.shape[1] != block.shape[1]:
+                adder = _PlaneAdder(self.bit_count, block.shape[1])
+            block.take(components, axis=0, out=adder.planes, mode="clip")  # "raise" would buffer
+            negative = adder.planes[:negative_count]
+            np.invert(negative, out=negative)
+            found.append(adder.sums())
+        return found
+
+
+class _PlaneAdder:
+    """Adds 2^n - 1 planes in place, in a buffer that stays in the CPU's cache.
+
+    It starts with 2^(n-1) numbers of one binary digit. Each round adds one half of the numbers to
+    the other, with unused planes as the carries. That halves their count and adds a digit.
+    """
+
+    def __init__(self, plane_count: int, plane_bytes: int) -> None:
+        self.planes = np.empty((plane_count, plane_bytes), dtype=np.uint8)
+        self._additions: list[tuple[Bits, Bits, Bits]] = []
+        size = (plane_count + 1) // 2 * plane_bytes
+        self._digits: list[Bits] = [self.planes.ravel()[:size]]
+        unused: Bits = self.planes.ravel()[size:]
+        while len(unused):
+            size //= 2
+            carry: Bits = unused[:size]
+            unused = unused[size:]
+            sums = []
+            for digit in self._digits:
+                self._additions.append((digit[:size], digit[size:], carry))
+                sums.append(carry)
+                carry = digit[size:]
+            self._digits = [*sums, carry]
+
+    def sums(self) -> NDArray[np.uint8]:
+        """For each bit position, how many of the `planes` have it set. It overwrites them."""
+        for one, other, carry in self._additions:
+            # A full adder. It leaves the sum in `carry`, and the next carry in `other`.
+            other ^= one
+            one ^= carry
+            carry ^= other
+            other |= one
+            other ^= carry
+        *lower, highest = self._digits
         found = np.unpackbits(highest)
         for digit in reversed(lower):
             found += found
             found += np.unpackbits(digit)
-        return np.split(found, np.cumsum([8 * block.shape[1] for block in blocks[:-1]]).tolist())
-
-    def _equal_signs(self, blocks: Sequence[Bits]) -> Iterator[Bits]:
-        for component in self._components.tolist():
-            plane = np.concatenate([block[component] for block in blocks])
-            yield plane if self.vector.item(component) > 0 else np.invert(plane, out=plane)
-
-
-def _bit_sums(planes: Iterator[Bits], digit_count: int) -> list[Bits]:
-    """Adds the next 2^digit_count - 1 planes in place. Returns the binary digits, lowest first."""
-    if digit_count == 1:
-        return [next(planes)]
-    first = _bit_sums(planes, digit_count - 1)
-    second = _bit_sums(planes, digit_count - 1)
-    carry = next(planes)
-    digits = []
-    for one, other in zip(first, second, strict=True):  # a full adder
-        other ^= one
-        one ^= carry
-        carry ^= other
-        digits.append(carry)
-        other |= one
-        other ^= carry
-        carry = other
-    return [*digits, carry]
+        return found

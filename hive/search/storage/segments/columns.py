@@ -19,6 +19,7 @@ from typing import Final, NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
+from hive.memory.queries.filters import RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import INSERT_COUNT_MAX, Integers, Mask
 from hive.search.storage.columns import BaseColumns, Columns, OrgUsage
@@ -331,6 +332,15 @@ class SegmentedColumns(BaseColumns):
 
 
 AnyColumns: TypeAlias = Columns | SegmentedColumns
+
+
+class Filtered(NamedTuple):
+    """A namespace, a filter for it, and that filter's `layout_key`."""
+
+    name: str
+    columns: AnyColumns
+    filter: RecallFilter
+    key: bytes
 
 
 def prepare(segments: Sequence[Segment], live: Mask) -> Prepared | None:
