@@ -90,7 +90,7 @@ class Sketch:
         self.signs = np.zeros((-(-dimensions // 64), 0), dtype=np.uint64)
         self._dimensions = dimensions
         self._planes: list[Bits] = []
-        """The `signs` of each full block by component, so that a scan reads a quarter of them."""
+        """The `signs` of each block by component, so that a scan reads a quarter of them."""
         self.org_numbers: dict[bytes, int] = {}
         self._namespace_numbers: dict[str, int] = {}
         self._namespace_names: list[str] = []
@@ -129,7 +129,7 @@ class Sketch:
     def _set_signs(self, slots: Integers, vector: NDArray[np.int8]) -> None:
         self.signs[:, slots] = signs_of(vector[None])
         self.is_unembedded[slots] = not vector.any()
-        for slot in slots[slots < BLOCK_ROWS * len(self._planes)].tolist():
+        for slot in slots.tolist():
             set_in_planes(self._planes[slot // BLOCK_ROWS], slot % BLOCK_ROWS, vector)
 
     def _bits_at(self, slots: Integers) -> NDArray[np.int8]:
@@ -238,9 +238,7 @@ class Sketch:
     def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
         if slots is not None:
             return probe.in_signs(self.signs.take(slots, axis=1))
-        blocks = self._planes[: count // BLOCK_ROWS]
-        rest = self.signs[:, BLOCK_ROWS * len(blocks) : count]
-        return np.concatenate([*probe.in_planes(blocks), probe.in_signs(rest)])
+        return np.concatenate(probe.in_planes(self._planes[: 1 + count // BLOCK_ROWS]))[:count]
 
     def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
         """The product of the rows' signs with the whole vector."""
@@ -285,9 +283,18 @@ class Sketch:
         indexed = [a + b[: -4 * (TRAILER_TERMS - 1)] for a, b in zip(labels, words, strict=True)]
         self._index(indexed)
         self._sort_in(added)
-        while (first := BLOCK_ROWS * len(self._planes)) + BLOCK_ROWS <= added.stop:
-            self._planes.append(planes_of(self._bits_at(np.arange(first, first + BLOCK_ROWS))))
+        self._add_planes(added)
         self.count = added.stop
+
+    def _add_planes(self, added: slice) -> None:
+        for block_start in range(added.start - added.start % BLOCK_ROWS, added.stop, BLOCK_ROWS):
+            if block_start >= added.start:
+                self._planes.append(np.zeros((self._dimensions, BLOCK_ROWS // 8), dtype=np.uint8))
+            first = max(block_start, added.start - added.start % 8)
+            end = min(block_start + BLOCK_ROWS, added.stop)
+            planes = planes_of(self._bits_at(np.arange(first, end)))
+            first_byte = (first - block_start) // 8
+            self._planes[-1][:, first_byte : first_byte + planes.shape[1]] = planes
 
     def _sort_in(self, added: slice) -> None:
         """Merges new slots into `by_row`. Only the rows that were indexed ahead of them move."""

@@ -62,9 +62,10 @@ class _SteadyPeriod(NamedTuple):
     slot_count: int
     since_ms: int
     until_ms: int
+    has_bounds: bool
 
 
-_NOT_SCANNED: Final = _SteadyPeriod(0, -FOREVER, FOREVER)
+_NOT_SCANNED: Final = _SteadyPeriod(0, -FOREVER, FOREVER, has_bounds=False)
 
 
 class Catalogue:
@@ -213,13 +214,14 @@ class Catalogue:
             is_bounded = (added[FROM] > -FOREVER) | (added[UNTIL] < FOREVER)
             is_bounded &= added[CREATED] != NONE  # forgotten
             bounds = added[FROM : UNTIL + 1, is_bounded]
-            steady = self._steady = _SteadyPeriod(
+            steady = _SteadyPeriod(
                 self._count,
                 int(bounds.max(where=bounds <= at_ms, initial=steady.since_ms)),
                 int(bounds.min(where=bounds > at_ms, initial=steady.until_ms)),
+                steady.has_bounds or bounds.size > 0,
             )
-        is_unbounded = steady.since_ms == -FOREVER and steady.until_ms == FOREVER
-        return None if is_unbounded else steady.since_ms
+        self._steady = steady
+        return steady.since_ms if steady.has_bounds else None
 
     def written_by(self, as_of_ms: int | None, among: Mask) -> Mask:
         """Those of the rows whose timestamp is not after this time."""

@@ -61,7 +61,8 @@ MEMORY_GOAL_MB: Final = 500
 BATCH_COUNT: Final = 1_000
 TEAM_COUNT: Final = 100
 TURN_COUNT: Final = 20
-CALLS_PER_TURN: Final = 50
+CALLS_PER_TURN: Final = 25
+IDLE_CHECK_COUNT: Final = 20
 TEXT_ARGUMENTS: Final = {"recall": "text", "context": "prompt"}
 
 Call = tuple[str, dict[str, Any]]
@@ -429,8 +430,8 @@ def _turn(home: Path, program: Sequence[str], texts: Sequence[str]) -> dict[str,
     try:
         node.await_ready(WAIT_S)
         node.call("context", prompt="What does the function return?")
-        while not is_idle(node.pid):
-            pass
+        if not any(is_idle(node.pid) for _ in range(IDLE_CHECK_COUNT)):
+            node.call("repair")  # ends the daily scan, which takes ten times as long unhurried
         for call, argument in TEXT_ARGUMENTS.items():
             before_s = cpu_s(node.pid)
             for text in texts:
