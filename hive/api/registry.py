@@ -38,7 +38,7 @@ TOPICS: Final = (
     "admin.keys",
     "admin.trust",
     "admin.invites",
-    "admin.namesakes",
+    "namesakes",
     "retirement.operations",
     "admin.orgs",
     "admin.departures",

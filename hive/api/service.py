@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import trio
 
-from hive.api.admin.namesakes import namesake_warnings
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
@@ -24,6 +23,7 @@ from hive.api.calls.strict_interest import interest_notice
 from hive.api.calls.visibility import await_writes
 from hive.api.durability import acknowledge, conclude_write, require_still_allowed
 from hive.api.memories.scoping import alias_warnings, resolve_aliases, resolve_scope
+from hive.api.namesakes import namesake_warnings
 from hive.api.registry import find_operation, operations
 from hive.errors import (
     ConfigError,
@@ -72,7 +72,7 @@ class Api:
         if not isinstance(node.api_state, SharedState):
             node.api_state = SharedState(node)
             if node.address:
-                from hive.api.retirement.late_writes import LateWrites
+                from hive.api.late_writes import LateWrites
 
                 node.nursery.start_soon(LateWrites(node, self.call).run)
         self._shared: SharedState = node.api_state

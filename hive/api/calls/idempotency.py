@@ -146,7 +146,7 @@ class RecentWrites:
                 if previous == known.head.delta:  # otherwise the log was truncated meanwhile
                     hashes = (known.hashes + new)[-max(count, len(known.hashes)) :]
         if hashes is None:
-            _, hashes = await _reading(count, partial(self._hashes, head, count))
+            hashes = (await _reading(count, partial(self._hashes, head, count)))[1]
         tail = _Tail(head, hashes)
         self._tails.put(head.chain, tail)
         return tail

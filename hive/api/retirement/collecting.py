@@ -10,7 +10,7 @@ from typing import NamedTuple
 from hive.api.admin.postgres import recover_from_database
 from hive.api.calls.call import Call
 from hive.api.cut_off.recovering import cut_off_warning
-from hive.api.retirement.late_writes import LateWrites
+from hive.api.late_writes import LateWrites
 from hive.api.retirement.merging import merge_backup
 from hive.api.retirement.names import named
 from hive.api.service import Api
