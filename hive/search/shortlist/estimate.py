@@ -53,6 +53,8 @@ FOLDED_DUPLICATES_COUNT: Final = 4
 """Duplicates fetched of a statement at first, if the query folds them."""
 STEP_COUNT: Final = 4_096
 """The first estimate has 16 bits. The best BM25 plus a similarity of 1 are at most so many."""
+RANDOM_ACCESS_COST: Final = 32
+"""Reading one chosen slot takes about as long as passing over this many."""
 COMPARED_ORGS_MAX: Final = 8
 
 
@@ -334,17 +336,24 @@ class Estimate:
     def _score_words(self) -> None:
         """Sets `_base`: every slot's BM25 and bonuses, in steps."""
         base = self._bm25()
-        best = int(base.max(initial=0))
-        close = np.flatnonzero(base > int(CLOSE_SHARE * best))
+        postings = [slots for slots, _ in self.matches.scored]
+        reached: Integers | slice = slice(None)
+        if postings and RANDOM_ACCESS_COST * sum(map(len, postings)) < self._size:
+            reached = np.concatenate(postings)
+        bm25 = base[reached]
+        best = int(bm25.max(initial=0))
+        close = np.flatnonzero(bm25 > int(CLOSE_SHARE * best))
+        if not isinstance(reached, slice):
+            close = np.unique(reached.take(close))
         self._close = close, base.take(close)
         if best and self.config.words_weight:
             shift = int(best / self._steps).bit_length()  # far faster than a division
-            base >>= shift
+            base[reached] >>= shift
             self._steps = best / (1 << shift)
         else:
             base.fill(0)
         if self.question.has_vector:
-            parts = (slots[self._sketch.lacks_vector(slots)] for slots, _ in self.matches.scored)
+            parts = (slots[self._sketch.lacks_vector(slots)] for slots in postings)
             bare = np.concatenate([close[:0], *parts])
             base[bare] = base.take(bare) * (1 + self._gain * SIMILARITY_PERCENT / 100)
         for slots, bonus in self._bonuses:

@@ -125,7 +125,7 @@ def measure_large(
         callers = {name: _node_calls(store, chosen[name]) for name, store in stores.items()}
         if peer := stack.enter_context(search_peer(LANCEDB_CUSTOMERS, str(folder / "lancedb"))):
             callers["lancedb"] = _lancedb_calls(peer, texts[:count], questions)
-            overlaps = [peer.exact_overlap(text) for text, _ in questions[:EXACT_COUNT]]
+            overlaps = [peer.exact_overlap(text) for text, _ in questions[:TURN_COUNT]]
             systems["lancedb"] = {"memories_count": peer.count(), "exact_overlap": fmean(overlaps)}
         with ExitStack() as writing:
             for store in () if calls_only else stores.values():

@@ -23,7 +23,7 @@ reuses the homes, including that fiftieth.
 If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search gets the same texts and questions, in
 turns with the node. It has a full-text index, IVF_SQ with up to 256 partitions and a B-tree on the
 customer, and no writer. It answers every question once before it is timed. Its `exact_overlap` is
-with its own hybrid search without the vector index.
+with its own hybrid search without the vector index, for twenty questions.
 """
 
 from __future__ import annotations
