@@ -118,14 +118,14 @@ SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "host-import": ("project", "about"),
     "host-capture": ("project", ""),
     "project-offer": ("project to", ""),
-    "project-accept": ("project", ""),
-    "project-publish": ("project", ""),
-    "project-resume": ("project", ""),
+    "project-accept": ("project", "strike ms"),
+    "project-publish": ("project", "strike ms"),
+    "project-resume": ("project", "strike ms"),
     "project-transfer": ("project", ""),
-    "project-undo": ("project", ""),
+    "project-undo": ("project", "strike ms"),
     "project-withdraw": ("project", ""),
-    "project-off": ("project", ""),
-    "project-on": ("project", ""),
+    "project-off": ("project", "strike ms"),
+    "project-on": ("project", "strike ms"),
     "new-disk": ("", ""),
     "new-machine": ("", "cut"),
     "person-leaves": ("", ""),
@@ -137,7 +137,7 @@ SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
 """A script with one of these is a sharing script. Its other verbs must be `GENERAL_VERBS`."""
 GENERAL_VERBS: Final = (
     *("erase-subject", "read", "wait", "settle", "crash", "partition", "offline"),
-    *("backup", "restore-backup", *DEPLOYMENT_VERBS),
+    *("backup", "restore-backup", "hand-over", *DEPLOYMENT_VERBS),
 )
 
 VERBS: Final[Mapping[str, tuple[str, str]]] = {

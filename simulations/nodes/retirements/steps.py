@@ -13,7 +13,7 @@ import base64
 from collections import defaultdict
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, Protocol
 
 import trio
 
@@ -23,7 +23,6 @@ from hive.node.retirement.keys import held_keys
 from ..deployments.guarantees import REGIONAL_APP, retry
 from ..deployments.setup import enrol
 from ..deployments.shapes import PARTNERS
-from ..life_cycle.settling import Settler
 from ..pools.templates import await_ready
 from ..script import FOUNDER, Step
 from ..session import Session
@@ -32,6 +31,11 @@ from ..world import World
 GUARANTEE: Final = "S2"
 RETIREMENT_S_MAX: Final = 180
 PASSPHRASE: Final = b"a long backup passphrase"
+
+
+class Settler(Protocol):
+    async def settle(self) -> None:
+        """Ends all faults."""
 
 
 class HandOvers:

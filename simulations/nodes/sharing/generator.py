@@ -7,11 +7,13 @@ person and one project, so that a start, a stop and a restore meet on the same m
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, TypeVar
 
 from hive.wire.randomness import Stream
 
-from ..script import BACKED_UP, CHOICES, FOUNDER, NODES, VERBS, Step
+from ..deployments.shapes import Deployment, draw_deployment
+from ..script import BACKED_UP, CHOICES, DEPLOYMENT_VERBS, FOUNDER, VERBS, Step
 
 T = TypeVar("T")
 
@@ -41,6 +43,12 @@ WEIGHTS: Final = {
     "settle": 2,
     "wait": 1,
     "read": 2,
+    "order": 3,
+    "token": 1,
+    "residency": 1,
+    "disrupt": 1,
+    "rotate-issuer": 1,
+    "hand-over": 1,
 }
 ALWAYS_USED: Final = ("host-store", "project-offer", "project-undo", "backup", "settle")
 FEATURE_OF: Final = {
@@ -53,13 +61,28 @@ FEATURE_OF: Final = {
     "new-disk": "backup",
     "new-machine": "replace",
     "offline": "outbox",
+    "hand-over": "replace",
+    "rotate-issuer": "rotate",
+    "token-revoke": "token",
 }
 """The name under which `clients.without` leaves out a verb or an option, where that differs."""
-OPTION_PERCENT: Final = {"project": 85, "key": 30, "ttl": 25, "id": 60, "at": 0}
+OPTION_PERCENT: Final = {"project": 85, "key": 30, "ttl": 25, "id": 60, "at": 0, "strike": 20}
 """How often a step has each option that it can take. The default is 50."""
-NUMBERS: Final = {"ttl": ("4", "10", "2592000"), "seconds": ("1", "4")}
+NUMBERS: Final = {
+    "ttl": ("4", "10", "2592000"),
+    "seconds": ("1", "4"),
+    "ms": ("0", "1", "3", "10", "25"),
+    "us": ("100", "1000", "6000"),
+}
 OPENING: Final = ("host-store", "host-store", "host-import", "host-store", "backup")
+FAULTS: Final = ("partition", "offline", "crash")
+EARLY_FAULT_PERCENT: Final = 60
+"""How often one machine has a fault before the first offer."""
 SEQUELS: Final = {
+    "partition": {"host-store": 60},
+    "offline": {"host-store": 60},
+    "order": {"erase-order": 40},
+    "token": {"token-revoke": 70},
     "project-offer": {"partition": 30, "project-accept": 85},
     "project-accept": {"restore-backup": 20, "backup": 40},
     "project-off": {"host-capture": 90, "project-on": 70},
@@ -74,7 +97,8 @@ SEQUELS: Final = {
 }
 """The percentage of each sequel. It runs on the same machine, or on the invitee's."""
 RESTORES: Final = ("restore-backup", "new-disk", "new-machine")
-RESTORE_COUNT_MAX: Final = 3
+COSTLY: Final = (*RESTORES, "hand-over", "disrupt", "rotate-issuer")
+COSTLY_COUNT_MAX: Final = 3
 """The recovery from each costs as much as many other steps."""
 ENDINGS: Final = (
     (
@@ -91,13 +115,17 @@ ENDING_PERCENT: Final = 40
 
 
 def draw_sharing_script(seed: bytes, length: int, without: Sequence[str]) -> tuple[Step, ...]:
-    generator = _Generator(Stream(seed, "sharing"), length, without)
-    return generator.draw()
+    deployment = replace(draw_deployment(Stream(seed, "deployment"), without), partners="follow")
+    generator = _Generator(Stream(seed, "sharing"), deployment, length, without)
+    return deployment.step(), *generator.draw()
 
 
 class _Generator:
-    def __init__(self, stream: Stream, length: int, without: Sequence[str]) -> None:
+    def __init__(
+        self, stream: Stream, deployment: Deployment, length: int, without: Sequence[str]
+    ) -> None:
         self._stream = stream
+        self._deployment = deployment
         self._length = length
         self._without = without
         self._unused = {verb for verb in WEIGHTS if verb not in ALWAYS_USED and self._chance(30)}
@@ -120,13 +148,16 @@ class _Generator:
         main_project, other_project = CHOICES["project"]
         for verb in OPENING:
             self._add(verb, self._main_node, main_project)
+        if self._chance(EARLY_FAULT_PERCENT):
+            self._add(self._choose(FAULTS), self._choose(self._deployment.own_nodes), main_project)
         self._add("project-offer", FOUNDER, main_project)
         verbs = [verb for verb, weight in WEIGHTS.items() for _ in range(weight)]
         while len(self._steps) < self._length:
             verb = self._choose(verbs)
             self._add(verb, self._node(verb), main_project if self._chance(85) else other_project)
         del self._steps[self._length :]
-        if self._chance(ENDING_PERCENT):
+        has_second = BACKED_UP in self._deployment.nodes and not self._deployment.pool
+        if has_second and self._chance(ENDING_PERCENT):
             self._end_with(self._choose(ENDINGS), main_project)
         elif self._chance(ENDING_PERCENT):
             self._end_with([(self._main_node, "project-withdraw")], main_project)
@@ -141,12 +172,16 @@ class _Generator:
             ]
 
     def _node(self, verb: str) -> str:
+        deployment = self._deployment
+        further = self._choose(deployment.own_nodes[1:] or (FOUNDER,))
         if verb == "new-machine":
-            return BACKED_UP
-        node = self._main_node if self._chance(60) else self._choose(NODES)
+            return further
+        if verb in DEPLOYMENT_VERBS:
+            return self._choose(deployment.own_nodes)
+        node = self._main_node if self._chance(60) else self._choose(deployment.nodes)
         if verb == "project-offer":
-            return FOUNDER if node == BACKED_UP or self._chance(40) else node
-        return BACKED_UP if node == FOUNDER and self._chance(30) else node
+            return FOUNDER if node in deployment.writers or self._chance(40) else node
+        return further if node == FOUNDER and self._chance(30) else node
 
     def _add(self, verb: str, node: str, project: str) -> None:
         """Adds the step and its sequels, unless it would have no effect."""
@@ -159,16 +194,20 @@ class _Generator:
         options = {name: self._value(name, step, project) for name in names}
         if "key" in options:
             options.pop("ttl", None)
+        if "strike" not in options and "ms" not in required:
+            options.pop("ms", None)
         self._steps.append(Step(step.number, node, verb, options))
         for sequel, percent in SEQUELS.get(verb, {}).items():
             if self._chance(percent):
                 self._add(sequel, f"{options['to']}-1" if "to" in options else node, project)
 
     def _is_useful(self, step: Step, project: str) -> bool:
+        if step.verb in COSTLY and len(self._earlier(*COSTLY)) == COSTLY_COUNT_MAX:
+            return False
+        if step.verb == "new-machine":
+            return step.node != FOUNDER
         if step.verb in RESTORES:
-            has_backup = any(backup.node == step.node for backup in self._earlier("backup"))
-            is_possible = has_backup or step.verb == "new-machine"
-            return is_possible and len(self._earlier(*RESTORES)) < RESTORE_COUNT_MAX
+            return any(backup.node == step.node for backup in self._earlier("backup"))
         if step.verb.startswith("person-"):
             is_first = not self._earlier("person-leaves", "person-expelled")
             return is_first and step.org != "acme" and 2 * step.number > self._length
@@ -200,4 +239,5 @@ class _Generator:
         if option == "to":
             invitees = (*CHOICES["to"], "bell", "bell", "bell")
             return self._choose([person for person in invitees if person != step.org])
-        return self._choose(CHOICES.get(option) or NUMBERS[option])
+        values = CHOICES.get(option) or NUMBERS[option]
+        return self._choose([value for value in values if value not in self._without])

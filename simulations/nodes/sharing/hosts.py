@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import zlib
-from typing import Any, Final
+from typing import Any
 
 import trio
 
@@ -13,6 +13,7 @@ from hive.importers.files import read_all
 from hive.importers.marks import Marks, marks_file
 from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
+from hive.node import config
 from hive.node.hosts.repositories import digest_of
 
 from ..life_cycle.properties import WorldLink
@@ -23,20 +24,20 @@ from ..session import Session
 from ..world import World
 from .model import PERSONAL
 
-SETTINGS: Final = "outbox = true\n"
-"""As in a home that `hive mcp install` has made."""
-
 
 def _agent_of(world: World, node: str) -> str:
     return agent_name("host", world.node(node).own.name)
 
 
 async def install_host(world: World, node: str) -> None:
-    """The settings apply from the node's next start."""
+    """Issues the host's agent. See also `enable_outbox`."""
     grants = (await world.call(node, "capabilities", agent=""))["grants"]
     await world.call(node, "agent_issue", name=_agent_of(world, node), capabilities=grants)
-    file = world.machines[node].home.config_file
-    file.write_text(SETTINGS + file.read_text())
+
+
+def enable_outbox(world: World, node: str) -> None:
+    """As in a home that `hive mcp install` has made. It applies from the node's next start."""
+    config.amend(world.machines[node].home.config_file, outbox=True)
 
 
 class Host:

@@ -6,20 +6,28 @@ The methods that take a step return whether it ran.
 from __future__ import annotations
 
 import shutil
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from hive.errors import HiveError
 from hive.node.concurrency.waiting import until
 from hive.node.inventory.files import backing_up_files, restore_missing_files
 
 from .. import homes
+from ..deployments.faults import striking
+from ..deployments.setup import enrol
+from ..deployments.steps import DeploymentSteps
+from ..life_cycle.proofs import markers_in, markers_on_disk
 from ..life_cycle.settling import SWEEP_S
-from ..operators import enrol_node
-from ..script import BACKED_UP, FOUNDER, Step
+from ..pools.templates import await_ready
+from ..retirements.steps import HandOvers
+from ..script import FOUNDER, Step
 from ..session import Session
 from ..world import NotSettled
-from .hosts import install_host
+from .checks import Checks
+from .hosts import enable_outbox, install_host
 from .model import SharingModel
 
 POLL_S: Final = 0.1
@@ -32,12 +40,44 @@ async def _wait_until(condition: Callable[[], bool], what: str) -> None:
 
 
 class Machines:
-    def __init__(self, session: Session, model: SharingModel) -> None:
+    def __init__(self, session: Session, model: SharingModel, checks: Checks) -> None:
+        self._checks = checks
         self._session = session
         self._world = session.world
         self._model = model
         self._former_identities: dict[str, str] = {}
         """By restored or replaced machine, the identity that is still to be retired."""
+        self.deployment = DeploymentSteps(session, self.settle)
+        self._hand_overs = HandOvers(session, self, enable_outbox)
+
+    def texts_at(self, node: str) -> set[str]:
+        """The model's texts that are on a machine's disk. A pool counts as one machine."""
+        pool = self._session.deployment.pool
+        names = pool if node in pool else (node,)
+        markers = {marker for name in names for marker in markers_on_disk(self._session, name)}
+        return {text for text in self._model.authors if markers_in([text]) & markers}
+
+    async def connect(self, node: str, *others: str) -> None:
+        """Ends the faults, unless they concern only machines that a command does not need."""
+        world = self._world
+        is_connected = all(world.reaches(node, other) for other in others)
+        is_behind = self._former_identities or self._model.has_unsent_decisions(world.org_of(node))
+        if is_behind or not is_connected:
+            await self.settle()
+
+    async def run_command(self, step: Step, command: Callable[[], Awaitable[object]]) -> None:
+        """If the step's `strike` makes a command fail, the faults end and the person repeats it."""
+        has_succeeded = False
+        if outage := step.options.get("strike"):
+            async with striking(self._session, step.node, outage, int(step.options.get("ms", 0))):
+                with suppress(HiveError):
+                    await command()
+                    has_succeeded = True
+            if has_succeeded:
+                return
+            self._session.report.counts["steps repeated"] += 1
+            await self.settle()
+        await command()
 
     def is_recovering(self, node: str) -> bool:
         return node in self._former_identities
@@ -66,15 +106,20 @@ class Machines:
             return
         world = self._world
         world.heal()
-        for node in world.names:
+        for node in (*world.names, *self._session.retired):
+            world.repair_disk(node)
             await world.restart(node)
         for node, identity in sorted(self._former_identities.items()):
             await self._retire(node, identity)
         self._former_identities.clear()
         await self.converge()
         await world.advance(SWEEP_S)
+        await await_ready(world, self._session.deployment.pool)
         await self.converge()
         self._session.is_calm = True
+        await self.deployment.guarantees.check_settled()
+        for node in self._model.replicas:  # now, because a later command may share the same text
+            self._checks.check_disclosure(node)
 
     async def _retire(self, node: str, identity: str) -> None:
         world = self._world
@@ -104,7 +149,11 @@ class Machines:
 
     async def await_ownership(self, person: str, namespace: str) -> None:
         org = self._world.node(f"{person}-1").own.org
-        nodes = [self._world.node(name) for name in self._world.members]
+        nodes = [
+            self._world.node(name)
+            for name in self._world.members
+            if self._world.reaches(FOUNDER, name)
+        ]
         await _wait_until(
             lambda: all(org in node.access.holders.owners(namespace) for node in nodes),
             f"{person} owns {namespace}",
@@ -145,28 +194,57 @@ class Machines:
         restore_missing_files(homes.backup_folder(machine), machine.home.path)
         await world.restart(step.node)
         self._model.restore(replica, keeps_forgets=is_in_place)
+        self.deployment.guarantees.note_lost_disk(step.node, is_restored_in_place=is_in_place)
         return True
 
     async def replace(self, step: Step) -> bool:
-        """The second machine is lost, and a new one joins. `cut` disconnects it at once."""
+        """A further machine is lost, and a new one joins. `cut` disconnects it at once."""
         world = self._world
-        if step.node != BACKED_UP:
+        if step.node not in self._session.deployment.own_nodes[1:]:
             return False
         await self._end_identity(step)
         machine = world.machines[step.node]
         shutil.rmtree(machine.home.path)
-        with machine.command():
-            await enrol_node(world.machines[FOUNDER], machine, f"{step.org}-n{step.number}")
+        name = f"{step.org}-n{step.number}"
+        await enrol(world, self._session.deployment, step.node, step.node, name)
         if "cut" in step.options:
             world.partition(step.node)
         await install_host(world, step.node)
+        enable_outbox(world, step.node)
         await world.stop(step.node)
         await world.restart(step.node)
         replica = self._model.replicas[step.node]
         replica.backup = None
         replica.is_new = True
         self._model.restore(replica, keeps_forgets=False)
+        self.deployment.guarantees.note_lost_disk(step.node)
         return True
+
+    async def hand_over(self, step: Step) -> bool:
+        """`hive retire`. The successor must have the memories and obey the decisions."""
+        node = self._hand_overs.node_of(step)
+        if node is None or self._world.org_of(node) in self._model.former_members:
+            return False
+        await self.settle()
+        if step.options["kill"] in ("disk", "stopped"):
+            self.deployment.guarantees.note_lost_cases(node)
+        await self._hand_overs.run(step, node, partial(install_host, self._world, node))
+        replica = self._model.replicas[node]
+        replica.backup = None
+        replica.is_new = True
+        replica.conversations.clear()
+        if node in self._session.deployment.writers:  # its switches are its own
+            replica.is_off.clear()
+        return True
+
+    async def run_deployment_step(self, step: Step) -> bool:
+        had_residency = self._session.has_residency
+        outcome = await self.deployment.run(step)
+        is_new_rule = self._session.has_residency and not had_residency
+        if is_new_rule or step.verb in ("rotate-issuer", "roll-setting"):
+            for node in self._session.deployment.own_nodes:
+                self._model.replicas[node].backup = None  # it has the former keys and rules
+        return outcome != "skipped"
 
     async def _end_identity(self, step: Step) -> None:
         """Kills the node. No machine could obey a decision that is lost with it, so none is."""

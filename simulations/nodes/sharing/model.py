@@ -9,7 +9,7 @@ lowers it to that of the backup. So the model is exact once a machine has the la
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from dataclasses import dataclass, field, replace
 from typing import Final
 
@@ -202,14 +202,21 @@ class SharingModel:
                 machine.unconfirmed.add(project)
         replica.unconfirmed.discard(project)
 
-    def share(self, replica: Replica, project: str, namespace: str, *, with_history: bool) -> None:
-        """Earlier values are shared only `with_history`, as when the namespace stays the same."""
-        self.decide(replica, project, namespace)
+    def consent(self, replica: Replica, project: str, namespace: str, held: Container[str]) -> None:
+        """Allows the current values of the memories that a machine could show in its preview.
+
+        `held` are the texts that have reached the machine.
+        """
         for memory in self.memories_of(replica.person, project):
-            values = memory.values if with_history else replica.possible_values(memory)
             reasons = [text for text, person in memory.disputes.items() if person == memory.person]
-            for text in (*values, *reasons):
-                self._consented[text].add(namespace)
+            if any(value in held for value in memory.values):
+                for text in (*replica.possible_values(memory), *reasons):
+                    self._consented[text].add(namespace)
+
+    def share(self, replica: Replica, project: str, namespace: str, held: Container[str]) -> None:
+        self.decide(replica, project, namespace)
+        self.consent(replica, project, namespace, held)
+        for memory in self.memories_of(replica.person, project):
             memory.published.pop(namespace, None)
             if replica.is_up_to_date(memory):
                 memory.published[namespace] = memory.values[-1]

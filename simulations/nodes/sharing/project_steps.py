@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Any
 
 from hive.memory.namespaces import COMMONS
 
-from ..script import Step
+from ..script import FOUNDER, Step
 from ..session import Session
 from .hosts import Host
 from .machines import Machines
@@ -24,14 +25,15 @@ class ProjectSteps:
     async def offer(self, step: Step, host: Host) -> bool:
         """`hive mcp share NAME`, and the founder's approval."""
         invitee = step.options["to"]
-        is_issuer = step.node == self._session.world.issuer_of(step.node)
+        is_issuer = step.node not in self._session.deployment.writers
         if invitee == step.org or {invitee, step.org} & self._model.former_members or not is_issuer:
             return False
-        await self._machines.settle()
+        await self._machines.connect(step.node, FOUNDER, f"{invitee}-1")
         plan = await host.command("project_invite", name=invitee, dry_run=True)
         namespace = plan["namespace"]
         await self._consent(host, plan)
         invite = await host.command("project_invite", name=invitee)
+        self._consent_to_arrivals(host, namespace)
         if fingerprint := invite.get("fingerprint"):
             await self._machines.approve_request(invitee, fingerprint)
         self._model.audiences[namespace] |= {step.org, invitee}
@@ -68,7 +70,7 @@ class ProjectSteps:
         replica.transfer_counts[host.project] += 1
         host = Host(self._session, step.node, host.project, replica.transfer_counts[host.project])
         if model.certain_share(replica, host.project):
-            model.share(replica, host.project, namespace, with_history=False)
+            model.share(replica, host.project, namespace, self._machines.texts_at(step.node))
         else:
             model.decide(replica, host.project, PRIVATE)
         await host.command("project_bind", namespace=namespace)
@@ -76,18 +78,23 @@ class ProjectSteps:
 
     async def _bind(self, step: Step, host: Host, namespace: str) -> bool:
         model = self._model
-        first, *others = model.machines_of(step.org)
-        replica = model.replicas[step.node]
+        writers = self._session.deployment.writers
+        others = [model.replicas[node] for node in writers if node.startswith(step.org)]
         is_foreign = namespace.partition("/")[0] not in (step.org, COMMONS)
-        if step.org in model.former_members or (is_foreign and replica is not first):
+        if step.org in model.former_members or (is_foreign and step.node in writers):
             return False
         needs_peers = self._machines.is_recovering(step.node) or (is_foreign and others)
         if needs_peers or model.has_unsent_decisions(step.org):
             await self._machines.settle()
         plan = await host.command("project_bind", namespace=namespace, dry_run=True)
         await self._consent(host, plan)
-        await host.command("project_bind", namespace=namespace)
-        await host.command("project_copied")
+
+        async def bind() -> None:
+            await host.command("project_bind", namespace=namespace)
+            await host.command("project_copied")
+
+        await self._machines.run_command(step, bind)
+        self._consent_to_arrivals(host, namespace)
         for other in others if is_foreign else ():
             other.without_rights.add(host.project)
         return True
@@ -95,14 +102,18 @@ class ProjectSteps:
     async def _consent(self, host: Host, plan: dict[str, Any]) -> None:
         """The person agrees to a dry run's plan. A first one must count all that will move."""
         namespace = plan["namespace"]
-        is_in_place = namespace == (await host.command("project_status"))["namespace"]
         replica = self._model.replicas[host.node]
         if namespace not in self._model.decisions[replica.person, host.project]:
             own = (row for row in await host.read("list") if not row["foreign"])
             moving = [row for row in own if row["namespace"] not in (namespace, replica.person)]
             announced = sum(plan["preview"]["relocated"].values())
             self._session.expect("P15", host.node, "memories in a preview", announced, len(moving))
-        self._model.share(replica, host.project, namespace, with_history=is_in_place)
+        self._model.share(replica, host.project, namespace, self._machines.texts_at(host.node))
+
+    def _consent_to_arrivals(self, host: Host, namespace: str) -> None:
+        """A command also takes along what has reached the machine since its dry run."""
+        replica = self._model.replicas[host.node]
+        self._model.consent(replica, host.project, namespace, self._machines.texts_at(host.node))
 
     async def undo(self, step: Step, host: Host) -> bool:
         """`hive mcp share --undo`."""
@@ -110,7 +121,7 @@ class ProjectSteps:
             await self._machines.settle()
         if not self._session.is_calm:
             await self._cancel_pending_copies(step, host)
-        await host.command("project_unshare")
+        await self._machines.run_command(step, partial(host.command, "project_unshare"))
         self._model.decide(self._model.replicas[step.node], host.project, PRIVATE)
         return True
 
@@ -149,8 +160,17 @@ class ProjectSteps:
     async def switch(self, step: Step, host: Host) -> bool:
         """`hive mcp off`, and its `--undo`."""
         is_off = step.verb == "project-off"
-        await host.command("project_switch", is_off=is_off)
-        self._model.replicas[step.node].is_off[host.project] = is_off
+        await self._machines.run_command(
+            step, partial(host.command, "project_switch", is_off=is_off)
+        )
+        issuers = self._session.deployment.issuers
+        nodes = issuers if step.node in issuers else (step.node,)
+        for node in nodes:
+            switches = self._model.replicas[node].is_off
+            if self._session.is_calm or len(nodes) == 1 or (is_off and node == step.node):
+                switches[host.project] = is_off
+            else:  # the standbys may not have heard of each other's switches
+                switches.pop(host.project, None)
         return True
 
 

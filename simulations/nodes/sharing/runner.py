@@ -2,24 +2,31 @@
 
 While there is no fault, the nodes converge after each step. During a fault a step may be refused as
 unavailable. The faults then end and the person repeats it, which must succeed.
+
+acme's machines form any of the deployments. Their steps and six checks run beside the model's.
 """
 
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import dataclass, replace
+from itertools import chain, islice
 
 from hive.errors import Refused
 
 from .. import homes
+from ..deployments.setup import add_nodes, first_nodes
+from ..deployments.shapes import Deployment
 from ..life_cycle.clients import UNAVAILABLE
 from ..life_cycle.moves import check_inventory
 from ..life_cycle.settling import SWEEP_S
+from ..pools.templates import await_ready
 from ..runner import STEP_S, run_checked
-from ..script import CHOICES, NODES, Step
+from ..script import CHOICES, DEPLOYMENT_VERBS, Step
 from ..session import Report, Session
 from ..world import World
 from .checks import Checks
-from .hosts import Host, install_host
+from .hosts import Host, enable_outbox, install_host
 from .machines import Machines
 from .memory_steps import MemorySteps
 from .model import SharingModel
@@ -28,21 +35,39 @@ from .team_steps import TeamSteps
 
 
 def run_sharing(seed: int, script: Iterable[Step]) -> Report:
-    return run_checked(seed, lambda session: _Runner(session).run(script), _set_up)
+    rest = iter(script)
+    first = list(islice(rest, 1))
+    deployment = replace(Deployment.of(first), partners="follow")
+    return run_checked(
+        seed,
+        lambda session: _Runner(session).run(chain(first, rest)),
+        _SetUp(deployment),
+        first_nodes(deployment),
+        deployment,
+    )
 
 
-async def _set_up(world: World) -> None:
-    for node in NODES:
-        await install_host(world, node)
+@dataclass(frozen=True, slots=True)
+class _SetUp:
+    deployment: Deployment
+
+    async def __call__(self, world: World) -> None:
+        await add_nodes(world, self.deployment)
+        for node in self.deployment.nodes:
+            await install_host(world, node)
+            enable_outbox(world, node)
 
 
 class _Runner:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._world = session.world
-        self._model = SharingModel({node: World.org_of(node) for node in NODES}, CHOICES["project"])
+        self._nodes = session.deployment.nodes
+        self._model = SharingModel(
+            {node: World.org_of(node) for node in self._nodes}, CHOICES["project"]
+        )
         self._checks = Checks(session, self._model)
-        self._machines = Machines(session, self._model)
+        self._machines = Machines(session, self._model, self._checks)
         self._memories = MemorySteps(session, self._model, self._checks, self._machines)
         projects = ProjectSteps(session, self._model, self._machines)
         team = TeamSteps(session, self._model, self._checks, self._machines, projects)
@@ -70,10 +95,11 @@ class _Runner:
 
     async def run(self, script: Iterable[Step]) -> None:
         counts = self._session.report.counts
-        for step in script:
+        await await_ready(self._world, self._session.deployment.pool)
+        for drawn in script:
             counts["steps"] += 1
-            await self._world.restart(step.node)
-            if not await self._step(step):
+            step = await self._route(drawn)
+            if step is None or not await self._step(step):
                 counts["steps skipped"] += 1
                 continue
             counts["steps done"] += 1
@@ -81,15 +107,35 @@ class _Runner:
                 await self._machines.converge()
             else:
                 await self._world.advance(STEP_S)
-            if step.node in self._world.running:
+            if self._is_serving(step.node):
                 for host in self._checks.hosts_on(step.node):
                     await self._checks.check_read(host)
                     await self._checks.check_destination(host)
         await self._conclude()
 
+    async def _route(self, drawn: Step) -> Step | None:
+        """Starts the step's machine. In a pool, the step goes to a node that can take it."""
+        if drawn.node not in self._nodes:
+            return None
+        await self._world.restart(drawn.node)
+        step = self._session.balanced(drawn)
+        if not self._is_serving(step.node):
+            await self._machines.settle()
+        return step
+
+    def _is_serving(self, node: str) -> bool:
+        """A pool with a lost member serves again once the operator has retired that."""
+        pool = self._session.deployment.pool
+        is_recovering = node in pool and any(map(self._machines.is_recovering, pool))
+        return self._session.is_serving(node) and not is_recovering
+
     async def _step(self, step: Step) -> bool:
         """Returns whether it ran."""
         match step.verb:
+            case verb if verb in DEPLOYMENT_VERBS:
+                return await self._machines.run_deployment_step(step)
+            case "hand-over":
+                return await self._machines.hand_over(step)
             case "settle":
                 await self._check_settled()
             case "wait":
@@ -136,7 +182,7 @@ class _Runner:
 
     async def _check_settled(self) -> None:
         await self._machines.settle()
-        for node in NODES:
+        for node in self._nodes:
             self._checks.check_disclosure(node)
             for host in self._checks.hosts_on(node):
                 await self._checks.check_destination(host)
@@ -147,16 +193,17 @@ class _Runner:
         await self._check_settled()
         settled_ms = self._world.now_ms
         await self._world.advance(SWEEP_S)
-        for node in NODES:
+        for node in self._nodes:
             self._checks.check_disclosure(node)
         await self._machines.run_erasure_passes()
-        for node in NODES:
+        for node in self._nodes:
             self._checks.check_erasure(node, settled_ms)
             check_inventory(self._session, node)
             await self._check_all_reads(node)
         for node, replica in self._model.replicas.items():
             if replica.person not in self._model.former_members and not replica.without_rights:
                 await self._check_certificates(node)
+        await self._machines.deployment.conclude()
         for person in sorted(self._model.former_members):
             await self._become_independent(f"{person}-1")
 
@@ -168,7 +215,7 @@ class _Runner:
 
     async def _become_independent(self, node: str) -> None:
         """After `hive init --move`, the same hosts read the same memories."""
-        for other in NODES:
+        for other in (*self._nodes, *self._session.retired):
             await self._world.stop(other)
         machine = self._world.machines[node]
         machine.home.watchers.clear()

@@ -38,7 +38,7 @@ class TeamSteps:
         """The first machine stops or resumes. The second must obey, although they never meet."""
         world = self._world
         model = self._model
-        if step.node != FOUNDER:
+        if step.node != FOUNDER or not self._has_independent_machine():
             return False
         await self._machines.settle()
         decisions = model.decisions[step.org, host.project]
@@ -61,6 +61,11 @@ class TeamSteps:
         await self._checks.check_destination(self._checks.host(BACKED_UP, host.project))
         return True
 
+    def _has_independent_machine(self) -> bool:
+        """Whether acme has a second machine that decides without the first, unlike a pool's."""
+        deployment = self._session.deployment
+        return BACKED_UP in deployment.nodes and not deployment.pool
+
     async def _appoint_server(self) -> None:
         world = self._world
         name = world.org_of(SERVER)
@@ -74,7 +79,7 @@ class TeamSteps:
         world = self._world
         model = self._model
         founder = world.org_of(FOUNDER)
-        if step.org in (founder, *model.former_members):
+        if step.org in (founder, *model.former_members) or not self._has_independent_machine():
             return False
         await self._machines.settle()
         author = model.replicas[step.node]
