@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 
 from hive.wire.randomness import Stream
 
-from .deployments.shapes import Deployment, draw_deployment
+from .deployment_shapes import Deployment, draw_deployment
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
 from .script import (

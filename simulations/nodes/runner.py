@@ -19,8 +19,9 @@ from hive.node import config
 from hive.search.storage.segments import columns
 
 from ..peers.invariants.guarantees import Violation
+from .deployment_shapes import Deployment
+from .deployments.hand_overs import HandOvers
 from .deployments.setup import add_nodes, first_nodes
-from .deployments.shapes import Deployment
 from .deployments.steps import DeploymentSteps
 from .features import FAULTS
 from .life_cycle import properties
@@ -38,7 +39,6 @@ from .life_cycle.settling import SWEEP_S, Settler
 from .life_cycle.sources import Sources
 from .reference.model import Write
 from .reference.policies import Policy
-from .retirements.steps import HandOvers
 from .script import (
     BACKED_UP,
     DEPLOYMENT_VERBS,

@@ -14,7 +14,7 @@ from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS
 
 from ..engine.measurements import Measurements
 from ..peers.invariants.guarantees import Violation
-from .deployments.shapes import Deployment
+from .deployment_shapes import Deployment
 from .features import pairs_of
 from .meter import WRITE_OPERATIONS, Meter
 from .reference.model import Holdings, Model, Write

@@ -7,7 +7,7 @@ import pytest
 from hive.protocol.coordination.messages import Step
 from hive.protocol.coordination.orderer import Orderer
 from hive.protocol.coordination.replica import Replica
-from simulations.nodes.coordination.histories import Access, Hold, overlapping, unlinearizable
+from simulations.nodes.reference.histories import Access, Hold, overlapping, unlinearizable
 from simulations.nodes.script import NODES, parse_script
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, parse_case, run

@@ -14,10 +14,10 @@ import trio
 from hive.errors import Conflict, HiveError, NotFound
 from hive.wire.randomness import Stream
 
+from ..reference.histories import ABSENT, Access, Hold, overlapping, unlinearizable
 from ..runner import run_checked
 from ..script import NODES, Step
 from ..session import Mismatch, Report, Session
-from .histories import ABSENT, Access, Hold, overlapping, unlinearizable
 from .templates import NAMESPACE, VOTERS, coordinate, coordinate_with_three_voters
 
 KEY: Final = "door"

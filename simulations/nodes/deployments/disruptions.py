@@ -15,12 +15,12 @@ import trio
 from hive.errors import HiveError
 from hive.node.monitoring import health
 
-from ..pools.clients import GUARANTEE, Clients
 from ..pools.templates import await_ready, primary_of, reconfigure
 from ..script import FOUNDER, Step
 from ..session import Session
 from .faults import DISK_OUTAGES, strike, victim_of
 from .guarantees import RESUME_S_MAX, Guarantees, retry
+from .pool_clients import GUARANTEE, Clients
 
 BEAT_S: Final = 1
 """Calls and faults start just after a multiple of this interval, so that they overlap."""

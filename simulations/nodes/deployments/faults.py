@@ -15,6 +15,8 @@ from ..volumes import ALL_FILES
 DISK_OUTAGES: Final = ("full-disk", "hung-disk")
 FILES: Final = {"": ALL_FILES, "sqlite": "*.sqlite", "store": "store"}
 """By the option `files`. On a real volume, some files still have free pages while others fail."""
+LEASE_S: Final = 10.5
+"""After this time without the voters, a node cannot write under a policy."""
 STRIKE_S: Final = 3
 
 

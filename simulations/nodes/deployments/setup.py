@@ -7,11 +7,11 @@ from typing import Final
 from hive.node import config
 
 from .. import operators
+from ..deployment_shapes import Deployment
 from ..pools.templates import await_ready, reconfigure
 from ..retirements.templates import share_root_and_votes
 from ..script import BACKED_UP, FOUNDER
 from ..world import World
-from .shapes import Deployment
 
 APP_AGENT: Final = "app"
 """It has all of acme's rights, and works at the first node and every standby."""

@@ -7,13 +7,12 @@ from typing import Final
 
 from hive.errors import HiveError
 
-from ..life_cycle.outboxes import LEASE_S
 from ..retirements.templates import set_policy
 from ..script import FOUNDER, RESTRICTED, Step
 from ..session import Session
 from .application import Application
 from .disruptions import Disruptions
-from .faults import strike
+from .faults import LEASE_S, strike
 from .guarantees import Guarantees
 
 _OLDEST_TOKEN: Final = Step(0, FOUNDER, "token-revoke")

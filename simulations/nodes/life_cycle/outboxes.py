@@ -13,13 +13,12 @@ from typing import Any, Final
 
 from hive.errors import HiveError, NotFound
 
+from ..deployments.faults import LEASE_S
 from ..reference.model import Holdings, Model, Write
 from ..script import Step, agent_name
 from ..session import Session
 from .reads import PAGE_COUNT, is_unavailable
 
-LEASE_S: Final = 10.5
-"""After this time without the voters, a node cannot write under a policy."""
 COMPARED_FIELDS: Final = ("text", "tags", "key", "namespace", "author_name", "expires_at_ms")
 ERASING_VERBS: Final = ("forget", "erase-subject", "answer-requests", "outbox-discard")
 

@@ -1,1 +1,1 @@
-"""How to form a pool of three, and its concurrent clients."""
+"""How to form a pool of three."""

@@ -1,1 +1,1 @@
-"""The step `hand-over`, which replaces a node with `hive retire`."""
+"""A federation that shares its root and votes, in which retirements need approval."""

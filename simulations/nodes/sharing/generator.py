@@ -12,7 +12,7 @@ from typing import Final, TypeVar
 
 from hive.wire.randomness import Stream
 
-from ..deployments.shapes import Deployment, draw_deployment
+from ..deployment_shapes import Deployment, draw_deployment
 from ..script import BACKED_UP, CHOICES, DEPLOYMENT_VERBS, FOUNDER, VERBS, Step
 
 T = TypeVar("T")

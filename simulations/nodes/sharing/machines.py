@@ -17,12 +17,12 @@ from hive.node.inventory.files import backing_up_files, restore_missing_files
 
 from .. import homes
 from ..deployments.faults import striking
+from ..deployments.hand_overs import HandOvers
 from ..deployments.setup import enrol
 from ..deployments.steps import DeploymentSteps
 from ..life_cycle.proofs import markers_in, markers_on_disk
 from ..life_cycle.settling import SWEEP_S
 from ..pools.templates import await_ready
-from ..retirements.steps import HandOvers
 from ..script import FOUNDER, Step
 from ..session import Session
 from ..world import NotSettled

@@ -15,8 +15,8 @@ from itertools import chain, islice
 from hive.errors import Refused
 
 from .. import homes
+from ..deployment_shapes import Deployment
 from ..deployments.setup import add_nodes, first_nodes
-from ..deployments.shapes import Deployment
 from ..life_cycle.clients import UNAVAILABLE
 from ..life_cycle.moves import check_inventory
 from ..life_cycle.settling import SWEEP_S

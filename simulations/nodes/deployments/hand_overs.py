@@ -20,13 +20,13 @@ import trio
 from hive.errors import HiveError
 from hive.node.retirement.keys import held_keys
 
-from ..deployments.guarantees import REGIONAL_APP, retry
-from ..deployments.setup import enrol
-from ..deployments.shapes import PARTNERS
+from ..deployment_shapes import PARTNERS
 from ..pools.templates import await_ready
 from ..script import FOUNDER, Step
 from ..session import Session
 from ..world import World
+from .guarantees import REGIONAL_APP, retry
+from .setup import enrol
 
 GUARANTEE: Final = "S2"
 RETIREMENT_S_MAX: Final = 180

@@ -17,7 +17,7 @@ from typing import Final
 
 from hive.wire.randomness import Stream
 
-from ..script import FOUNDER, GRANTED, RESTRICTED, Step
+from .script import FOUNDER, GRANTED, RESTRICTED, Step
 
 PARTNERS: Final = ("bell-1", "cora-1")
 HOME_REGION: Final = "local"

@@ -12,9 +12,9 @@ from hive.errors import Conflict, HiveError, NotFound
 from hive.node.pool.service import PoolUnavailable
 from hive.wire.randomness import Stream
 
-from ..coordination.histories import ABSENT, Access, Hold, overlapping, unlinearizable
-from ..deployments.setup import APP_AGENT
+from ..reference.histories import ABSENT, Access, Hold, overlapping, unlinearizable
 from ..session import Mismatch, Session
+from .setup import APP_AGENT
 
 GUARANTEE: Final = "C2"
 KEY: Final = "door"
