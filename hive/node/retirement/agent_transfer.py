@@ -91,6 +91,8 @@ class AgentTransfer:
         await self._merge(SharedAgents.name, rows)
         taken = {agent for agent in names if agents.record_of(agent)}
         await agents.adopt_from(self._session.peer.identity, taken)
+        # A standby may already have these keys with the old records, which the retirement revokes.
+        self._node.standbys.changed(SharedKeyFiles.name, [row.key for row in files])
         await self._moved.repeat_revocations(taken)
         tokens = await self._fetch(SharedTokens.name)
         await self._merge(
