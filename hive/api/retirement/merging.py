@@ -6,16 +6,17 @@ both. The node is running here, so entries pass ingress, and histories merge as 
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from hive.api.admin.repair import recover_from
 from hive.api.calls.call import Call
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StoreError
 from hive.node import config
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.credentials.tokens import TABLE_FILE, TokenTable
 from hive.node.home import ORG, Home
 from hive.node.inventory.declarations import CUT_OFF_ENTRIES
 from hive.node.inventory.items import Retire
@@ -25,6 +26,7 @@ from hive.node.issuer.standby_role import InviteChain, KeyRecipient, StandbyRole
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.keys import held_keys
+from hive.node.standbys.agents.tokens import SharedTokens
 from hive.node.standbys.kind import SavedNode
 from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import StoreReader
@@ -57,6 +59,7 @@ async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool)
         saved = SavedNode(reader, imports, _personal_namespace(call, Home(folder)))
         recovered = await recover_from(call, reader, takes_all_records=True)
         lines = [f"{recovered.admitted_count:,} entries from the backup"]
+        await _repeat_token_revocations(call, folder)
         if refused := _refused_namespaces(node, reader):
             call.warnings.append(
                 "the backup's subject cases and import history were not taken, because this node "
@@ -71,6 +74,22 @@ async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool)
     return Merged(
         lines, recovered.cut_off_count, is_complete=not (recovered.refused_count or refused)
     )
+
+
+async def _repeat_token_revocations(call: Call, folder: Path) -> None:
+    """A home lists its revoked tokens, of which no other node may have heard. A backup does not."""
+    node = call.node
+    if not (folder / TABLE_FILE).exists():
+        return
+    try:
+        with closing(TokenTable(folder)) as table:
+            hashes = list(table.revoked())
+    except StoreError as error:
+        call.warnings.append(f"repeat the last token revocations of that home, because {error}")
+        return
+    if hashes:
+        await node.tokens.revoke(hashes)
+        await node.standbys.deliver(SharedTokens.name, list(map(bytes.fromhex, hashes)))
 
 
 def _personal_namespace(call: Call, home: Home) -> str:
