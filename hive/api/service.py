@@ -53,6 +53,10 @@ Verb = Callable[..., Awaitable[View]]
 
 SLOW_CALL_S: Final = 1.0
 """A call is logged if it takes this much longer than it asked to wait."""
+_ENDING_ACCESS: Final = frozenset(
+    {"invite_cancel", "org_reject", "token_revoke", "workload_remove"}
+)
+"""On a retired node these would succeed, while every other node still grants the access."""
 _COPYING: Final = ("backup", "repair")
 """What a read-only home serves besides reads. `repair` is refused unless it is a dry run."""
 _CREATING: Final = ("agent_issue", "agent_issue_many", "invite", "org_invite", "token_create")
@@ -153,6 +157,8 @@ class Api:
         removal = self.node.identity.removal
         if not caller.is_operator:
             removal.require_member()
+        elif verb in _ENDING_ACCESS:
+            removal.require_not_retired()
         # A removed node has left its pool, and its operator reads what it has.
         if self.router and not (caller.pool_term or removal.own):
             result = await self.router.call(found, arguments, caller, patience)

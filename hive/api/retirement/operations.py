@@ -218,6 +218,9 @@ async def revoke(
     Identities that enrolled from a copy of a node's disk are revoked with it.
     """
     node = call.node
+    removal = node.identity.removal
+    if removal.own and revocations.find_member(node, name).inception != node.own.inception:
+        removal.require_not_retired()
     if reason == RETIRED:
         record = revocations.find_member(node, name)
         entry = node.roster.find(Inception(record.inception))

@@ -17,7 +17,7 @@ from typing import Final
 
 import trio
 
-from hive.errors import HiveError, Refused
+from hive.errors import HiveError, Refused, StateError
 from hive.node.concurrency.signal import Signal
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.all import Facades
@@ -72,6 +72,11 @@ class RemovalWatch:
         removal = removal_of(trust, chain) if chain else None
         return removal.record if removal else None
 
+    @property
+    def is_retired(self) -> bool:
+        removal = self.own
+        return removal is not None and removal.reason == RETIRED
+
     def require_member(self) -> None:
         """Raises `Refused` on a retired or revoked node."""
         if (removal := self.own) is None:
@@ -81,6 +86,14 @@ class RemovalWatch:
         error = Refused(REVOKED.code, REVOKED.step, detail=detail, hint=REMEDY)
         error.is_retryable = True  # a client with several URLs goes on to the next
         raise error
+
+    def require_not_retired(self) -> None:
+        """For a change that other nodes must get. A revoked node may still return and send it."""
+        if self.is_retired:
+            raise StateError(
+                "this node was retired, so no other node would hear of the change",
+                hint="run the command on its successor or a standby",
+            )
 
     async def settled(self) -> None:
         """If this node has just returned, waits briefly until a peer has answered it."""

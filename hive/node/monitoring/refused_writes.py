@@ -8,6 +8,7 @@ from typing import Final
 
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
+from hive.node.identity import removal
 from hive.node.monitoring import writes
 from hive.node.monitoring.federation.fleet import is_removed
 from hive.node.node import Node
@@ -61,6 +62,8 @@ def write_findings(
     if node.records.live_chain(node.own.record, now) is None:
         expired_agent = replace(expired_agent, remedy=refusals.RENEW_NODE_FIRST)
         reason = _ended_by(node, node.own.record, refusals.WRITER_NOT_VALID)
+        if node.identity.removal.is_retired:  # no new key brings it back
+            reason = replace(reason, remedy=f"This node was retired. {removal.REMEDY}")
         finding = from_reason("error", reason, f"the node {node.own.name}")
         found.append(stopping(finding, READS) if is_removed(node) else finding)
     if node.is_copy and not node.store.is_read_only:

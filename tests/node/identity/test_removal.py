@@ -3,7 +3,7 @@
 import pytest
 import trio
 
-from hive.errors import Refused
+from hive.errors import Refused, StateError
 from hive.node.monitoring import health
 from simulations.nodes.world import run_world
 from tests.node.standbys.shared_agents_world import (
@@ -155,3 +155,21 @@ def test_an_organisation_that_has_left_keeps_serving_its_agents():
         assert await world.call(PARTNER, "remember", bearer=token, text=TEXT, namespace="bell")
 
     run_world(0, scenario, names=(FIRST, PARTNER))
+
+
+def test_a_retired_node_does_not_claim_to_end_access_and_its_doctor_says_how_to_go_on():
+    async def scenario(world):
+        token = await issue(world, FIRST, "app")
+        await world.call(FIRST, "retire", name=FIRST)
+        with pytest.raises(StateError, match="this node was retired"):
+            await world.call(FIRST, "token_revoke", id=token)
+        for operation in ("revoke", "invite_cancel", "org_reject", "workload_remove"):
+            with pytest.raises(StateError, match="this node was retired"):
+                await world.call(FIRST, operation, name="app")
+        await world.advance(5)
+        assert await world.node(FIRST).standbys.catch_up() == [STANDBY]
+        findings = str((await world.call(FIRST, "doctor"))["findings"])
+        assert "hive retire NAME --from HOME" in findings
+        assert "standby_unreached" not in findings
+
+    with_standby(scenario)

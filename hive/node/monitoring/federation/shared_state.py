@@ -10,6 +10,8 @@ from hive.wire.ids import peer_id
 
 
 def findings(node: Node) -> Iterator[Finding]:
+    if node.identity.removal.own:  # its standbys are right to refuse it
+        return
     for kind, error in list(node.standbys.errors.items()):
         yield Code.STANDBY_STATE_FAILED.finding(
             "This node cannot read or store some of the state that it shares with its standbys.",
