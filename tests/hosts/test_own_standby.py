@@ -229,6 +229,23 @@ def test_a_used_machine_joins_one_that_shares_the_same_repository(at_home, reque
         assert await bob.seen() == ["laptop", "zqdesk again"]
 
 
+def test_a_script_that_names_the_private_namespace_still_reads_it_after_an_invite(at_home):
+    @at_home
+    async def scenario(world):
+        laptop = Clone(world, LAPTOP)
+        private = await laptop.namespace()
+        await laptop.store("kept")
+        outdated = await laptop.store("old")
+        await laptop.call("project_invite", name="bob")
+        assert await laptop.texts(private) == await laptop.seen() == ["kept", "old"]
+        await laptop.call("update", id=outdated, text="new")
+        assert await laptop.texts(private) == ["kept"]
+        assert await laptop.texts() == await laptop.seen() == ["kept", "new"]
+        assert (await laptop.call("project_status"))["private_count"] == 0
+        await laptop.call("remember", text="private", namespace=private)
+        assert (await laptop.call("project_status"))["private_count"] == 1
+
+
 def without_origin(world, node, name, history=""):
     clone = Clone(world, node)
     place = f"{node[-1]}{name}".encode().hex()

@@ -424,11 +424,12 @@ async def _status(call: Call, name: str) -> ProjectStatus:
     node = call.node
     entry = node.projects.named(name)
     project = project_named(call, name)
-    earlier = [
-        name for root in node.relocator.layout_of(entry).earlier for name in call.namespaces(root)
-    ]
+    layout = node.relocator.layout_of(entry)
+    earlier = [name for root in layout.earlier for name in call.namespaces(root)]
+    # A read that covers the copies leaves out their originals.
+    covered = list(dict.fromkeys((*earlier, *call.namespaces(layout.home))))
     knowledge = RecallFilter(without_kind=MESSAGE_KIND)
-    counts = await node.indexer.counts(earlier, knowledge) if earlier else {}
+    counts = await node.indexer.counts(covered, knowledge) if earlier else {}
     chosen = project.chosen
     return {
         "partners": _partners(node, chosen),
@@ -451,7 +452,7 @@ async def _status(call: Call, name: str) -> ProjectStatus:
             )
             for namespace in dict.fromkeys((*project.namespaces, *entry.sharing.pending_sources))
         ],
-        "private_count": sum(counts.values()),
+        "private_count": sum(count for name, count in counts.items() if name in earlier),
         "pending_count": node.relocator.pending_count(entry),
         "founder": _founder(node),
         "federation": node.federation.hex(),

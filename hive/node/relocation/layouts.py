@@ -57,6 +57,11 @@ class Layout(NamedTuple):
         root = self.root_of(namespace)
         return self.home + namespace.removeprefix(root) if root else self.home
 
+    def is_offered_from(self, namespace: str) -> bool:
+        """Whether an invite named `home` after this namespace, as `shop.41872` after `shop`."""
+        stem, _, number = self.home.rpartition(".")
+        return not self.is_private and number.isdigit() and stem == self.root_of(namespace)
+
     def is_joint(self, namespace: str) -> bool:
         return any(covers_namespace(root, namespace) for root, _ in self.joint)
 

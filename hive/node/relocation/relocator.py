@@ -479,6 +479,8 @@ class Relocator:
                 namespace
             )
             is_obsolete = is_vacated and is_at_home and self._is_readable(layout.home)
+            if layout.is_offered_from(namespace) and memory.is_current(version.id):
+                is_obsolete = False  # a script or an agent may read only that namespace
             beside = namespace if is_obsolete or not memory.heads else memory.namespace
             kind = int(copies.deltas[version.id].delta.header.kind)
             state.hidden[version.id] = Hidden(namespace, beside, kind)
