@@ -41,6 +41,7 @@ def test_each_operation_names_the_other_agent_after_a_promotion():
         for operation in ("propose_revocation", "revoke"):
             assert f"fits {other['label']}," in await warnings_of(world, operation, name="app")
         assert [await works(world, FIRST, token) for token in tokens] == [False, True]
+        assert (await world.call(FIRST, "namesakes", name="app"))["members"] == [other]
         assert not await warnings_of(world, "revoke", name=other["label"])
         assert not await works(world, FIRST, tokens[1])
 
