@@ -17,7 +17,7 @@ from itertools import chain
 from typing import Any, Final, NamedTuple
 
 from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
-from hive.errors import ConfigError, StoreDamaged
+from hive.errors import ConfigError, NotFound, StoreDamaged
 from hive.importers.model import FIELDS, Caller, Document, Item
 from hive.importers.target import Target
 from hive.memory.deltas.metadata import encode_metadata
@@ -149,7 +149,18 @@ class StoredVersions:
 
 def current_item(client: Caller, id: str) -> Item:
     """A memory's current version. It has no date, because `get` reports one for every memory."""
-    memory = client.call("get", id=id)
+    return _item_of(client.call("get", id=id))
+
+
+def recent_versions(client: Caller, id: str) -> list[Item]:
+    """The first page of a memory's history, without dates. Empty if it has just been erased."""
+    try:
+        return list(map(_item_of, client.call("history", id=id)["memories"]))
+    except NotFound:
+        return []
+
+
+def _item_of(memory: dict[str, Any]) -> Item:
     values = {name: memory[name] for name in FIELDS if name != "created_at_ms"}
     values["tags"] = tuple(memory["tags"])
     values["metadata"] = encode_metadata(memory["metadata"])

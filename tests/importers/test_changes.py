@@ -44,6 +44,64 @@ def test_a_stranger_on_the_line_of_an_erased_person_stays(space):
     assert space.texts() == ["Bob Tanaka\n\nApproves every large purchase."]
 
 
+@pytest.mark.parametrize("head", ["# {}", "---\ntitle: {}\n---", "---\nclient: {}\n---"])
+def test_a_form_that_is_filled_in_for_another_person_gets_new_memories(space, head):
+    for name in ("Ann", "Bob"):
+        space.load("a.md", f"{head.format(name)}\n\n{FORM}")
+    assert "Ann" not in past(space, "marketing")
+
+
+@pytest.mark.parametrize("between", ["nobody", "Ann and Bob"])
+def test_a_name_that_is_replaced_in_two_edits_starts_a_new_memory(space, between):
+    for name in ("Ann", between, "Bob"):
+        space.load("a.md", f"The desk by the window is assigned to {name}.")
+    assert "Ann" not in past(space, "desk")
+
+
+def test_a_table_from_the_same_template_does_not_continue_another_persons_row(space):
+    tasks = "id,text\n1,Sign\n2,Get a laptop\n3,{} needs a visa"
+    write("d/ann.csv", tasks.format("Ann"))
+    space.load("d")
+    id = space.id("Ann needs a visa")
+    Path("d/ann.csv").unlink()
+    write("d/bob.csv", tasks.format("Bob"))
+    assert space.load("d")["removed"] == 1
+    space.client.forget([id])
+    write("d/bob.csv", tasks.format("Bob still"))
+    assert space.load("d")["updated"] == 1
+
+
+@pytest.mark.parametrize(
+    ("suffix", "form"), [("md", FORM), ("csv", "id,text\n1,marketing")], ids=["note", "table"]
+)
+def test_a_sync_between_two_equal_forms_keeps_them_apart(space, suffix, form):
+    write("d/office.md", "Lunch is at noon.")
+    write(f"d/Ann.{suffix}", form)
+    space.load("d")
+    Path(f"d/Ann.{suffix}").unlink()
+    space.load("d", None, *SYNC)
+    write(f"d/Bob.{suffix}", form)
+    space.load("d")
+    assert "Ann" not in past(space, "marketing")
+
+
+def test_an_earlier_version_of_an_erased_paragraph_stays_out_under_a_new_heading(space):
+    for hour in ("nine", "ten"):
+        space.load("a.md", f"The gate closes at {hour}.")
+    erase(space, "gate")
+    assert space.load("a.md", "# Gate\n\nThe gate closes at nine.")["withheld"] == ["a.md:3"]
+    assert space.texts() == []
+
+
+def test_a_note_of_a_named_folder_can_be_imported_alone(space):
+    write("d/a.md", "The gate closes at nine.")
+    space.load("d", None, "--source", "s")
+    write("d/a.md", "The gate closes at ten.")
+    assert run(space.home, "import", "d/a.md", "-n", space.name)["updated"] == 1
+    space.load("d", None, "--source", "s")
+    assert space.texts() == ["The gate closes at ten."]
+
+
 def test_a_memory_names_the_file_that_has_it(space):
     write("d/Untitled.md", "Calls after four.\n\nAllergic to peanuts.")
     write("d/Ann.md", f"{FORM}Lives in Linz.")

@@ -14,6 +14,8 @@ FORM = "has the standard plan and pays by invoice every month"
         (f"3. Notes\n\n{FORM}", f"4. My notes\n\n{FORM}", True),
         (f"{FORM}\n\ndogs bark", f"{FORM}\n\nsoup at noon", False),
         (f"Ann Weller {FORM}", f"Bob Weller {FORM}", False),
+        (f"Patient 48213 {FORM}", f"Patient 59107 {FORM}", False),
+        (f"{FORM} since 2026-01-05T10:00Z", f"{FORM} since 2026-02-07T11:30Z", True),
         (f"ann@example.org {FORM}", f"bob@example.org {FORM}", False),
         (f"Customer 17 > Plan\n\n{FORM}", f"Customer 18 > Plan\n\n{FORM}", False),
     ],

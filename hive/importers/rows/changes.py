@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Container, Sequence
 from contextlib import suppress
 from pathlib import Path
@@ -13,7 +14,7 @@ from hive.importers.model import Caller, Document, Edits, Item, Options
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
-from hive.importers.rows.edits import find_edits, retitled
+from hive.importers.rows.edits import find_edits, replaces_name
 from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
@@ -42,7 +43,7 @@ from hive.importers.rows.sketches import (
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.scope import Scope
-from hive.importers.stored import StoredVersions, current_item
+from hive.importers.stored import StoredVersions, current_item, recent_versions
 from hive.importers.target import Target
 
 
@@ -281,6 +282,8 @@ class Changes:
         is_lasting = bool(document.named_location) or document.path.is_file()  # unlike a pipe
         if is_lasting and not change.source.kind.has_links:
             self._pair_edits(change)
+            if change.has_moved:
+                self._split_doubtful_updates(change)
             if self._options.again:
                 self._continue_erased(change)
             if "supersede" not in self._history.denied and not self._history.unsupported:
@@ -312,13 +315,38 @@ class Changes:
             texts = {row.erasure_mark for row in new.values()}
             candidates = [old for old in candidates if old.last.erasure_mark in texts]
         dropped = self._current_items(candidates)
-        pairs = retitled(list(dropped), list(new)) if change.is_note and not plan.known else []
-        pairs = pairs or find_edits(list(dropped), list(new), change.document.edits)
+        pairs = find_edits(list(dropped), list(new), change.document.edits)
         edits = {dropped[old]: new[item] for old, item in pairs}
+        if change.is_note:
+            event_counts = Counter(event.record for event in self._history.events(change.source.id))
+            edits = {
+                record: row
+                for record, row in edits.items()
+                if event_counts[record.last.record] == 1 or not self._had_other_name(record, row)
+            }
         contents = {row.content for row in edits.values()}
         plan.updated += [(row, record) for record, row in edits.items()]
         plan.added = [(row, record) for row, record in plan.added if row.content not in contents]
         plan.outdated = [record for record in plan.outdated if record not in edits]
+
+    def _had_other_name(self, record: Record, row: Row) -> bool:
+        """A name can be replaced in two edits, as from "Ann" to "nobody" and then to "Bob"."""
+        versions = recent_versions(self._client, self._history.current_id(record.last.id))
+        return any(replaces_name(version, row.item) for version in versions)
+
+    def _split_doubtful_updates(self, change: Change) -> None:
+        """A table that seems renamed may be another from its template, with the same row ids."""
+        plan = change.plan
+        updated = []
+        for row, record in plan.updated:
+            is_renamed = row.key and change.is_from_other_file(row, record.last)
+            if is_renamed and self._had_other_name(record, row):
+                plan.added.append((row, None))
+                plan.outdated.append(record)
+                change.obsolete.add(record.last.id)
+            else:
+                updated.append((row, record))
+        plan.updated = updated
 
     def _continue_erased(self, change: Change) -> None:
         """With `--again`, a paragraph also lifts its erasure under an earlier heading."""

@@ -21,6 +21,10 @@ from hive.memory.deltas.metadata import parse_metadata
 SIMILARITY_MIN: Final = 0.5
 """The Jaccard index of two passages' words: one of three words may be replaced."""
 COMPARISON_COUNT_MAX: Final = 250_000
+ID_DIGIT_COUNT_MIN: Final = 5
+"""A number this long may identify a person. Shorter ones are mostly amounts, years or ports."""
+_LONG_NUMBER: Final = re.compile(rf"(?:\d-?){{{ID_DIGIT_COUNT_MIN}}}")
+_TIMESTAMP: Final = re.compile(r"\b\d{4}-\d\d-\d\d(?:[T ]\d\d:[\d:.]+Z?)?\b")
 _WORD: Final = re.compile(r"@?\w+(?:[-.@]\w+)*")
 _SECTION_NUMBER: Final = re.compile(r"^\d{1,2}(?:\.\d*)+ ")
 _CALENDAR_WORD: Final = re.compile(
@@ -39,6 +43,8 @@ class _Words(NamedTuple):
     names: frozenset[str]
     """Those of the passage that may identify somebody."""
     all_headings: frozenset[str]
+    field_names: frozenset[str]
+    """The names in its title and metadata, which a note takes from its front matter."""
 
     @classmethod
     def of(cls, item: Item) -> _Words:
@@ -53,22 +59,36 @@ class _Words(NamedTuple):
         return cls(
             frozenset(map(str.casefold, words)),
             _without_dates(labels),
-            _without_dates(list(filter(_may_be_name, words))),
+            _names_in(passage),
             frozenset(_WORD.findall(" ".join(headings).casefold())),
+            _names_in(f"{item.title} {list(parse_metadata(item.metadata).values())}"),
         )
 
-    def similarity(self, new: _Words) -> float:
-        """0 if a name in the passage or its headings was replaced by another."""
+    def is_renamed_in(self, new: _Words) -> bool:
+        if self.field_names - new.field_names and new.field_names - self.field_names:
+            return True
         lost = (self.headings - new.all_headings) | (self.names - new.passage)
         gained = (new.headings - self.all_headings) | (new.names - self.passage)
-        if lost and gained:
+        return bool(lost and gained)
+
+    def similarity(self, new: _Words) -> float:
+        """0 if a name was replaced by another."""
+        if self.is_renamed_in(new):
             return 0
         return len(self.passage & new.passage) / (len(self.passage | new.passage) or 1)
 
 
+def _names_in(text: str) -> frozenset[str]:
+    words = _WORD.findall(text)
+    undated = set(_WORD.findall(_TIMESTAMP.sub(" ", text)))
+    return _without_dates([word for word in words if word in undated and _may_be_name(word)])
+
+
 def _may_be_name(word: str) -> bool:
     """In a script without capitals, any word may be one."""
-    return "@" in word or (not word.islower() and any(map(str.isalpha, word)))
+    if "@" in word or _LONG_NUMBER.search(word):
+        return True
+    return not word.islower() and any(map(str.isalpha, word))
 
 
 def _without_dates(words: Sequence[str]) -> frozenset[str]:
@@ -90,20 +110,9 @@ def find_edits(
     return list(successors.items())
 
 
-def retitled(before: Sequence[Item], after: Sequence[Item]) -> list[tuple[Item, Item]]:
-    """The pairs of a whole note's paragraphs, if it has several and only its title has changed."""
-
-    def below_title(items: Sequence[Item]) -> dict[object, Item]:
-        parts = {split_headings(item): item for item in items}
-        if len({headings[:1] for headings, _ in parts}) > 1:
-            return {}
-        return {(headings[1:], passage): item for (headings, passage), item in parts.items()}
-
-    old = below_title(before)
-    new = below_title(after)
-    return (
-        [(old[key], new[key]) for key in old] if len(old) > 1 and old.keys() == new.keys() else []
-    )
+def replaces_name(old: Item, new: Item) -> bool:
+    """Whether `new` has another name in place of one of `old`, so it may be about somebody else."""
+    return _Words.of(old).is_renamed_in(_Words.of(new))
 
 
 def _candidates(
@@ -112,8 +121,12 @@ def _candidates(
     """The most certain first."""
     by_text = {old.text: old for old in dropped}
     for new in added:
-        if (old := by_text.get(new.text)) and (edits is Edits.DOCUMENT or _completes(old, new)):
-            yield old, new
+        if old := by_text.get(new.text):
+            is_same = (
+                not replaces_name(old, new) if edits is Edits.DOCUMENT else _completes(old, new)
+            )
+            if is_same:
+                yield old, new
     if edits is Edits.DOCUMENT:
         yield from _similar(dropped, added)
     elif edits is Edits.LOG:  # the last piece has grown, and may now be split

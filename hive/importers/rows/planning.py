@@ -101,6 +101,8 @@ class Record(NamedTuple):
     """The last event that gave it content."""
     erased_marks: tuple[str, ...]
     """Of its versions that must not return."""
+    erased_sketches: tuple[str, ...] = ()
+    """Of the same versions."""
 
     def event(self, action: Action, id: str = "") -> Event:
         return self.last._replace(action=action, id=id)
@@ -141,10 +143,12 @@ def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Reco
                 records[event.record] = before._replace(state=state)
         elif loss is not Loss.ABSENT:
             marks = before.erased_marks if before and event.action != Action.STORED_AGAIN else ()
+            sketches = before.erased_sketches if before and marks else ()
             if loss is Loss.FORGOTTEN:
+                sketches += (event.sketch,)
                 marks += (event.erasure_mark,)
             state = State.ERASED if loss or event.action == Action.LEFT_OUT else State.CURRENT
-            records[event.record] = Record(state, event, marks)
+            records[event.record] = Record(state, event, marks, sketches)
     return list(records.values())
 
 

@@ -108,15 +108,20 @@ class _Index:
     def __init__(self, records: Iterable[Record]) -> None:
         self.by_part: dict[str, list[tuple[Sketch, Event]]] = defaultdict(list)
         for record in records:
-            sketch = Sketch.parse(record.last.sketch)
-            for part in sketch.parts:
-                self.by_part[part].append((sketch, record.last))
+            earlier = record.erased_sketches if record.state is State.ERASED else ()
+            for sketch in map(Sketch.parse, dict.fromkeys((record.last.sketch, *earlier))):
+                for part in sketch.parts:
+                    self.by_part[part].append((sketch, record.last))
 
     def alike(self, new: Sketch) -> dict[Event, int]:
         """The last events of the records, with their closeness."""
         holders = sorted((self.by_part.get(part, []) for part in sorted(new.parts)), key=len)
         candidates = islice(chain.from_iterable(holders), CANDIDATE_COUNT_MAX)
-        return {event: score for old, event in candidates if (score := old.closeness(new))}
+        scores: dict[Event, int] = {}
+        for old, event in candidates:
+            if (score := old.closeness(new)) > scores.get(event, 0):
+                scores[event] = score
+        return scores
 
 
 class ErasedSketches:

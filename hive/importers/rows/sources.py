@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from hive.importers.hashed_paths import PathFinder, suffixes_of
-from hive.importers.model import Document, real_path
+from hive.importers.model import Document, Edits, real_path
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Record, Row, State
@@ -40,7 +40,19 @@ class Sources:
         for location in (document.location, real_path(document.path)):
             if source := self._by_location.get((kind, hash_path(location))):
                 return source
+        if kind is Kind.TEXTS and document.edits is Edits.DOCUMENT and not document.named_location:
+            named = self._in_named_folders.get(hash_path(real_path(document.path)), [])
+            return named[0] if len(named) == 1 else None
         return None
+
+    @cached_property
+    def _in_named_folders(self) -> dict[str, list[Source]]:
+        """By hashed path. A note stays in its folder's source if an import omits the name."""
+        found = defaultdict(list)
+        for source in self.own.values():
+            if source.kind is Kind.TEXTS and not source.author and "/" in source.location:
+                found[source.path].append(source)
+        return found
 
     def at(self, location: str) -> Source:
         """The source of texts at a hashed location, or a new one."""
@@ -98,7 +110,8 @@ class Sources:
             elif source.kind.has_links:  # independent files often state the same links
                 is_same = had <= contents or (has_most and _has_file_name(source, path))
             else:
-                is_same = had <= contents <= had | erased or (has_most and (has_ids or keeps_name))
+                may_differ = keeps_name or (has_ids and bool(had))
+                is_same = had <= contents <= had | erased or (has_most and may_differ)
             if is_same:
                 return self.own.get(source.id, source)
         return None
