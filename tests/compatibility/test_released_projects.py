@@ -81,7 +81,7 @@ def test_text_that_the_release_erased_stays_out_of_an_import_into_the_shared_pro
     shared = MADE["shop"]["bob"]["now"]["namespace"]
     (folder / "clones/bob/shop/notes.md").write_text(NOTES.replace("Notes", "Rules"))
     done = in_clone(folder, "bob", "shop", f"import notes.md --namespace {shared}")
-    assert (done["imported"], done["updated"], done["forgotten"]) == (2, 2, 1)
+    assert (done["imported"], done["removed"], done["forgotten"]) == (2, 2, 1)
     assert ERASED not in str(texts(folder / "bob"))
 
 
