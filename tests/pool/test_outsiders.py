@@ -5,14 +5,15 @@ from contextlib import closing
 from unittest.mock import Mock
 
 import pytest
+import trio
 
-from hive.errors import Conflict, StateError
+from hive.errors import Conflict, QuorumNotMet, StateError
 from hive.node.pool.outsiders import Outsiders
 from hive.node.pool.table import PoolTable, Term
 from hive.node.pool.voting import now_us
 from hive.protocol.pool.membership import Membership
 from simulations.nodes import operators
-from simulations.nodes.pools.templates import POOL, await_ready, form_pool, reconfigure
+from simulations.nodes.pools.templates import POOL, await_ready, form_pool, primary_of, reconfigure
 
 pytestmark = pytest.mark.integration
 POLICY = 'namespace = "acme/app"\nretention_days = 365'
@@ -151,3 +152,22 @@ def test_a_standby_of_another_region_is_a_rival_until_it_has_answered_this_pool(
         membership.heard = {}
         assert rivals_after_restart(Term(1, 3)) == []
         assert rivals_after_restart(Term(2, 1)) == [distant]
+
+
+def test_a_coordinated_namespace_outlasts_a_hung_disk_at_its_orderer(beside_writer):
+    @beside_writer
+    async def _(world):
+        await world.stop(FOURTH)
+        source = f"{POLICY}\ncoordinated = true"
+        await world.call("acme-1", "policy_propose", source=source, approve=True)
+        await world.advance(3)
+        await world.call("acme-1", "claim", name="first", **APP)
+        orderer = primary_of(world)  # the first node that needs an orderer takes the role
+        other = next(name for name in POOL if name != orderer)
+        world.hang_disk(orderer)
+        with pytest.raises(QuorumNotMet):
+            await world.call(other, "claim", name="in doubt", **APP)
+        with trio.fail_after(10):
+            await world.call(other, "claim", name="next", **APP)
+        with pytest.raises(Conflict):
+            await world.call(other, "claim", name="first", **APP)

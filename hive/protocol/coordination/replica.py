@@ -13,6 +13,7 @@ orderer replaces it, but until then it plays its part, because its table may be 
 
 Slowness must not end a term. A replica that still hears the orderer refuses a backup's probe, like
 Raft's pre-vote. A backup that holds up the others is left out, and stays out for a while.
+A node whose own write hangs answers no probe, so that the others replace it.
 
 The orderer must be reachable, which only the other holders can tell. One without a link to it sends
 a *handover request* to another holder. If that one has links to all replicas, it passes the request
@@ -119,6 +120,7 @@ class Replica:
         self._transfer: Transfer | None = None
         self._purpose: Batch | Lease | None = None
         self._write: _Write | None = None
+        self._write_began_us = 0
         self._incoming: tuple[int, int, dict[int, bytes]] = (0, 0, {})
         """A transfer, its next part and its pages so far."""
 
@@ -221,7 +223,7 @@ class Replica:
         if not (batch.replies or is_heartbeat):
             return False
         if batch.pages:
-            self._store(_Write(batch.position, batch.pages, None))
+            self._store(_Write(batch.position, batch.pages, None), now)
         header, self._purpose = self._header(Step.UPDATE, batch.position), batch
         self._send(header, batch.pages, self.backups(), now)
         return True
@@ -372,7 +374,7 @@ class Replica:
         is_new = bool(lease.term) and (not successors or table.is_damaged)
         position, pages = (Position(), _EMPTY) if is_new else (table.position, table.pages)
         if is_new and not table.is_damaged:
-            self._store(_Write(position, pages, None))
+            self._store(_Write(position, pages, None), now)
         self._session = 1 + self._core.stream.bits(62)
         self._joined.put(self._session, None)
         self._purpose = replace(
@@ -391,7 +393,8 @@ class Replica:
         if untrusted.term != self.lease.term or now.monotonic_us < self._paused_until_us:
             return
         if untrusted.step == Step.PROBE:
-            if self._is_eligible():
+            is_hung = self.is_writing and now.monotonic_us - self._write_began_us >= SILENCE_US
+            if self._is_eligible() and not is_hung:
                 is_led = self._has_other_orderer(sender, now)
                 self._host.post(sender, self.prefix, Replicated(self.prefix, 0, is_refused=is_led))
         elif self._write:
@@ -401,7 +404,7 @@ class Replica:
             self._session = untrusted.session
             if untrusted.step == Step.UPDATE:
                 self._led_until_us = now.monotonic_us + HEARD_US
-            self._receive(sender, untrusted)
+            self._receive(sender, untrusted, now)
         else:
             refusal = Replicated(self.prefix, untrusted.transfer, is_refused=True)
             self._host.post(sender, self.prefix, refusal)
@@ -426,7 +429,7 @@ class Replica:
                 return False
         return self._may_succeed(sender)
 
-    def _receive(self, sender: PeerId, message: Replicate) -> None:
+    def _receive(self, sender: PeerId, message: Replicate, now: Now) -> None:
         if message.position == self.table.position:
             self._confirm(sender, message)
             return
@@ -438,7 +441,7 @@ class Replica:
             next_part += 1
             if message.is_last:
                 self._incoming = 0, 0, {}
-                self._store(_Write(message.position, pages, (sender, message)))
+                self._store(_Write(message.position, pages, (sender, message)), now)
                 return
         if next_part:
             self._incoming = message.transfer, next_part, pages
@@ -451,8 +454,9 @@ class Replica:
 
     # The disk.
 
-    def _store(self, write: _Write) -> None:
+    def _store(self, write: _Write, now: Now) -> None:
         self._write = write
+        self._write_began_us = now.monotonic_us
         self._host.store(self.prefix, self.table.writes(write.position, write.pages))
 
     @property
