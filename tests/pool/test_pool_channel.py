@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from hive.node.monitoring import health
 from hive.node.pool.channel import PAUSE_S_MAX
 from hive.protocol.pool.messages import SpreadDone
 from simulations.nodes.pools.templates import POOL
@@ -34,6 +35,21 @@ def test_a_rotation_fails_no_call(in_pool, key):
         for client in clients:
             assert not client.errors
             assert client.longest_pause_s < 3
+
+
+def test_a_slow_rotation_causes_no_election_and_fails_no_probe(in_pool):
+    @in_pool
+    async def _(world, primary, *_):
+        term = world.node(primary).pool.primary.term
+        delay_new_key(world, "acme-2", 7)
+        delay_new_key(world, "acme-3", 8)
+        async with steady_calls(world, *POOL) as clients:
+            await world.call("acme-1", "org_rotate", key="issuer")
+            for _ in range(10):
+                await world.advance(1)
+                assert all(health.is_ready_for_reads(world.node(name)) for name in POOL)
+        assert [client.errors for client in clients] == [[], [], []]
+        assert world.node(primary).pool.primary.term == term
 
 
 def test_nothing_passes_to_or_from_a_node_that_never_gets_the_new_key(in_pool):

@@ -82,6 +82,10 @@ class Channel:
         """Each request gets a task. A server refuses one by returning None."""
         self._servers[kind.LABEL] = kind, server
 
+    def is_paused(self) -> bool:
+        """Whether a link waits for the new record of this node or of a peer."""
+        return bool(self._paused) or not self.is_standby(self._facades.own.inception)
+
     def drop_verdicts(self) -> None:
         self._standbys = {}
 

@@ -70,7 +70,9 @@ def obstacle(pool: PoolView) -> Obstacle | None:
             Code.POOL_NO_MAJORITY, cause, LOST_REMEDY, f"missing: {names(absent(pool))}"
         )
     since_us = pool.current_at_us
-    is_recent = since_us is not None and now_us() - since_us < ELECTION_GRACE_US
+    is_recent = since_us is not None and (
+        now_us() - since_us < ELECTION_GRACE_US or pool.voting.is_silence_excused
+    )
     if is_recent and pool.can_search and membership.own in membership.voters:
         return None
     if membership.own in membership.peers and membership.leader is None:

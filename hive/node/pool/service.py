@@ -118,6 +118,9 @@ class Pool:
         return bool(self.table.remnants) and not is_scrubbed
 
     def hears_majority(self) -> bool:
+        """For probes and waiting calls only. It proves no lease."""
+        if self.voting.is_silence_excused:
+            return True
         return self.membership.is_quorum([self.membership.own, *self.membership.live(now_us())])
 
     # Calls.

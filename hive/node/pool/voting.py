@@ -11,7 +11,7 @@ from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.signal import Signal
 from hive.node.issuer.standby import STANDBY_META
-from hive.node.pool.channel import Channel
+from hive.node.pool.channel import PAUSE_S_MAX, Channel
 from hive.node.pool.host import PoolHost
 from hive.node.pool.member_settings import MemberSettings
 from hive.node.pool.stored import STATE_META
@@ -20,7 +20,7 @@ from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.messages import RaftMessage
 from hive.protocol.pool.election import HEARTBEAT_US, PoolState
 from hive.protocol.pool.frames import KeepPoolLinks, NoPool
-from hive.protocol.pool.membership import Membership
+from hive.protocol.pool.membership import HEARD_US, Membership
 from hive.protocol.pool.messages import Hello, Phase
 from hive.protocol.ports import DropMeta, PutMeta, noted
 from hive.trust.identity.clones import sources_of
@@ -66,6 +66,8 @@ class Voting:
         self._announced: object = None
         self._heartbeat_us = 0
         self._trust_seen: object = None
+        self._paused_since_us: int | None = None
+        self._excused_until_us = 0
         channel.listen(Hello, self._greeted)
         channel.listen(NoPool, lambda peer, _: self._greeted(peer, None))
         for kind in get_args(RaftMessage):
@@ -77,6 +79,11 @@ class Voting:
         saved = self._saved
         is_current = saved and saved.raft.generation == self.membership.generation
         return saved.raft.term if saved and is_current else 0
+
+    @property
+    def is_silence_excused(self) -> bool:
+        """True while a rotation of the issuer key pauses the links, and shortly afterwards."""
+        return now_us() < self._excused_until_us
 
     def wake(self) -> None:
         """Call it after changing the membership or its election."""
@@ -100,6 +107,7 @@ class Voting:
                 is_led = membership.leader not in (None, membership.own)
                 self._heartbeat_us = now_us() + HEARTBEAT_US + (ECHO_WAIT_US if is_led else 0)
                 self._review_standbys()
+            self._excuse_paused_links()
             membership.tick(clocks.read())
             try:
                 await self._save_and_send(is_heartbeat)
@@ -113,6 +121,19 @@ class Voting:
             wait_us = min(self._heartbeat_us, raft_us or self._heartbeat_us) - now_us()
             with trio.move_on_after(max(wait_us, 1_000) / SECOND_US):
                 await self._due.wait()
+
+    def _excuse_paused_links(self) -> None:
+        """An election would fail the writes in progress. Leases still end, so this is safe."""
+        election = self.membership.election
+        if not (election and len(self.membership.peers) > 1 and self._channel.is_paused()):
+            self._paused_since_us = None
+            return
+        at_us = now_us()
+        if self._paused_since_us is None:
+            self._paused_since_us = at_us
+        if election.raft.leader and at_us - self._paused_since_us < PAUSE_S_MAX * SECOND_US:
+            election.raft.excuse_silence(at_us)
+            self._excused_until_us = at_us + HEARD_US
 
     async def _save_and_send(self, is_heartbeat: bool) -> None:
         election = self.membership.election

@@ -226,6 +226,13 @@ class Raft:
         self._transfer_ends_us = now_us + self._config.election_us
         self._hand_over()
 
+    def excuse_silence(self, now_us: int) -> None:
+        """Restarts the timeouts that would end the current leadership."""
+        if self.role is Role.LEADER:
+            self.heard_us = dict.fromkeys(self.heard_us, now_us)
+        elif self.leader:
+            self._due_us = max(self._due_us, now_us + self._timeout_us)
+
     def resign(self, now_us: int) -> None:
         """Steps down, and lets the other voters campaign first."""
         self._follow(self.term, now_us)
