@@ -54,8 +54,8 @@ def backups_confirm_without_storing(monkeypatch):
     monkeypatch.setattr(
         Replica,
         "_receive",
-        lambda self, peer, x: (Replica._confirm if x.step == Step.UPDATE else receive)(
-            self, peer, x
+        lambda self, peer, x, now: (
+            self._confirm(peer, x) if x.step == Step.UPDATE else receive(self, peer, x, now)
         ),
     )
 
