@@ -115,7 +115,7 @@ def matches(
     read = _analyse([query, *texts], {} if analysed is None else analysed)
     vectors = np.array([vector for vector, _ in read]) / VECTOR_LENGTH
     cosines = (vectors[1:] @ vectors[0]).tolist()
-    is_query_embedded, *are_embedded = vectors.any(axis=1).tolist()
+    is_query_embedded, *are_embedded = np.count_nonzero(vectors, axis=1).tolist()
     words = [own for _, own in read[1:]]
     chance = _chance_cosine(cosines)
     counts = Counter(chain(*words[: len(candidates)]))

@@ -54,7 +54,7 @@ def _high_indexes(values: NDArray[Any], count: int) -> Integers:
     sample = values[::SAMPLE_STEP]
     rank = 3 * count // (2 * SAMPLE_STEP) + 10
     if len(sample) > 4 * rank and (threshold := _nth_highest(sample, rank)) > 0:
-        indexes = (values >= threshold).nonzero()[0]
+        indexes: Integers = (values >= threshold).nonzero()[0]
         if len(indexes) >= count:
             return indexes
     return (values > 0).nonzero()[0]
