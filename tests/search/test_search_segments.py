@@ -308,6 +308,43 @@ def test_a_rewrite_does_not_copy_damage(tmp_path, monkeypatch, rewrite, restarts
     assert index.select(["n"], NO_FILTER, 99) == [row.delta_id for row in reversed(kept)]
 
 
+def test_a_good_copy_of_a_file_does_not_hide_damage_to_the_mapped_one(tmp_path):
+    index = SearchIndex(tmp_path, EMBEDDER)
+    index.feed(entries(1, 32))
+    index.snapshot()
+    [path] = tmp_path.rglob("*.segment")
+    good = path.read_bytes()
+    damage_in_place(tmp_path, 1)
+    path.unlink()
+    path.write_bytes(good)
+    index.forget([2])
+    index.purge()
+    assert len(index.repair()) == 1
+    index.feed([entry(1), *entries(3, 32)])
+    assert id_of(1) in index.select(["n"], NO_FILTER, 99)
+
+
+@pytest.mark.parametrize("rewrite", ["erasure", "compaction"])
+def test_renumbering_reads_no_row_ids_from_another_damaged_segment(tmp_path, monkeypatch, rewrite):
+    monkeypatch.setattr(vectors, "FORGOTTEN_MIN", 0)
+    forgotten = [2] if rewrite == "erasure" else range(2, 30)
+    index = SearchIndex(tmp_path, EMBEDDER)
+    for rows in (entries(1, 32), entries(33, 34)):
+        index.feed(rows)
+        index.snapshot()
+    index.forget(forgotten)
+    [(path, content)] = [item for item in files(tmp_path).items() if id_of(34) in item[1]]
+    with path.open("r+b") as file:
+        file.write(b"\x7f" * len(content))
+    if rewrite == "erasure":
+        damage_in_place(tmp_path, 1)
+    index.purge()
+    assert index.repair()
+    kept = [row for row in entries(1, 34) if row.row_id not in forgotten]
+    index.feed(kept)
+    assert index.select(["n"], NO_FILTER, 99) == [row.delta_id for row in reversed(kept)]
+
+
 def during(owner, name, slow, meanwhile):
     """Runs `meanwhile` while `slow` is stopped in its first call of a function."""
     original = getattr(owner, name)
@@ -372,7 +409,7 @@ def test_a_small_namespace_answers_while_a_large_one_loads(tmp_path):
         index.forget([2])
         assert index.unloaded == {"n"}
 
-    during(MappedFile, "check_rest", lambda: index.load(["n"]), meanwhile)
+    during(MappedFile, "verify", lambda: index.load(["n"]), meanwhile)
     assert index.select(["n"], RecallFilter(key_prefix="k"), 9) == [id_of(1)]
 
 

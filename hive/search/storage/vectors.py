@@ -465,6 +465,7 @@ class VectorIndex:
                     columns.seal()
                     planned = merging.plan_compaction(columns)
                 built = [rewrite for rewrite in planned if writer.build(held.name, rewrite)]
+                columns.verify()
                 if columns.is_damaged:
                     continue  # renumbering would read row ids from the damaged file
                 with lock:

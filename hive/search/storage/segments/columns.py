@@ -116,6 +116,11 @@ class SegmentedColumns(BaseColumns):
     def is_damaged(self) -> bool:
         return any(segment.damage for segment in self.segments)
 
+    def verify(self) -> None:
+        """Reads every segment's file, which may set `is_damaged`."""
+        for segment in self.segments:
+            segment.verify()
+
     def parts(self) -> list[tuple[Segment, Mask]]:
         """Each segment with a view of its `live` flags."""
         spans = zip(self.segments, pairwise(self.offsets), strict=True)

@@ -56,11 +56,12 @@ class MappedFile:
 
     def __init__(self, directory: Path, file: SegmentFile) -> None:
         """Checks the size and the front. Raises `SnapshotBroken`, or `OSError` for resources."""
-        self.directory = directory
+        self._directory = directory
         self.file = file
         try:
             with (directory / file.name).open("rb") as opened:
-                if os.fstat(opened.fileno()).st_size < file.size_bytes:
+                self._status = os.fstat(opened.fileno())
+                if self._status.st_size < file.size_bytes:
                     raise SnapshotBroken(f"{file.name}: the file is too short")
                 mapped = system.map_privately(opened.fileno(), file.size_bytes)
         except (FileNotFoundError, PermissionError) as error:
@@ -76,9 +77,14 @@ class MappedFile:
             self.arrays[name] = np.frombuffer(mapped, dtype, prod(shape), start).reshape(shape)
             end = start + self.arrays[name].nbytes
 
-    def check_rest(self) -> None:
+    def verify(self) -> None:
         """Reads the whole file without holding the GIL. Raises `SnapshotBroken`."""
-        self._check(self._content[self.file.front_bytes :], self.file.rest_checksum)
+        # A new mapping lacks this process's writes, which the checksums do not cover.
+        stored = MappedFile(self._directory, self.file)
+        if not os.path.samestat(stored._status, self._status):
+            # The new file's checksum says nothing about the one that is still mapped.
+            raise SnapshotBroken(f"{self.file.name}: the file was replaced while in use")
+        self._check(stored._content[self.file.front_bytes :], self.file.rest_checksum)
 
     def _check(self, content: memoryview, checksum: int) -> None:
         if crc32(content) != checksum:

@@ -130,8 +130,7 @@ class Segment(Contents):
         """Reads the whole file, and returns whether it is intact. If not, it sets `damage`."""
         if self._mapped and not self.damage:
             try:
-                # A new mapping lacks the late vectors, which the checksum does not cover.
-                MappedFile(self._mapped.directory, self._mapped.file).check_rest()
+                self._mapped.verify()
             except SnapshotBroken as error:
                 self.damage = str(error)
         return not self.damage

@@ -75,7 +75,7 @@ def test_doctor_finds_and_repairs_damage_to_a_segment_in_use(in_world, monkeypat
 def test_a_private_write_is_found_during_slow_work(store, tmp_path, monkeypatch, slow):
     indexer = indexer_of(store, tmp_path)
     indexer.projection.forget([1])
-    owner, name = (MappedFile, "check_rest") if slow == "load" else (segment, "write_arrays")
+    owner, name = (MappedFile, "verify") if slow == "load" else (segment, "write_arrays")
     original = getattr(owner, name)
     has_started = threading.Event()
     may_finish = threading.Event()
