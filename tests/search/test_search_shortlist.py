@@ -2,7 +2,7 @@
 
 import hashlib
 from dataclasses import replace
-from itertools import islice, product
+from itertools import islice, permutations, product
 from statistics import mean, median
 from unittest.mock import patch
 
@@ -258,8 +258,13 @@ def test_copies_by_many_organisations_do_not_use_up_the_shortlist(texts):
     assert mean(equal) >= 0.97
 
 
-def test_pages_of_equal_scores_are_those_of_an_exact_search():
-    index = index_of(entry(row, "The pump leaks at night") for row in range(1, 2_000))
+@pytest.mark.parametrize("are_duplicates", [True, False])
+def test_pages_of_equal_scores_are_those_of_an_exact_search(are_duplicates):
+    orders = permutations(["red", "pump", "seal", "leaks", "oil", "badly", "night"])
+    index = index_of(
+        entry(row, "The pump leaks at night" if are_duplicates else " ".join(next(orders)))
+        for row in range(1, 2_000)
+    )
     earlier = set()
     for count in range(10, 70, 10):
         query = Query("leaking pump", ("n",), count)

@@ -98,6 +98,17 @@ def test_concurrent_identical_writes_give_one_memory(opened: Opened) -> None:
     trio.run(main)
 
 
+def test_identical_writes_that_start_together_give_one_memory(opened: Opened) -> None:
+    async def main() -> None:
+        async with opened() as api:
+            async with trio.open_nursery() as nursery:
+                for _ in range(20):
+                    nursery.start_soon(partial(said, api, once=True))
+            assert len((await api.call("log", {}))["entries"]) == 1
+
+    trio.run(main)
+
+
 def test_a_forgotten_or_old_memory_is_written_again(opened: Opened) -> None:
     async def main() -> None:
         async with opened() as api:
