@@ -15,7 +15,7 @@ import trio
 import trio.testing
 from row_counts import counting_rows
 
-from hive.api.calls.idempotency import LOOK_BACK_COUNT, RecentWrites, short_hash
+from hive.api.calls.idempotency import INLINE_COUNT_MAX, LOOK_BACK_COUNT, RecentWrites, short_hash
 from hive.api.service import Api
 from hive.memory.deltas.bodies import Content
 from hive.node.home import Home, initialise
@@ -101,10 +101,13 @@ def test_concurrent_identical_writes_give_one_memory(opened: Opened) -> None:
 def test_identical_writes_that_start_together_give_one_memory(opened: Opened) -> None:
     async def main() -> None:
         async with opened() as api:
+            # So long a log is read in a thread, and the other writes run meanwhile.
+            others = [{"text": str(number)} for number in range(INLINE_COUNT_MAX + 1)]
+            await api.call("remember_many", {"items": others})
             async with trio.open_nursery() as nursery:
                 for _ in range(20):
                     nursery.start_soon(partial(said, api, once=True))
-            assert len((await api.call("log", {}))["entries"]) == 1
+            assert len((await api.call("log", {"count": 99}))["entries"]) == len(others) + 1
 
     trio.run(main)
 
