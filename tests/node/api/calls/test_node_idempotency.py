@@ -15,7 +15,7 @@ import trio
 import trio.testing
 from row_counts import counting_rows
 
-from hive.api.calls.idempotency import INLINE_COUNT_MAX, LOOK_BACK_COUNT, RecentWrites, short_hash
+from hive.api.calls.idempotency import LOOK_BACK_COUNT, RecentWrites, short_hash
 from hive.api.service import Api
 from hive.memory.deltas.bodies import Content
 from hive.node.home import Home, initialise
@@ -98,16 +98,22 @@ def test_concurrent_identical_writes_give_one_memory(opened: Opened) -> None:
     trio.run(main)
 
 
-def test_identical_writes_that_start_together_give_one_memory(opened: Opened) -> None:
+def test_only_writes_that_may_be_equal_wait_for_each_other() -> None:
+    recent = RecentWrites(Mock(), Mock())
+    started = set[str]()
+
+    async def write(name: str, log: bytes, hashes: set[int]) -> None:
+        async with recent.writing(log, hashes):
+            started.add(name)
+
     async def main() -> None:
-        async with opened() as api:
-            # So long a log is read in a thread, and the other writes run meanwhile.
-            others = [{"text": str(number)} for number in range(INLINE_COUNT_MAX + 1)]
-            await api.call("remember_many", {"items": others})
-            async with trio.open_nursery() as nursery:
-                for _ in range(20):
-                    nursery.start_soon(partial(said, api, once=True))
-            assert len((await api.call("log", {"count": 99}))["entries"]) == len(others) + 1
+        async with trio.open_nursery() as nursery, recent.writing(b"log", {7}):
+            nursery.start_soon(write, "equal", b"log", {7, 8})
+            nursery.start_soon(write, "other hash", b"log", {9})
+            nursery.start_soon(write, "other log", b"other", {7})
+            await trio.testing.wait_all_tasks_blocked()
+            assert started == {"other hash", "other log"}
+        assert "equal" in started
 
     trio.run(main)
 
