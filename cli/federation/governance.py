@@ -97,7 +97,7 @@ def voters(session: Session, **options: Any) -> None:
         return
     from .charters import draft
 
-    draft(session, "voters", **options)
+    draft(session, "voters", is_confirmed=not session.can_ask, **options)
 
 
 @command("reset", example="hive governance reset --voter anna -o reset.charter")

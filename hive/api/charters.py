@@ -20,6 +20,7 @@ from hive.protocol.consensus.charter import (
     check_voters,
 )
 from hive.protocol.consensus.entries import Voter
+from hive.protocol.consensus.nodes.members import Member
 from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.schema import Record
@@ -138,12 +139,7 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
     removed = {entry.member.node for entry in node.roster.entries() if entry.is_removed}
     found = [voter for voter in found if voter.node not in removed] or found
     # The roster has no keys, so its other nodes cannot be nominated. They make a name ambiguous.
-    unmet = [
-        member
-        for member in node.roster.active(signing.now_ms())
-        if member.node not in nodes
-        and name in (member.name, f"{orgs.get(member.org)}/{member.name}")
-    ]
+    unmet = [member for member in _in_roster(node, name) if member.node not in nodes]
     if unmet and not any(voter in kept for voter in found):
         raise ConfigError(
             f"this node lacks the record of {full_label(unmet[0].name, unmet[0].node)}",
@@ -166,6 +162,22 @@ def find_voter(node: Node, name: str, kept: Sequence[Voter] = ()) -> Voter:
             f"{name!r} runs a release too old for the governance log", hint="upgrade it first"
         )
     return found[0]
+
+
+def unchosen_namesakes(node: Node, name: str, chosen: Sequence[Voter]) -> list[str]:
+    """The labels of the nodes that a name also fits, where `find_voter` kept a current voter."""
+    ids = {voter.node for voter in chosen}
+    others = (member for member in _in_roster(node, name) if member.node not in ids)
+    return [full_label(member.name, member.node) for member in others]
+
+
+def _in_roster(node: Node, name: str) -> list[Member]:
+    orgs = org_names(node)
+    return [
+        member
+        for member in node.roster.active(signing.now_ms())
+        if name in (member.name, f"{orgs.get(member.org)}/{member.name}")
+    ]
 
 
 def _issuers(node: Node, orgs: Sequence[str]) -> tuple[bytes, ...]:

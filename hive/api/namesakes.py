@@ -5,7 +5,7 @@ Two nodes can each issue an agent `app`, and a replacement often has its predece
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from itertools import islice
 from typing import Annotated, Final, TypedDict
 
@@ -60,11 +60,16 @@ def namesake_warnings(
             if among != "nodes" or name not in chosen  # a result labels every shared name
         ]
         if others:
-            warnings.append(
-                f"the name {name} also fits {listed_names(others)}, which this command did not "
-                f"choose. To mean that one, give {others[0]} as the name"
-            )
+            warnings.append(also_fits(name, others))
     return warnings
+
+
+def also_fits(name: str, others: Sequence[str]) -> str:
+    """The warning about the members that a command did not choose."""
+    return (
+        f"the name {name} also fits {listed_names(others)}, which this command did not "
+        f"choose. To mean that one, give {others[0]} as the name"
+    )
 
 
 def _has_several_keys(node: Node, name: str) -> bool:

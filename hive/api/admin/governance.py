@@ -14,8 +14,9 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
-from hive.api.charters import draft_charter, find_voter, org_names
+from hive.api.charters import draft_charter, find_voter, org_names, unchosen_namesakes
 from hive.api.governance import ARCHIVE_HINT, POLL_S, decide, propose, read_index
+from hive.api.namesakes import also_fits
 from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.governance_files import (
     CharterFile,
@@ -274,6 +275,9 @@ async def governance_draft(
     if action == RESET:
         await _prepare_reset(call)
     file = await signing.run(draft_charter, call.node, action, voters, faults, issuers)
+    for name in voters:
+        if others := unchosen_namesakes(call.node, name, file.signed.charter.voters):
+            call.warnings.append(also_fits(name, others))
     return {"charter": file.to_text().decode()}
 
 

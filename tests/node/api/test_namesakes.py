@@ -2,6 +2,7 @@
 
 import pytest
 
+from hive.api import charters
 from simulations.nodes import operators
 from simulations.nodes.world import run_world
 from tests.node.standbys.shared_agents_world import FIRST, STANDBY, issue, works
@@ -68,3 +69,19 @@ def test_a_retirement_names_the_newer_node_of_the_same_name():
         assert f"fits {newer}," in await warnings_of(world, "retire", name=STANDBY)
 
     with_writer(scenario)
+
+
+def test_a_charter_that_keeps_a_voter_names_a_namesake_whose_record_is_missing(monkeypatch):
+    async def scenario(world):
+        await operators.enable_governance(world.machines[FIRST])
+        await operators.enrol_node(world.machines[FIRST], world.add(STANDBY), name=FIRST)
+        await world.settle()
+        voter, other = (
+            f"{FIRST}#{world.node(name).own.inception.hex()[:8]}" for name in (FIRST, STANDBY)
+        )
+        monkeypatch.setattr(charters, "_live", lambda node, kind: [])  # only the roster lists it
+        warned = await warnings_of(world, "governance_draft", action="voters", voters=[FIRST])
+        assert f"fits {other}," in warned
+        assert not await warnings_of(world, "governance_draft", action="voters", voters=[voter])
+
+    run_world(0, scenario, names=(FIRST,), is_upgraded=False)
