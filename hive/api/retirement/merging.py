@@ -13,7 +13,8 @@ from typing import Final, NamedTuple
 
 from hive.api.admin.repair import recover_from
 from hive.api.calls.call import Call
-from hive.errors import ConfigError, StoreError
+from hive.api.standby_delivery import deliver_to_standbys
+from hive.errors import ConfigError, HiveError, StoreError
 from hive.node import config
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.credentials.tokens import TABLE_FILE, TokenTable
@@ -60,6 +61,7 @@ async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool)
         recovered = await recover_from(call, reader, takes_all_records=True)
         lines = [f"{recovered.admitted_count:,} entries from the backup"]
         await _repeat_token_revocations(call, folder)
+        await _repeat_cancellations(call, saved)
         if refused := _refused_namespaces(node, reader):
             call.warnings.append(
                 "the backup's subject cases and import history were not taken, because this node "
@@ -90,6 +92,18 @@ async def _repeat_token_revocations(call: Call, folder: Path) -> None:
     if hashes:
         await node.tokens.revoke(hashes)
         await node.standbys.deliver(SharedTokens.name, list(map(bytes.fromhex, hashes)))
+
+
+async def _repeat_cancellations(call: Call, saved: SavedNode) -> None:
+    """Ends the invites and workload rules that the lost node ended while it was disconnected."""
+    for kind in call.node.standbys.kinds.values():
+        try:
+            has_ended_any = await kind.merge_cancellations(saved)
+        except HiveError as error:
+            call.warnings.append(f"repeat its last cancellations of {kind.name}, because {error}")
+            continue
+        if has_ended_any:
+            await deliver_to_standbys(call, kind.name)
 
 
 def _personal_namespace(call: Call, home: Home) -> str:

@@ -109,6 +109,15 @@ _device_leaf: Final = lru_cache(maxsize=256)(issue_leaf)
 """Caches certificates that a device signed, so that replayed requests cannot keep it busy."""
 
 
+def load_invites(reader: StoreReader, ledger: InviteLedger) -> None:
+    """Fills the ledger with a store's invites. Raises `DamagedMetadata`."""
+
+    def restore(note: bytes) -> None:
+        ledger.restore(decode_untrusted(note, _LEDGER, bytes_max=LEDGER_BYTES_MAX))
+
+    noted(reader, LEDGER_META, restore)
+
+
 class IssuerService:
     """Issues the records of one organisation. `is_open` says whether this node currently can."""
 
@@ -138,11 +147,8 @@ class IssuerService:
             is_name_taken=self._is_name_taken,
             is_exposed=partial(is_exposed, trust, own.org),
         )
-        noted(reader, LEDGER_META, self._restore)
+        load_invites(reader, self.invites)
         self.refusals: deque[str] = deque(maxlen=REFUSAL_COUNT_MAX)
-
-    def _restore(self, note: bytes) -> None:
-        self.invites.restore(decode_untrusted(note, _LEDGER, bytes_max=LEDGER_BYTES_MAX))
 
     @property
     def org(self) -> Inception:

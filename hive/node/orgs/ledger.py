@@ -44,7 +44,7 @@ from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.orgs.messages import LISTED_BYTES_MAX, OPEN_COUNT_MAX, TO_INVITER, TO_JOINER
 from hive.protocol.core import Core
-from hive.protocol.ports import PutMeta, noted
+from hive.protocol.ports import PutMeta, StoreReader, noted
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.crypto.keys import is_sound, verify
@@ -127,6 +127,15 @@ def _decoded(stored: bytes) -> list[Entry]:
     return [Entry.parse(*bodies) for bodies in pairs]
 
 
+def stored_entries(store: StoreReader) -> list[Entry]:
+    """The invites and requests in a store. Raises `DamagedMetadata`."""
+    entries = noted(store, META, _decoded) or []
+    notes = noted(store, NOTES_META, json.loads) or {}
+    for entry in entries:
+        entry.maker, entry.changed_ms = notes.get(entry.id.hex(), ("", 0))
+    return entries
+
+
 class RequestLedger:
     """Stores invites and requests, and counts votes. `admit` checks and gossips trust records."""
 
@@ -165,11 +174,7 @@ class RequestLedger:
 
     def stored(self) -> list[Entry]:
         """Unlike `entries`, it does not notice that a request has expired or taken effect."""
-        entries = noted(self._store, META, _decoded) or []
-        notes = noted(self._store, NOTES_META, json.loads) or {}
-        for entry in entries:
-            entry.maker, entry.changed_ms = notes.get(entry.id.hex(), ("", 0))
-        return entries
+        return stored_entries(self._store)
 
     async def update(self, edit: Callable[[list[Entry]], list[Entry]]) -> None:
         """Stores the changes that a standby has made."""

@@ -59,6 +59,10 @@ class Kind(ABC):
         """The rows of a lost node, without their `namespaces`. Only a history has any."""
         return ()
 
+    async def merge_cancellations(self, saved: SavedNode) -> bool:
+        """Ends the access that a lost node had ended, and grants none. True if any ended."""
+        return False
+
     def records(self, key: bytes) -> Iterable[RecordId]:
         """The trust records that a receiver admits before it merges this row."""
         return ()

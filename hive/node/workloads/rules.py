@@ -334,6 +334,17 @@ def merged_rules(*lists: Sequence[Rule]) -> tuple[Rule, ...]:
     )
 
 
+def with_removals(rules: Sequence[Rule], other: Sequence[Rule]) -> tuple[Rule, ...]:
+    """Applies only the removals of another list. A rule that was added again since then stays."""
+    removed = {_mapping(rule): rule.generation for rule in other if rule.is_removed}
+    return tuple(
+        replace(rule, is_removed=True)
+        if removed.get(_mapping(rule), -1) >= rule.generation
+        else rule
+        for rule in rules
+    )
+
+
 def _change_count(rule: Rule) -> int:
     return 1 + 2 * rule.generation + rule.is_removed
 

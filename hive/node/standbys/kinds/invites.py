@@ -12,10 +12,10 @@ import trio
 from hive.errors import StateError
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.issuer.messages import EnrolmentReply
-from hive.node.issuer.service import LEDGER_META, refusal_reply
+from hive.node.issuer.service import LEDGER_META, load_invites, refusal_reply
 from hive.node.relay.relays import address_of
 from hive.node.relay.routes import InviteAddresses
-from hive.node.standbys.kind import VALUE_BYTES_MAX, Row
+from hive.node.standbys.kind import VALUE_BYTES_MAX, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, SnapshotKind, canonical_json
 from hive.node.standbys.kinds.invite_makers import InviteMakers
 from hive.node.trust.signing import now_ms
@@ -68,6 +68,19 @@ class Invites(SnapshotKind):
         added = [address_of(peer) for peer in contacts if peer.record and not peer.is_dead]
         room = ADDRESS_COUNT_MAX - len(reachable.addresses) if reachable.own else 0
         return reachable._replace(own=tuple(dict.fromkeys((*reachable.own, *added[:room]))))
+
+    async def merge_cancellations(self, saved: SavedNode) -> bool:
+        """Uses count too, or an invite that was used up there would admit another member here."""
+        theirs = InviteLedger()
+        load_invites(saved.store, theirs)
+        before = self._ledger.export()
+        for issued in theirs.unexpired(now_ms()):
+            if self._ledger.find(issued.invite.id):
+                self._ledger.merge(issued, now_ms())
+        after = self._ledger.export()
+        await commit_in_order(self._node.store, [PutMeta(LEDGER_META, encode(after))])
+        self.publish()
+        return after != before
 
     def _last_theft_ms(self) -> int:
         """A thief may have every earlier invite, also one that the revoking node never received.

@@ -11,8 +11,8 @@ from dataclasses import replace
 from typing import Final
 
 from hive.federation.requests import APPROVED, PENDING, REJECTED, REQUEST_BYTES_MAX
-from hive.node.orgs.ledger import ENTRY_COUNT_MAX, Entry, RequestLedger
-from hive.node.standbys.kind import VALUE_BYTES_MAX, Row
+from hive.node.orgs.ledger import ENTRY_COUNT_MAX, Entry, RequestLedger, stored_entries
+from hive.node.standbys.kind import VALUE_BYTES_MAX, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, SnapshotKind
 from hive.node.standbys.kinds.invite_makers import InviteMakers
 from hive.trust.capability import NAME_BYTES_MAX
@@ -31,6 +31,14 @@ class OrgRequests(SnapshotKind):
         self._makers = InviteMakers(node)
         ledger.makers = self._makers
         ledger.on_change = self.publish
+
+    async def merge_cancellations(self, saved: SavedNode) -> bool:
+        open_ids = {entry.id for entry in self._ledger.stored() if entry.is_open}
+        theirs = stored_entries(saved.store)
+        ended = [entry for entry in theirs if entry.id in open_ids and not entry.is_open]
+        if ended:
+            await self._ledger.update(lambda entries: merged_entries([*entries, *ended]))
+        return bool(ended)
 
     def _compute_rows(self) -> Iterable[Row]:
         for entry in self._ledger.stored():

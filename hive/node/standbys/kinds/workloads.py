@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from hive.node.standbys.kind import Row
+from hive.node.standbys.kind import Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, SnapshotKind
 from hive.node.workloads.messages import RuleSet
-from hive.node.workloads.rule_store import RuleStore
+from hive.node.workloads.rule_store import RULES_META, RuleStore
+from hive.node.workloads.rules import with_removals
+from hive.protocol.ports import noted
 from hive.trust.crypto.keys import SEED_BYTES
 from hive.wire.ids import RecordId
 
@@ -20,6 +22,17 @@ class WorkloadRules(SnapshotKind):
         self._rules = rules
         rules.on_change = self.publish
         rules.standbys = node.standbys
+
+    async def merge_cancellations(self, saved: SavedNode) -> bool:
+        own = self._rules.signed
+        theirs = noted(saved.store, RULES_META, RuleSet.from_body_untrusted)
+        if not (own and theirs and own.seed_digest == theirs.seed_digest):
+            return False
+        # Signing would put rules back into force that ended with their signer's key.
+        if not self._rules.active or with_removals(own.rules, theirs.rules) == own.rules:
+            return False
+        await self._rules.change(lambda rules: with_removals(rules, theirs.rules))
+        return True
 
     def _compute_rows(self) -> Iterable[Row]:
         if self._rules.signed and self._rules.version:
