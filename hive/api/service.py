@@ -54,7 +54,15 @@ Verb = Callable[..., Awaitable[View]]
 SLOW_CALL_S: Final = 1.0
 """A call is logged if it takes this much longer than it asked to wait."""
 _ENDING_ACCESS: Final = frozenset(
-    {"invite_cancel", "org_reject", "token_revoke", "workload_remove"}
+    {
+        "invite_cancel",
+        "org_reject",
+        "project_bind",
+        "project_switch",
+        "project_unshare",
+        "token_revoke",
+        "workload_remove",
+    }
 )
 """On a retired node these would succeed, while every other node still grants the access."""
 _COPYING: Final = ("backup", "repair")

@@ -6,6 +6,7 @@ import trio
 from hive.errors import Refused, StateError
 from hive.node.monitoring import health
 from simulations.nodes.world import run_world
+from tests.hosts.team import Clone
 from tests.node.standbys.shared_agents_world import (
     FIRST,
     ORDINARY,
@@ -166,6 +167,13 @@ def test_a_retired_node_does_not_claim_to_end_access_and_its_doctor_says_how_to_
         for operation in ("revoke", "invite_cancel", "org_reject", "workload_remove"):
             with pytest.raises(StateError, match="this node was retired"):
                 await world.call(FIRST, operation, name="app")
+        for operation, arguments in (
+            ("project_unshare", {}),
+            ("project_bind", {}),
+            ("project_switch", {"is_off": True}),
+        ):
+            with pytest.raises(StateError, match="this node was retired"):
+                await Clone(world, FIRST).call(operation, **arguments)
         await world.advance(5)
         assert await world.node(FIRST).standbys.catch_up() == [STANDBY]
         findings = str((await world.call(FIRST, "doctor"))["findings"])
