@@ -91,6 +91,10 @@ class Relocator:
         """Whether a namespace belongs to a project that has several."""
         return any(layout.root_of(namespace) for layout in self.layouts)
 
+    def is_closed(self, namespace: str) -> bool:
+        """Whether a project has stopped or paused its sharing in a namespace."""
+        return any(layout.root_of(namespace) in layout.closed for layout in self.layouts)
+
     def hidden_in(self, namespaces: Collection[str], *, memories: bool = True) -> frozenset[bytes]:
         """The copies of memories, or else of links, that a read of these namespaces leaves out."""
         groups = [
