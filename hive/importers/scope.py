@@ -33,6 +33,10 @@ class Scope:
     def covers(self, hashed: str) -> bool:
         return _is_within(hashed, self._root) or _is_within(hashed, self._path)
 
+    def folder_of(self, hashed: str) -> str:
+        """The hashed root. Empty if the file is imported alone."""
+        return self._root if hashed != self._root and _is_within(hashed, self._root) else ""
+
     def location_of(self, hashed: str) -> str:
         """Where a file is once its folder has the source's name."""
         is_by_path = _is_within(hashed, self._path)

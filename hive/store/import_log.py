@@ -37,7 +37,9 @@ ERASED: Final = "erased"
 RECHECK: Final = "recheck"
 MARKS: Final = "marks"
 COLUMNS: Final = "columns"
+FILE: Final = "file"
 FINGERPRINT: Final = "fingerprint"
+FOLDER: Final = "folder"
 HOME_AGENT: Final = "home"
 
 _ID: Final = re.compile("[0-9a-f]{64}")

@@ -65,7 +65,7 @@ def test_a_table_from_the_same_template_does_not_continue_another_persons_row(sp
     id = space.id("Ann needs a visa")
     Path("d/ann.csv").unlink()
     write("d/bob.csv", tasks.format("Bob"))
-    assert space.load("d")["removed"] == 1
+    assert space.load("d")["removed"] == 3
     space.client.forget([id])
     write("d/bob.csv", tasks.format("Bob still"))
     assert space.load("d")["updated"] == 1
@@ -100,6 +100,29 @@ def test_a_note_of_a_named_folder_can_be_imported_alone(space):
     assert run(space.home, "import", "d/a.md", "-n", space.name)["updated"] == 1
     space.load("d", None, "--source", "s")
     assert space.texts() == ["The gate closes at ten."]
+
+
+def test_a_table_that_is_imported_alone_stays_part_of_its_folder(space):
+    write("d/open.csv", "id,text\n1,Ann waits")
+    write("d/done.csv", "id,text\n2,Bob paid")
+    space.load("d")
+    erase(space, "Ann")
+    write("d/done.csv", "id,text\n2,Bob left\n1,Ann paid")
+    assert run(space.home, "import", "d/done.csv", "-n", space.name)["withheld"] == ["done.csv:3"]
+    space.load("d", None, *SYNC)
+    assert space.texts() == ["Bob left"]
+
+
+def test_a_withheld_paragraph_returns_with_its_disputes(space):
+    bob = "## Bob\n\nOn leave."
+    space.load("a.md", f"## Ann\n\nOn leave.\n\n{bob}")
+    space.client.call("dispute", id=find(space, "Bob")[0]["id"], because="He is back")
+    erase(space, "Ann")
+    space.load("a.md", "Empty.")
+    for _ in range(2):
+        assert space.load("a.md", bob)["withheld"] == ["a.md:3"]
+    space.load("a.md", None, "--again", "a.md:3")
+    assert find(space, "Bob")[0]["disputed_by"]
 
 
 def test_a_memory_names_the_file_that_has_it(space):

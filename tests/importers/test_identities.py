@@ -1,7 +1,7 @@
 """Random edits of a folder, against a model that knows whose record each entry is.
 
-Each person has a row in one of two tables, a section of a shared note, a note of their own and a
-link. All come from one template.
+Each person has a row in one of two tables, a section of a shared note, a note of their own, a form
+and a link. All come from one template, and the forms differ only in their file names.
 """
 
 import re
@@ -14,7 +14,19 @@ from hive.wire.randomness import Stream
 from tests.importers.spaces import write
 
 pytestmark = pytest.mark.integration
-STEPS = ("add", "replace", "edit", "move", "rename", "save", "pin", "dispute", "erase", "undo")
+STEPS = (
+    "add",
+    "replace",
+    "edit",
+    "move",
+    "rename",
+    "save",
+    "pin",
+    "dispute",
+    "erase",
+    "undo",
+    "replace and erase",
+)
 NAME = re.compile(r"Zq\d+x")
 
 
@@ -38,7 +50,8 @@ class Person:
         note = f"{self.name}{self.suffix}.md"
         texts = ("pays by invoice", "agrees to mail", f"{self.name} {self.plan}")
         shared = [(f"{self.table}.csv", self.plan), ("team.md", f"{self.name}\n\n{self.plan}")]
-        return shared + [(note, text) for text in texts]
+        form = (f"form {self.name}.md", "agrees to the terms")
+        return [*shared, form] + [(note, text) for text in texts]
 
 
 def owners(memory):
@@ -67,12 +80,17 @@ class Folder:
             rows = (f"{row.number:0{self.id_width}},{row.name},{row.plan}" for row in listed)
             write(f"d/{table}.csv", "\n".join(["id,who,text", *rows]))
         write("d/team.md", "".join(f"## {person.entries()[1][1]}\n\n" for person in people))
-        for own in (person.entries()[2:] for person in people):
+        for person in people:
+            (form, terms), *own = person.entries()[2:]
+            write(f"d/{form}", terms)
             write(f"d/{own[0][0]}", "\n\n".join(text for _, text in own))
         for place in self.space.load("d", None, "--sync", "--yes")["withheld"]:
             # A section with an erased one's words may be that one under a new heading.
             file, _, line = place.partition(":")
-            if file.endswith("team.md") and people[int(line) // 4].name not in self.erased:
+            # A new form may likewise be a copy of an erased one.
+            names = [people[int(line) // 4].name] if file.endswith("team.md") else []
+            names += NAME.findall(file) if "form " in file else []
+            if set(names) - self.erased:
                 assert self.erased
                 self.space.load("d", None, "--again", place)
         links = [f"team,has,{person.name},2020,{2100 + person.level}" for person in people]
@@ -98,16 +116,22 @@ class Folder:
     def step(self, kind):
         at = self.chance.below(len(self.people))
         person = self.people[at]
-        if kind in ("add", "replace"):
+        if kind in ("add", "replace", "replace and erase"):
             self.last_number += 1
-            self.people[at : at + (kind == "replace")] = [Person(self.last_number, person.level)]
+            self.people[at : at + (kind != "add")] = [Person(self.last_number, person.level)]
+            if kind == "replace and erase":
+                self.sync(self.people)
+                self.erased.add(person.name)
+                self.space.client.call(
+                    "subject_erase", term=person.name, prefix=self.space.name, allow_broad=True
+                )
         elif kind == "edit" and person.name not in self.erased:  # edited words are a new text
             self.people[at] = replace(person, level=(person.level + 1) % 3)
         elif kind == "move":
             self.people[at] = replace(person, table="closed" if person.table == "open" else "open")
             self.people.reverse()
         elif kind == "rename":
-            self.people[at] = replace(person, suffix="" if person.suffix else " old")
+            self.people[at] = replace(person, suffix=f"{person.suffix} old")
         elif kind == "save":
             self.id_width = 5 - self.id_width
         elif kind == "undo":

@@ -273,9 +273,9 @@ def test_links_that_were_imported_without_a_history_are_continued(space):
 def test_a_source_keeps_its_key_when_it_moves_and_a_sync_requires_it(space):
     space.load("a.csv", "sku,size\nf,1\np,1\nb,1", "--key", "sku")
     Path("a.csv").unlink()
-    assert space.load("b.csv", "sku,size\nf,2\np,1\nb,1")["updated"] == 1
-    write("b.csv", "part,size\nf,2\np,1\nb,1")
-    assert "'sku'" in space.fail("import", "b.csv", *SYNC)
+    assert space.load("a-new.csv", "sku,size\nf,2\np,1\nb,1")["updated"] == 1
+    write("a-new.csv", "part,size\nf,2\np,1\nb,1")
+    assert "'sku'" in space.fail("import", "a-new.csv", *SYNC)
 
 
 def test_an_erased_row_without_an_id_stays_out_under_other_columns(space):

@@ -26,6 +26,8 @@ class Change:
     similar: set[str] = field(default_factory=set)
     """The sources that are copies of its table. What was erased there stays out here."""
     has_moved: bool = False
+    replaces: Source | None = None
+    """A missing file with these rows, which may have been somebody else's."""
     may_sync: bool = True
     """False for a missing file outside the imported folder."""
     obsolete: set[str] = field(default_factory=set)

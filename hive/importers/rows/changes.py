@@ -10,7 +10,7 @@ from pathlib import Path
 from hive.errors import ConfigError, NotFound
 from hive.graph.model import Fact
 from hive.importers.marks import Marks, key_of, link_mark, undated_key_of
-from hive.importers.model import Caller, Document, Edits, Item, Options
+from hive.importers.model import Caller, Document, Edits, Item, Options, real_path
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
@@ -33,6 +33,7 @@ from hive.importers.rows.planning import (
     erased_marks,
     plan_rows,
 )
+from hive.importers.rows.renames import file_id, keeps_words
 from hive.importers.rows.sharing import SharedRecords
 from hive.importers.rows.sketches import (
     event_for,
@@ -64,6 +65,7 @@ class Changes:
         self.scope = scope
         self._versions = StoredVersions(client, target)
         self._vanished: dict[str, Change] = {}
+        self._stored_names: dict[str, str | None] = {}
         self._target = target
         self._marks = marks
         self._options = options
@@ -82,7 +84,9 @@ class Changes:
         if has_links and not self._history.unsupported:
             rows = list(map(link_row, document.links))
             before = self.sources.known(self._link_kind, document)
-            before = before or self._find_moved(self._link_kind, document, rows)[0]
+            before = before or next(
+                iter(self._find_moved(self._link_kind, document, rows)[0]), None
+            )
             source = self.sources.continue_with(before, self._link_kind, document, [])
             self.all.append(Change(source, document, rows))
         if self._link_kind is not Kind.LINKS:
@@ -93,8 +97,11 @@ class Changes:
         known = self.sources.known(Kind.TEXTS, document)
         before = known
         similar: list[Source] = []
+        candidates: list[Source] = []
         if not known and self._history.sources:
-            before, similar = self._find_moved(Kind.TEXTS, document, text_rows(document, ())[0])
+            rows = text_rows(document, ())[0]
+            candidates, similar = self._find_moved(Kind.TEXTS, document, rows)
+            before = next((old for old in candidates if self._is_renamed(old, document)), None)
         if before and options.sync and not options.key:  # or erased rows would lose their ids
             require_columns([document], before.key)
         earlier_keys = (source.key for source in ([before] if before else similar))
@@ -108,17 +115,45 @@ class Changes:
             document.warnings.append(f"{duplicates}. These rows replace nothing")
         source = self.sources.continue_with(before, Kind.TEXTS, document, key)
         ids = {other.id for other in similar}
-        self.all.append(Change(source, document, rows, ids, has_moved=before is not known))
+        change = Change(source, document, rows, ids, has_moved=before is not known)
+        if candidates and not before:
+            change.replaces = candidates[0]
+        self.all.append(change)
+
+    def _is_renamed(self, old: Source, document: Document) -> bool:
+        """Whether a file may continue the memories of a missing one; see `renames`."""
+        cites_file = any(item.source_name == document.name for item in document.items)
+        is_named_file = document.named_location and "/" not in document.named_location
+        if is_named_file or not cites_file or not self.sources.is_left(old):
+            return True
+        if self._history.file_ids.get(old.id) == file_id(document.path):
+            return True
+        name = self._stored_name(old)
+        if name is None:
+            return False
+        # The earlier import may have started in a higher folder.
+        parts = Path(real_path(document.path)).parts[-len(Path(name).parts) :]
+        path = "/".join((*parts, document.name))
+        return keeps_words(name, path, is_table=bool(document.records))
+
+    def _stored_name(self, source: Source) -> str | None:
+        """The file name that its memories cite. None if none of them is current."""
+        if source.id not in self._stored_names:
+            records = self._history.records(source.id)
+            current = [record for record in records if record.state is State.CURRENT]
+            names = (item.source_name for item in self._current_items(current[:1]))
+            self._stored_names[source.id] = next(names, None)
+        return self._stored_names[source.id]
 
     def _find_moved(
         self, kind: Kind, document: Document, rows: Sequence[Row]
-    ) -> tuple[Source | None, list[Source]]:
-        """The source that a file at a new location continues, and the similar ones."""
+    ) -> tuple[list[Source], list[Source]]:
+        """The sources that a file at a new location may continue, and the similar ones."""
         similar = self.sources.similar(kind, rows)
         related = similar + self.sources.replaced_by(kind, rows)
         key = key_columns(document, self._options.key, *(source.key for source in related))
         has_ids = bool(key) or all(row.has_id for row in rows)
-        moved = self.sources.moved(document, rows, related, has_ids=has_ids)
+        moved = list(self.sources.predecessors(document, rows, related, has_ids=has_ids))
         if similar and not moved and self._options.sync and document.edits is not Edits.DOCUMENT:
             self.warnings.append(
                 f"{document.path} is a new source, although another has most of its rows. "
@@ -155,14 +190,25 @@ class Changes:
         shared.write_once(self.texts)
 
     def _end_doubled(self) -> None:
-        """A file that was both renamed and edited gets new memories, which replace the old ones."""
+        """A file that only resembles a missing one gets new memories in place of the old ones."""
         for change in self.texts:
             is_new = change.source.id not in self._history.sources
-            if is_new and (found := self.sources.repeated_in(change.rows)):
+            if is_new and (found := self._repeated_by(change)):
                 source, records = found
                 gone = self.add_vanished(source)
                 gone.obsolete.update(record.last.id for record in records)
                 gone.may_sync = self.scope.covers(source.location)
+
+    def _repeated_by(self, change: Change) -> tuple[Source, list[Record]] | None:
+        old = change.replaces
+        if not (old and self.sources.is_left(old)):
+            return self.sources.repeated_in(change.rows)
+        identities = {row.identity for row in change.rows}
+        return old, [
+            record
+            for record in self._history.records(old.id)
+            if self._options.sync or change.is_note or record.last.identity in identities
+        ]
 
     def _plan_texts(self, shared: SharedRecords) -> None:
         history = self._history
@@ -362,7 +408,14 @@ class Changes:
     def note_unwritten(self, change: Change) -> None:
         """Records what needs no write: erased rows, released ones, and those with another key."""
         plan = change.plan
-        events = [event_for(Action.LEFT_OUT, row) for row, record in plan.forgotten if not record]
+        # A withheld paragraph that once ended gets no second record, so `--again` continues it.
+        records = self._history.records(change.source.id) if change.is_note else ()
+        ended = {old.last.content for old in records if old.state is State.ENDED}
+        events = [
+            event_for(Action.LEFT_OUT, row)
+            for row, record in plan.forgotten
+            if not record and row.content not in ended
+        ]
         events += [record.event(Action.RELEASED) for record in change.released]
         events += [
             record.last._replace(identity=row.identity, sketch=sketch_of(row))

@@ -58,7 +58,7 @@ class _Words(NamedTuple):
         ]
         return cls(
             frozenset(map(str.casefold, words)),
-            _without_dates(labels),
+            without_dates(labels),
             _names_in(passage),
             frozenset(_WORD.findall(" ".join(headings).casefold())),
             _names_in(f"{item.title} {list(parse_metadata(item.metadata).values())}"),
@@ -81,7 +81,7 @@ class _Words(NamedTuple):
 def _names_in(text: str) -> frozenset[str]:
     words = _WORD.findall(text)
     undated = set(_WORD.findall(_TIMESTAMP.sub(" ", text)))
-    return _without_dates([word for word in words if word in undated and _may_be_name(word)])
+    return without_dates([word for word in words if word in undated and _may_be_name(word)])
 
 
 def _may_be_name(word: str) -> bool:
@@ -91,7 +91,7 @@ def _may_be_name(word: str) -> bool:
     return not word.islower() and any(map(str.isalpha, word))
 
 
-def _without_dates(words: Sequence[str]) -> frozenset[str]:
+def without_dates(words: Sequence[str]) -> frozenset[str]:
     return frozenset(
         word for word in map(str.casefold, words) if not _CALENDAR_WORD.fullmatch(word)
     )

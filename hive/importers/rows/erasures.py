@@ -55,7 +55,9 @@ class Erasures:
         found = [row for row in new if change.erased_earlier and row.item in change.erased_earlier]
         if new and self._erased:
             related = {id for id in self._erased if self._is_related(change, self._texts[id])}
-            found += self._by_id(change, new, related)
+            # A returning paragraph has its own record, whatever was erased from an equal note.
+            unknown = [row for row, old in change.plan.added if not (old and change.is_note)]
+            found += self._by_id(change, unknown, related)
             found += (row for row in new if self._has_erased_text(row, related))
             found += self._changed(change, related)
         return {row.content for row in found}
@@ -89,7 +91,7 @@ class Erasures:
             return True
         if source.key and other.key == source.key:
             is_namesake = any(old.last.name in change.names for old in self._erased[other.id])
-            is_near = self._scope.covers(other.location) or (
+            is_near = self._share_folder(source, other) or (
                 is_namesake and other.author != source.author
             )
             if is_near and self._have_same_columns(source, other):
@@ -100,6 +102,12 @@ class Erasures:
             return all(old.last.content in change.contents for old in kept)
         shared_count = sum(old.last.content in change.contents for old in records)
         return other.id in change.similar or 2 * shared_count > len(change.contents)
+
+    def _share_folder(self, table: Source, other: Source) -> bool:
+        """Also true if a table is imported alone, and the other came with a folder above it."""
+        folder = self._history.folders.get(other.id)
+        is_in_folder = folder is not None and table.location.startswith(f"{folder}/")
+        return is_in_folder or self._scope.covers(other.location)
 
     def _have_same_columns(self, *tables: Source) -> bool:
         """Whether they share most columns of the narrower one. True if its columns are unknown."""

@@ -7,6 +7,8 @@
     recheck  the history came from a backup: the store may have imports that the history lacks
     marks    lines of `marks`, the history of releases before 0.10
     columns  digests of a table's column names
+    file     what recognises a source's file after a rename (`renames.file_id`)
+    folder   the hashed location of the imported folder that a table is in
     home     the default agent of this home or of a standby
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
 
@@ -37,7 +39,9 @@ from hive.store.import_log import (
     COLUMNS,
     ERASED,
     EVENTS,
+    FILE,
     FINGERPRINT,
+    FOLDER,
     HOME_AGENT,
     IDS,
     MARKS,
@@ -128,6 +132,8 @@ class History:
         self.declarations: dict[tuple[str, str], Source] = {}
         """By id and author, the latest last. Standbys may have one source at different paths."""
         self.columns: dict[str, list[str]] = {}
+        self.file_ids: dict[str, str] = {}
+        self.folders: dict[str, str] = {}
         self.fingerprints: dict[str, Fingerprint] = {}
         self.home_agents: set[str] = set()
         self.is_home_agent = False
@@ -201,7 +207,7 @@ class History:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self._marks.append(SharedLines(entry.id, agent, str(values[0])))
-        elif kind in (SOURCE, EVENTS, IDS, COLUMNS):
+        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
                 self._apply(entry, kind, values)
@@ -242,6 +248,10 @@ class History:
             self._losses.update(dict.fromkeys(ids, Loss(loss)))
         elif kind == COLUMNS:
             self.columns[values[0]] = list(map(str, values[1:]))
+        elif kind == FILE:
+            self.file_ids[values[0]] = str(values[1])
+        elif kind == FOLDER:
+            self.folders[values[0]] = str(values[1])
         elif kind == FINGERPRINT:
             self.fingerprints[values[0]] = Fingerprint(*values[1:])
         elif kind == HOME_AGENT:
@@ -346,6 +356,14 @@ class History:
     def note_columns(self, source: str, columns: list[str]) -> None:
         if self.columns.get(source) != columns:
             self._add(COLUMNS, source, *columns)
+
+    def note_file_id(self, source: str, file_id: str) -> None:
+        if file_id and self.file_ids.get(source) != file_id:
+            self._add(FILE, source, file_id)
+
+    def note_folder(self, source: str, folder: str) -> None:
+        if folder and self.folders.get(source) != folder:
+            self._add(FOLDER, source, folder)
 
     def note_fingerprint(self, source: str, fingerprint: Fingerprint) -> None:
         if self.fingerprints.get(source) != fingerprint:

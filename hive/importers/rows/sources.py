@@ -7,7 +7,7 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from hive.importers.hashed_paths import PathFinder, suffixes_of
-from hive.importers.model import Document, Edits, real_path
+from hive.importers.model import Document, real_path
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Record, Row, State
@@ -40,14 +40,14 @@ class Sources:
         for location in (document.location, real_path(document.path)):
             if source := self._by_location.get((kind, hash_path(location))):
                 return source
-        if kind is Kind.TEXTS and document.edits is Edits.DOCUMENT and not document.named_location:
+        if kind is Kind.TEXTS and not document.named_location:
             named = self._in_named_folders.get(hash_path(real_path(document.path)), [])
             return named[0] if len(named) == 1 else None
         return None
 
     @cached_property
     def _in_named_folders(self) -> dict[str, list[Source]]:
-        """By hashed path. A note stays in its folder's source if an import omits the name."""
+        """By hashed path. A file stays in its folder's source if an import omits the name."""
         found = defaultdict(list)
         for source in self.own.values():
             if source.kind is Kind.TEXTS and not source.author and "/" in source.location:
@@ -81,10 +81,10 @@ class Sources:
                 holders[content].append(id)
         return holders
 
-    def moved(
+    def predecessors(
         self, document: Document, rows: Sequence[Row], similar: list[Source], *, has_ids: bool
-    ) -> Source | None:
-        """The similar source that is this file: at a former path, under a name or on a standby.
+    ) -> Iterator[Source]:
+        """The similar sources that may be this file: at a former path, named, or on a standby.
 
         Files from one template are similar too. So without ids, a file may have changed its name
         or its content, but not both.
@@ -96,7 +96,8 @@ class Sources:
             if source.id in self._continued:
                 continue
             if not (source.author or document.named_location) and source.path == path:
-                return source
+                yield source
+                continue
             is_on_standby = source.author in self._standbys and source.id not in self.own
             if not (is_on_standby or self._is_gone(source)):
                 continue
@@ -113,8 +114,11 @@ class Sources:
                 may_differ = keeps_name or (has_ids and bool(had))
                 is_same = had <= contents <= had | erased or (has_most and may_differ)
             if is_same:
-                return self.own.get(source.id, source)
-        return None
+                yield self.own.get(source.id, source)
+
+    def is_left(self, source: Source) -> bool:
+        """Whether its file is missing, and no file of this import continues it."""
+        return source.id not in self._continued and self._is_gone(source)
 
     def _is_gone(self, source: Source) -> bool:
         if source.id not in self.own:
@@ -143,8 +147,7 @@ class Sources:
     def _gone_by_passage(self) -> dict[str, list[str]]:
         found = defaultdict(list)
         for id, source in self.own.items():
-            is_left = source.kind is Kind.TEXTS and id not in self._continued and not source.key
-            if is_left and self._is_gone(source):
+            if source.kind is Kind.TEXTS and not source.key and self.is_left(source):
                 for passage in set(map(passage_of, self._history.events(id))):
                     found[passage].append(id)
         return found

@@ -23,6 +23,7 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, chunks
 from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.renames import file_id
 from hive.importers.rows.sketches import event_for
 from hive.memory.deltas.bodies import REMOVED
 from hive.memory.deltas.metadata import parse_metadata
@@ -83,6 +84,12 @@ class RowWriter:
         self._history.note(change.source.id, change.document.name, events)
         if change.document.records:
             self._history.note_columns(change.source.id, change.columns)
+        if change.source.key:
+            folder = self._changes.scope.folder_of(change.source.location)
+            self._history.note_folder(change.source.id, folder)
+        is_changed = change.new_rows or change.ended or change.has_moved
+        if change.rows and (is_changed or change.source.id not in self._history.file_ids):
+            self._history.note_file_id(change.source.id, file_id(change.document.path))
 
     @contextmanager
     def _batch(self, events: Sequence[tuple[Change, Event]]) -> Iterator[list[str | None]]:
