@@ -22,7 +22,7 @@ from ..engine.runs.pool import Died, Pool
 from ..engine.runs.provenance import build, origin
 from ..engine.runs.rows import drop_torn_line
 from ..engine.runs.statistics import percentile
-from ..nodes.features import LONG_SWEEP_RUN_COUNT, missing_pairs
+from ..nodes.features import FAULTS, LONG_SWEEP_RUN_COUNT, OTHER_FAULTS, missing_pairs
 from ..nodes.script import SHARING_VERBS
 from ..peers.invariants.guarantees import PROMISES
 from .by_setting import SettingSummary
@@ -194,13 +194,15 @@ class Summary:
         """What the sweep should have reached and did not.
 
         These are the entries of the scenario's `exercises` and `occurs` that no run reached. A long
-        sweep also lists the required pairs of features and the steps of sharing that never ran.
+        sweep also lists the required pairs, the faults and the steps of sharing that never ran.
         """
         missed = [promise for promise in scenario.exercises if not self.checked[promise]]
         wanted = list(scenario.occurs)
         if self.row_count >= LONG_SWEEP_RUN_COUNT and scenario.clients.has_every_feature:
             missed += missing_pairs(self.sometimes)
-            wanted += [verb for verb in SHARING_VERBS if verb not in scenario.occurs]
+            wanted += [
+                name for name in (*FAULTS, *OTHER_FAULTS, *SHARING_VERBS) if name not in wanted
+            ]
         seen = {**self.faults, **self.sometimes}
         return missed + [situation for situation in wanted if not seen.get(situation)]
 
