@@ -41,6 +41,8 @@ SCRIPT = """
     acme-2 backup
     acme-2 restore
     acme-2 drop
+    acme-1 sync in=commons/notes
+    acme-1 sync in=commons/notes change=edit
     acme-1 move-org"""
 SHARING_SCRIPT = """
     cora-1 host-import project=shop
