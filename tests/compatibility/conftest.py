@@ -1,6 +1,7 @@
 import pytest
 
 from tests.compatibility import walkthrough
+from tests.compatibility.installation import Installation
 from tests.compatibility.release import RELEASES, keep_places, recorded, shift_clock, unpack
 
 
@@ -44,3 +45,10 @@ def in_place(expected, monkeypatch):
 def hive():
     """Runs `hive LINE --json` in this process and returns the parsed output."""
     return walkthrough.hive
+
+
+@pytest.fixture
+def site(release, tmp_path):
+    """An `Installation` of the release, without homes."""
+    with Installation(tmp_path, {}, build=release) as installation:
+        yield installation

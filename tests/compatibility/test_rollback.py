@@ -1,0 +1,79 @@
+"""The upgrade notes' table for a rollback to release 0.9. Each home is then upgraded again."""
+
+import pytest
+
+from tests.compatibility.installation import from_0_9
+from tests.compatibility.pool_states import remember
+from tests.compatibility.release import eventually
+from tests.compatibility.test_project_repairs import (
+    LAPTOP,
+    Project,
+    capture_in_diary,
+    copy_diary_to_a_new_laptop,
+)
+
+pytestmark = [pytest.mark.slow, pytest.mark.release, from_0_9]
+
+
+def test_a_lone_node_keeps_its_data_but_not_its_new_idempotency_keys(site, release):
+    def order(key):
+        return remember(site.addresses["ann/http"], token, key, key).json()["id"]
+
+    site.create("ann", "init --upgraded")
+    token = site.run("token create")["token"]
+    before = order("Before")
+    site.install()
+    since = order("Since")
+    site.write("notes.md", "The gate closes at nine.\n", "Ann Weller owes money.")
+    site.run("import notes.md")
+    site.run("kg link Pump made_by Acme")
+    site.run("subject erase 'Ann Weller' --yes")
+
+    site.install(release)
+    assert site.texts() == ["Before", "Since", "The gate closes at nine."]
+    assert "nine" in str(site.run("recall gate"))
+    assert site.run("kg query Pump")["links"]
+    assert order("Before") == before
+    assert order("Since") != since
+    meanwhile = order("Meanwhile")
+
+    site.install()
+    assert order("Meanwhile") == meanwhile
+    site.write("notes.md", "The gate closes at ten.\n", "Ann Weller owes money.")
+    site.run("import notes.md")
+    assert site.texts() == ["Before", "Meanwhile", "Since", "Since", "The gate closes at ten."]
+
+
+def test_the_release_cannot_continue_an_import_history(site, release):
+    site.run("init --upgraded")
+    site.install()
+    site.write("notes.md", "The gate closes at nine.\n", "Ann Weller owes money.")
+    site.run("import notes.md")
+    site.run("subject erase 'Ann Weller' --yes")
+    site.install(release)
+    site.write("notes.md", "The gate closes at ten.\n", "Ann Weller owes money.")
+    site.run("import notes.md")
+    assert site.texts() != ["The gate closes at ten."]
+
+
+def test_a_project_stays_shared_and_one_without_an_origin_can_be_turned_off(site, release):
+    for home in ("ann", "bob"):
+        site.create(home, LAPTOP)
+    site.install()
+    shop = Project(site, "shop")
+    shop.store("ann", "Before")
+    shop.share_with_bob()
+    copy_diary_to_a_new_laptop(site)
+    assert not capture_in_diary(site, "Dear diary")
+
+    site.install(release)
+    print(site.run("mcp share", "new", cwd="copy/diary")["is_off"])
+    site.run("mcp off", "new", cwd="copy/diary")
+    assert not capture_in_diary(site, "Another day")
+    shop.store("new", "Meanwhile")
+    eventually(lambda: all(shop.seen(home) == ["Before", "Meanwhile"] for home in site.running))
+
+    site.install()
+    assert not capture_in_diary(site, "A third day")
+    shop.share("ann", "--undo")
+    assert shop.seen("ann") == ["Before", "Meanwhile"]
