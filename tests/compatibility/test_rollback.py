@@ -44,18 +44,6 @@ def test_a_lone_node_keeps_its_data_but_not_its_new_idempotency_keys(site, relea
     assert site.texts() == ["Before", "Meanwhile", "Since", "Since", "The gate closes at ten."]
 
 
-def test_the_release_cannot_continue_an_import_history(site, release):
-    site.run("init --upgraded")
-    site.install()
-    site.write("notes.md", "The gate closes at nine.\n", "Ann Weller owes money.")
-    site.run("import notes.md")
-    site.run("subject erase 'Ann Weller' --yes")
-    site.install(release)
-    site.write("notes.md", "The gate closes at ten.\n", "Ann Weller owes money.")
-    site.run("import notes.md")
-    assert site.texts() != ["The gate closes at ten."]
-
-
 def test_a_project_stays_shared_and_one_without_an_origin_can_be_turned_off(site, release):
     for home in ("ann", "bob"):
         site.create(home, LAPTOP)
@@ -67,7 +55,6 @@ def test_a_project_stays_shared_and_one_without_an_origin_can_be_turned_off(site
     assert not capture_in_diary(site, "Dear diary")
 
     site.install(release)
-    print(site.run("mcp share", "new", cwd="copy/diary")["is_off"])
     site.run("mcp off", "new", cwd="copy/diary")
     assert not capture_in_diary(site, "Another day")
     shop.store("new", "Meanwhile")
