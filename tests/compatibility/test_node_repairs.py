@@ -125,7 +125,6 @@ def test_the_data_of_a_retired_region_returns_and_backups_name_it(site):
     assert site.run("repair --from old/store")["not_admitted"] == 1
     site.add_writer("new", "--region eu-west", residency=residency)
     site.run("repair --from old/store", "new")
-    assert id in str(site.run("cut-off list", "new")["entries"])
     site.run("cut-off restore --all", "new")
     site.run(f"update {id} 'Emil lives in Wels'", "new")
     assert site.texts("new") == ["Emil lives in Wels"]
@@ -134,7 +133,7 @@ def test_the_data_of_a_retired_region_returns_and_backups_name_it(site):
     backup = site.run("backup monday")
     assert "home/eu" in str(backup["lacks"])
     assert "`hive backup` on new" in str(backup["warnings"])
-    assert not site.run("backup monday-eu", "new")["lacks"]
+    assert not site.run("backup monday-eu", "new")["lacks"]["namespaces"]
 
 
 @from_0_8

@@ -66,6 +66,7 @@ def test_a_pool_loses_a_credential_and_a_second_winner_and_gains_voters(site):
     (finding,) = [finding for finding in findings if finding["code"] == "pool_needs_voter"]
     site.run(re.search("`hive (.*?)`", finding["remedy"])[1])
     eventually(lambda: "pool_needs_voter" not in str(site.call("two", "doctor")["findings"]))
+    eventually(lambda: site.call("two", "governance_status")["quorum"] == 2)
     site.stop("ann")
     site.restart("two")  # ends its lease, so that the next write needs the voters
     with site.http("two", token) as client:
@@ -84,19 +85,19 @@ def test_separate_nodes_are_corrected_and_become_a_pool(site):
     tokens = {home: site.run("token create", home)["token"] for home in ("ann", "two")}
     first = site.run("remember Closed --key door")["id"]
     await_texts(site, "Closed")
-    for home in POOL[1:]:
+    for home in ("three", "ann"):
         site.stop(home)
-    call(site, "ann", tokens["ann"], "remember", text="Open", key="door", if_version=first)
-    call(site, "ann", tokens["ann"], "remember", text="Secret", key="pin")
-    order("ann", tokens["ann"], "Order-1")
-    site.stop("ann")
-    site.up("two")
-    call(site, "two", tokens["two"], "remember", text="Ajar", key="door", if_version=first)
-    call(site, "two", tokens["two"], "forget", key="pin")
-    repeated = order("two", tokens["two"], "Order-1")
+    call(site, "two", tokens["two"], "remember", text="Open", key="door", if_version=first)
+    call(site, "two", tokens["two"], "remember", text="Secret", key="pin")
+    order("two", tokens["two"], "Order-1")
+    site.stop("two")
+    site.up("ann")
+    call(site, "ann", tokens["ann"], "remember", text="Ajar", key="door", if_version=first)
+    call(site, "ann", tokens["ann"], "forget", key="pin")
+    repeated = order("ann", tokens["ann"], "Order-1")
 
     site.install()
-    for home in ("ann", "three"):
+    for home in POOL[1:]:
         site.up(home)
     eventually(lambda: site.texts().count("Order-1") == 2)
     assert len(site.run("history --key door")["memories"]) == 3

@@ -113,8 +113,9 @@ def test_what_the_forget_after_a_stop_erased_is_rescued_and_a_later_one_keeps_it
     site.run(f"import rescued.jsonl -n {blog.namespace('ann')}")
     assert blog.seen("ann") == ["Second"]
 
+    eventually(lambda: wiki.seen("bob") == ["Second"])
     confirm_at_prompt(site, forget(wiki))
-    eventually(lambda: site.texts("bob") == [])
+    eventually(lambda: wiki.seen("bob") == [])
     assert history(wiki) >= {"First", "Second"}
     assert wiki.seen("ann") == ["Second"]
 
@@ -189,7 +190,7 @@ def test_what_a_machine_out_of_contact_stored_privately_is_taken_back(site, shop
     site.up("ann")
     shop.share_with_bob()
     site.up("desk")
-    eventually(lambda: "Private" in site.texts("bob"))
+    eventually(lambda: "Private" in shop.seen("bob"))
 
     site.install()
     listed = site.run(f"list --namespace {shop.namespace('ann')} --org home")["memories"]
