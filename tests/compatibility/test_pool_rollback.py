@@ -1,4 +1,4 @@
-"""A federation with a pool rolls back to release 0.8 and forward again, as the manual says."""
+"""A federation with a pool rolls back to release 0.8 and forward again."""
 
 from contextlib import suppress
 from functools import partial
