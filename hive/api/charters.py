@@ -36,7 +36,7 @@ def draft_charter(
     issuers: Sequence[str] = (),
 ) -> CharterFile:
     """A charter that continues this node's log, signed if the node holds a root key."""
-    log, now_ms = node.governance.status(), signing.now_ms()
+    log, now_ms = node.governance.status(), signing.record_time_ms()
     if action == ENABLE and node.governance.is_enabled:
         hint = "change the voters with `hive governance voters`"
         raise StateError("governance is already enabled", hint=hint)
@@ -66,7 +66,7 @@ def draft_charter(
 
 def draft_upgrade(node: Node) -> CharterFile:
     """A charter that switches on the new formats, signed if the node holds a root key."""
-    root, now_ms = node.trust.root, signing.now_ms()
+    root, now_ms = node.trust.root, signing.record_time_ms()
     assert root is not None
     charter = Charter(
         action=UPGRADE_ACTION,
@@ -175,7 +175,7 @@ def _in_roster(node: Node, name: str) -> list[Member]:
     orgs = org_names(node)
     return [
         member
-        for member in node.roster.active(signing.now_ms())
+        for member in node.roster.active(signing.record_time_ms())
         if name in (member.name, f"{orgs.get(member.org)}/{member.name}")
     ]
 

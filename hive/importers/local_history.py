@@ -19,8 +19,8 @@ from hive.store.import_log import (
     MARKS,
     RECHECK,
     Block,
-    Entry,
     ImportLog,
+    ImportLogEntry,
     entries_in,
     is_id,
 )
@@ -33,12 +33,12 @@ if TYPE_CHECKING:
 class LocalHistory:
     """The entries of one namespace."""
 
-    def __init__(self, log: ImportLog, namespace: str, entries: Iterable[Entry]) -> None:
+    def __init__(self, log: ImportLog, namespace: str, entries: Iterable[ImportLogEntry]) -> None:
         self._log = log
         self.namespace = namespace
         self._entries = list(entries)
 
-    def _last_values(self, kind: str) -> Iterator[tuple[Entry, Any]]:
+    def _last_values(self, kind: str) -> Iterator[tuple[ImportLogEntry, Any]]:
         for entry in self._entries:
             if entry.json_text.startswith(f'["{kind}",'):
                 with suppress(ValueError, RecursionError):  # an agent can add any content
@@ -50,11 +50,11 @@ class LocalHistory:
         return [SharedLines(entry.id, entry.stamp.agent, str(lines)) for entry, lines in found]
 
     def add(self, *values: object) -> str:
-        entry = Entry.of(self._entries[-1].clock + 1 if self._entries else 0, *values)
+        entry = ImportLogEntry.of(self._entries[-1].clock + 1 if self._entries else 0, *values)
         self._append([entry])
         return entry.id
 
-    def _append(self, entries: list[Entry]) -> None:
+    def _append(self, entries: list[ImportLogEntry]) -> None:
         contents = (content for entry in entries for content in entry.contents())
         self._log.append(Block(self.namespace, content) for content in contents)
         self._entries += entries

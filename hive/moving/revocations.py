@@ -84,7 +84,7 @@ async def carry_revocations(old: Node, new: Node, plan: Plan) -> list[str]:
         for each in ([] if is_alone and plan.survey["is_personal"] else _revocations(old))
         if _terms(each.record) not in present and _had_effect(old.trust, each)
     ]
-    at_ms = signing.now_ms()
+    at_ms = signing.record_time_ms()
     workloads = [
         moved_workload(each["name"])
         for each in plan.survey["agents"]
@@ -137,7 +137,7 @@ async def wait_for_revocations(old: Node, new: Node) -> None:
     """Waits until a following node has those of the first node. Raises `StateError`."""
     deadline = trio.current_time() + MARKER_WAIT_S
     while not _has_all(old, new):
-        if 0 <= signing.now_ms() - old.access.confirmation.operator_ms <= CONFIRMED_MS:
+        if 0 <= signing.record_time_ms() - old.access.confirmation.operator_ms <= CONFIRMED_MS:
             return
         if trio.current_time() > deadline:
             raise StateError(

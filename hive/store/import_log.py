@@ -77,7 +77,7 @@ class Stamp(NamedTuple):
         return cls(agent, int(added_ms), tuple(rights)), rest
 
 
-class Entry(NamedTuple):
+class ImportLogEntry(NamedTuple):
     """A JSON array that takes one or more blocks. `clock` exceeds all that its writer had read."""
 
     clock: int
@@ -86,7 +86,7 @@ class Entry(NamedTuple):
     stamp: Stamp = Stamp()
 
     @classmethod
-    def of(cls, clock: int, *values: object) -> Entry:
+    def of(cls, clock: int, *values: object) -> ImportLogEntry:
         text = json.dumps(values, separators=(",", ":"))
         return cls(clock, _entry_id(clock, text), text)
 
@@ -100,7 +100,7 @@ class Entry(NamedTuple):
         ]
 
 
-def entries_in(contents: Iterable[str]) -> list[Entry]:
+def entries_in(contents: Iterable[str]) -> list[ImportLogEntry]:
     """The entries that have all their blocks, in an order that every node agrees on."""
     parts: dict[tuple[int, str, int, str], dict[int, str]] = defaultdict(dict)
     stamps: dict[tuple[str, str], Stamp] = {}
@@ -111,7 +111,9 @@ def entries_in(contents: Iterable[str]) -> list[Entry]:
             parts[int(clock), id, int(count), stamp.agent].setdefault(int(number), text)
             stamps[id, stamp.agent] = max(stamp, stamps.get((id, stamp.agent), stamp))
     entries = (
-        Entry(clock, id, "".join(text for _, text in sorted(texts.items())), stamps[id, agent])
+        ImportLogEntry(
+            clock, id, "".join(text for _, text in sorted(texts.items())), stamps[id, agent]
+        )
         for (clock, id, count, agent), texts in sorted(parts.items())
         if len(texts) == count
     )
@@ -201,7 +203,9 @@ def saved_blocks(folder: Path) -> list[Block]:
         contents[block.namespace].append(block.content)
     for namespace, own in contents.items():
         clock = max((entry.clock for entry in entries_in(own)), default=0) + 1
-        blocks += (Block(namespace, content) for content in Entry.of(clock, RECHECK).contents())
+        blocks += (
+            Block(namespace, content) for content in ImportLogEntry.of(clock, RECHECK).contents()
+        )
     return blocks
 
 
@@ -247,5 +251,5 @@ def _released_blocks(marks: bytes) -> Iterator[Block]:
         if line[:1] in ("=", "?", "+") and (key := line.rpartition(" ")[2]) in namespace_of:
             kept[namespace_of[key]].append(line)
     for namespace, own in kept.items():
-        entry = Entry.of(0, MARKS, "".join(f"{line}\n" for line in own))
+        entry = ImportLogEntry.of(0, MARKS, "".join(f"{line}\n" for line in own))
         yield from (Block(namespace, content) for content in entry.contents())

@@ -209,7 +209,7 @@ def test_a_rotation_that_commits_to_a_foreign_key_is_not_signed():
     file = found(acme="")
     done(f"org rotate issuer --dir acme --federation {file} -o proposal")
     (record,) = read_ceremony(Path("proposal").read_bytes())
-    root = read_federation(Path(file).read_bytes(), signing.now_ms()).root.record
+    root = read_federation(Path(file).read_bytes(), signing.record_time_ms()).root.record
     changed = write_proposal(root, [replace(record, next_key_digest=bytes(32))], [record.key])
     with pytest.raises(StateError, match="not yours"):
         sign_ceremony(changed, open_founder(Path("acme"), None))

@@ -11,7 +11,7 @@ from cli.start.sharing.accepting import _require_same_repository
 from hive.errors import ConfigError
 from hive.node.hosts import git
 from hive.node.hosts.identification import KnownProjects
-from hive.node.hosts.project_table import Entry, decode_entries, encode_entries
+from hive.node.hosts.project_table import ProjectEntry, decode_entries, encode_entries
 from hive.node.hosts.repositories import Repository, repository_of
 from tests.hosts.repositories import repository
 
@@ -20,7 +20,7 @@ TEAM = ANN._replace(path="path2", origin="team")
 
 
 def released(**fields):
-    return Entry.from_untrusted({"name": "notes-old", "origin": "old", **fields})
+    return ProjectEntry.from_untrusted({"name": "notes-old", "origin": "old", **fields})
 
 
 class Table:
@@ -51,7 +51,7 @@ class Table:
 )
 def test_one_repository_keeps_a_project_of_release_6_and_another_reads_it(entries, state):
     table = Table(*entries, **state)
-    before = entries[0] if entries else Entry()
+    before = entries[0] if entries else ProjectEntry()
     for _ in range(2):
         first = table.open(TEAM)
         second = table.open(ANN)

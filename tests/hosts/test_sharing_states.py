@@ -9,7 +9,7 @@ import pytest
 
 from hive.memory import sharing as machine
 from hive.memory.sharing import TRANSITIONS, Event, Facts, Role, Sharing, State
-from hive.node.hosts.project_table import Entry, decode_entries, encode_entries
+from hive.node.hosts.project_table import ProjectEntry, decode_entries, encode_entries
 from hive.node.relocation.layouts import layout_of
 from hive.wire.randomness import Stream
 
@@ -214,7 +214,7 @@ def test_nothing_private_is_shared_or_erased_and_no_dispute_is_lost(first_seed):
         history = History(seed)
         steps = [*(history.choose(STEPS) for _ in range(80)), "depart", "store", "stop", "copy"]
         reached.update(map(history.take, steps))
-        entries = [Entry(history.sharing)]
+        entries = [ProjectEntry(history.sharing)]
         assert decode_entries(encode_entries(entries)) == entries
     assert reached == set(State)
 

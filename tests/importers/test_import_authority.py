@@ -14,7 +14,7 @@ from hive.importers.rows.authority import Authority
 from hive.importers.rows.history import History, Kind
 from hive.importers.rows.planning import Action, Event
 from hive.importers.writing import Importer
-from hive.store.import_log import Entry, Stamp, entries_in
+from hive.store.import_log import ImportLogEntry, Stamp, entries_in
 from tests.importers.spaces import Space, write
 from tests.node.server.server_world import serving
 
@@ -115,7 +115,7 @@ def test_entries_count_until_their_agent_loses_the_right():
 
 
 def test_an_agent_cannot_take_the_id_of_an_entry_or_stamp_its_own():
-    entry = Entry.of(1, "recheck")
+    entry = ImportLogEntry.of(1, "recheck")
     forged = entry._replace(json_text="[]"), entry._replace(stamp=Stamp("other", 1))
     blocks = [Stamp("job", 1).on(other.contents()[0]) for other in forged]
     assert entries_in([*blocks, *entry.contents()]) == [entry]

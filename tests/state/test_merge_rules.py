@@ -12,7 +12,7 @@ from hive.errors import ConfigError
 from hive.memory.sharing import Decision, Sharing
 from hive.node.hosts.identity import Identity
 from hive.node.hosts.off_periods import OffSwitch, shared_times
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.standbys.kind import VALUE_BYTES_MAX
 from hive.node.standbys.kinds.base import canonical_json
 from hive.node.standbys.kinds.cases import SharedCase
@@ -76,8 +76,8 @@ def test_a_stop_wins_over_a_start_that_is_not_later(stopped_ms):
     start = Sharing("shop", bound="ann/shop", decision=Decision.SHARED, changed_ms=5)
     stop = Sharing("shop", decision=Decision.PRIVATE, changed_ms=stopped_ms)
     for own, other in permutations((start, stop)):
-        table = [Entry(own._replace(is_decided_here=True), Identity("ab", "ab"))]
-        (entry,) = with_received(table, [Entry(other, Identity("ab", "ab"))])
+        table = [ProjectEntry(own._replace(is_decided_here=True), Identity("ab", "ab"))]
+        (entry,) = with_received(table, [ProjectEntry(other, Identity("ab", "ab"))])
         assert entry.sharing.announced == stop._replace(left=("ann/shop",), stopped="ann/shop")
 
 

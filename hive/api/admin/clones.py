@@ -30,7 +30,7 @@ async def revoke(
     """`keep` names the clones that stay valid."""
     subject = revocations.find_member(node, name)
     require_current_name(node, name, subject, reason)
-    warnings = remaining_access(node, subject, reason, signing.now_ms())
+    warnings = remaining_access(node, subject, reason, signing.record_time_ms())
     kept = kept_clones(node, subject, reason, keep)
     done = await revoke_with_clones(
         node, subject, reason, kept, is_dry_run=is_dry_run, wait_s=wait_s, is_drained=is_drained

@@ -211,11 +211,11 @@ async def _signed_here(node: Node, proposal: bytes) -> str:
         hint = "run this on its first node, or pass the founder's keyring with --dir"
         raise NotPermitted(f"this node does not hold the key of {name}", hint=hint)
     signature = await signing.in_thread(sign_ceremony, proposal, node.keyring)
-    return combine_ceremony(proposal, [signature], signing.now_ms()).decode()
+    return combine_ceremony(proposal, [signature], signing.record_time_ms()).decode()
 
 
 async def _admit_departure(node: Node, untrusted: bytes) -> None:
-    founded, _ = read_revocation(untrusted, signing.now_ms())
+    founded, _ = read_revocation(untrusted, signing.record_time_ms())
     if node.own.org not in departures(founded.state):
         hint = "load other revocations with `hive org admit`"
         raise ConfigError("this revocation does not retire this node's organisation", hint=hint)

@@ -114,7 +114,7 @@ async def org_rotate(
     is_stolen = key == ISSUER and is_issuer_key_stolen(node.trust, own.org)
     async with changing_keys(call, custody):
         node.identity.renewal.follow_rotations()
-        now_ms = signing.now_ms()
+        now_ms = signing.record_time_ms()
         founded = founded_of(node.federation, lineage(node.trust, node.own.org, now_ms), now_ms)
         records = await signing.in_thread(_rotated, founded, node.keyring, key, custody, now_ms)
         await admit_own(node, records)

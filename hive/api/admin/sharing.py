@@ -44,7 +44,7 @@ from hive.node.hosts.continuation import (
     stopped_with,
 )
 from hive.node.hosts.privacy import exposure_warnings
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.presentation.views import View
@@ -232,7 +232,7 @@ def _checked_invitee(node: Node, name: str) -> str:
     return name
 
 
-async def _namespace_to_offer(call: Call, entry: Entry) -> str:
+async def _namespace_to_offer(call: Call, entry: ProjectEntry) -> str:
     """Never a private one: another machine may have written there what no preview can show."""
     node = call.node
     personal = call.default_namespace
@@ -322,7 +322,7 @@ async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus
     return status
 
 
-async def _stop(call: Call, entry: Entry) -> ProjectStatus:
+async def _stop(call: Call, entry: ProjectEntry) -> ProjectStatus:
     node = call.node
     personal = call.default_namespace
     sharing = entry.sharing
@@ -336,7 +336,7 @@ async def _stop(call: Call, entry: Entry) -> ProjectStatus:
     return status
 
 
-async def _withdrawable(call: Call, entry: Entry) -> list[str]:
+async def _withdrawable(call: Call, entry: ProjectEntry) -> list[str]:
     """The namespaces that a project has left, and where a forget would take nothing of another."""
     node = call.node
     if _facts(call).has_departed:
@@ -360,7 +360,7 @@ async def project_copied(call: Call, repository: RepositoryId) -> ProjectStatus:
     return await _status(call, entry.name)
 
 
-def _declined_projects(call: Call, entry: Entry) -> Iterator[str]:
+def _declined_projects(call: Call, entry: ProjectEntry) -> Iterator[str]:
     """A stop ends the hook's offer to continue a project that is private or has another clone."""
     projects = call.node.projects.current
     for old, *_ in () if entry.sharing.was_bound else earlier_projects(entry, projects):
@@ -373,7 +373,7 @@ def _declined_projects(call: Call, entry: Entry) -> Iterator[str]:
         )
 
 
-def _with_founder(node: Node, entry: Entry, founder: str) -> Entry:
+def _with_founder(node: Node, entry: ProjectEntry, founder: str) -> ProjectEntry:
     if not founder:
         return entry
     require_record_name(founder)
@@ -386,13 +386,13 @@ def _facts(call: Call) -> Facts:
     return facts_of(call.node, call.default_namespace)
 
 
-def _bound(call: Call, entry: Entry, namespace: str, *, is_offered: bool) -> Entry:
+def _bound(call: Call, entry: ProjectEntry, namespace: str, *, is_offered: bool) -> ProjectEntry:
     sharing = bind(entry.sharing, _facts(call), namespace, call.now_ms, is_offered=is_offered)
     return entry._replace(sharing=sharing)
 
 
 async def _relocate(
-    call: Call, entry: Entry, *, is_stop: bool = False, invitee: bytes = b""
+    call: Call, entry: ProjectEntry, *, is_stop: bool = False, invitee: bytes = b""
 ) -> ProjectStatus:
     with call.node.kinds.projects.held_back():
         plan = await call.node.relocator.relocate(entry, is_stop=is_stop, invitee=invitee)
@@ -410,7 +410,7 @@ async def _relocate(
     return {**await _status(call, entry.name), "copied": count}
 
 
-async def _finish(call: Call, entry: Entry) -> None:
+async def _finish(call: Call, entry: ProjectEntry) -> None:
     relocator = call.node.relocator
     await relocator.catch_up(retries_now=True)
     if (count := relocator.pending_count(entry)) and (failure := relocator.failure):
@@ -469,7 +469,7 @@ def _founder(node: Node) -> str:
     return max(named, key=lambda sharing: sharing.changed_ms).founder if named else ""
 
 
-def _others_writing(call: Call, entry: Entry, namespace: str) -> list[str]:
+def _others_writing(call: Call, entry: ProjectEntry, namespace: str) -> list[str]:
     """The person's other projects that write in, above or below a namespace."""
     others = (other for other in call.node.projects.current if other.name not in ("", entry.name))
     personal = call.default_namespace

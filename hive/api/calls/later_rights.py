@@ -54,7 +54,7 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
             renew_agent,
             *parent,
             replace(signed, record=wider),
-            not_before_ms=max(signing.now_ms(), wider.not_before_ms + 1),
+            not_before_ms=max(signing.record_time_ms(), wider.not_before_ms + 1),
             life_ms=wider.not_after_ms - wider.not_before_ms,
         )
         (outcome,) = await node.admit([renewed.to_bytes()])
@@ -74,7 +74,7 @@ async def _local_agents(node: Node, only: str) -> list[tuple[str, Signed[AgentRe
     while True:
         page, after = await node.agents.page(AgentFilter(after=after, prefix=only), _PAGE_COUNT)
         for row, signed, _ in page:
-            node.trust.load(signed.id, signing.now_ms())
+            node.trust.load(signed.id, signing.record_time_ms())
             if only in ("", row.name) and not (row.origin or node.records.is_revoked(signed.id)):
                 found.append((row.name, signed))
         if not after:

@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.memory.erasure.terms import Term
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.inventory.items import ErasedNames
 from hive.node.node import Node
 from hive.trust.capability import covers_namespace
@@ -34,7 +34,7 @@ async def erase_unused_projects(node: Node, term: Term, prefix: str, dry_run: bo
     return ErasedNames(needs_pass=is_changed)
 
 
-def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
+def _mentions(node: Node, entry: ProjectEntry, term: Term, prefix: str) -> bool:
     sharing = entry.sharing
     names = [name for name in (entry.name, *sharing.other_names, *sharing.read_names) if name]
     shared = sharing.bindings
@@ -43,7 +43,7 @@ def _mentions(node: Node, entry: Entry, term: Term, prefix: str) -> bool:
     return is_below and any(map(term.is_in, (*names, *shared, sharing.founder)))
 
 
-def _is_needed(node: Node, entry: Entry) -> bool:
+def _is_needed(node: Node, entry: ProjectEntry) -> bool:
     """Any segment of a namespace counts, because agents' personal namespaces can differ."""
     was_off = entry.switch.is_off or entry.switch.off_periods
     if entry.needs_announcing or entry.sharing.was_bound or was_off:

@@ -21,7 +21,7 @@ from hive.errors import ConfigError, HiveError
 from hive.memory.namespaces import is_namespace
 from hive.node.concurrency import turns
 from hive.node.concurrency.waiting import until
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.hosts.repositories import (
     DIGEST_LENGTH,
     FORMER_ORIGIN_COUNT_MAX,
@@ -142,7 +142,7 @@ async def project_reconnect(
     return {"reached": is_reached(), "relay_lacks_project": is_relayed and not is_reached()}
 
 
-async def open_entry(call: Call, repository: RepositoryId) -> Entry:
+async def open_entry(call: Call, repository: RepositoryId) -> ProjectEntry:
     given = Repository(**repository)
     fields = [field for field in given if field and isinstance(field, str)]
     fields += given.former_origins

@@ -167,7 +167,7 @@ async def _signed_charter(node: Node, text: str) -> bytes:
         file = CharterFile.read(text.encode(errors="replace"))
     else:
         file = await signing.run(draft_upgrade, node)
-        if len(file.signed.signatures) < (needed := file.root(signing.now_ms()).threshold):
+        if len(file.signed.signatures) < (needed := file.root(signing.record_time_ms()).threshold):
             raise NotPermitted(
                 f"without a governance log, {needed} of the root's holders must sign the upgrade",
                 hint="write the charter with `-o FILE` for them to sign, or add their `--dir`",

@@ -47,7 +47,7 @@ from hive.store.import_log import (
     MARKS,
     RECHECK,
     SOURCE,
-    Entry,
+    ImportLogEntry,
     entries_in,
     hashed_names,
     is_id,
@@ -148,7 +148,7 @@ class History:
         self._losses: dict[str, Loss] = {}
         self._reissued: dict[str, str] = {}
         self._asked: set[str] = set()
-        self._unsaved: list[Entry] = []
+        self._unsaved: list[ImportLogEntry] = []
         self._cursors = dict.fromkeys(namespaces, "")
         self.denied: list[str] = []
         """The rights to change entries that the agent lacks."""
@@ -180,7 +180,7 @@ class History:
             if not page["has_more"]:
                 return
 
-    def _load(self, entries: Sequence[Entry]) -> None:
+    def _load(self, entries: Sequence[ImportLogEntry]) -> None:
         authority = Authority(self._place["agent"], (entry.stamp for entry in entries))
         parsed = []
         for entry in entries:
@@ -199,7 +199,7 @@ class History:
                     self._apply(entry, kind, values)
 
     def _apply_from_agent(
-        self, authority: Authority, entry: Entry, kind: str, values: list[Any]
+        self, authority: Authority, entry: ImportLogEntry, kind: str, values: list[Any]
     ) -> None:
         self._has_agent_entries = True
         agent = entry.stamp.agent
@@ -214,7 +214,7 @@ class History:
             elif kind in (EVENTS, IDS):
                 self._isolate(entry, kind, values)
 
-    def _isolate(self, entry: Entry, kind: str, values: list[Any]) -> None:
+    def _isolate(self, entry: ImportLogEntry, kind: str, values: list[Any]) -> None:
         """Gives the entry's source and batch ids that belong to its agent alone."""
         agent = entry.stamp.agent
         id = f"{agent}/{values[0]}"
@@ -227,7 +227,7 @@ class History:
     def update_marks(self, marks: Marks) -> None:
         marks.absorb(self._marks, self._place["agent"])
 
-    def _apply(self, entry: Entry, kind: str, values: Sequence[Any]) -> None:
+    def _apply(self, entry: ImportLogEntry, kind: str, values: Sequence[Any]) -> None:
         self._clock = max(self._clock, entry.clock)
         if kind == SOURCE:
             id, source_kind, author, location, path, *key = map(str, values)
@@ -391,7 +391,7 @@ class History:
         return self._add(MARKS, lines)
 
     def _add(self, kind: str, *values: object) -> str:
-        entry = Entry.of(self._clock + 1, kind, *values)
+        entry = ImportLogEntry.of(self._clock + 1, kind, *values)
         self._apply(entry, kind, values)
         self._unsaved.append(entry)
         return entry.id

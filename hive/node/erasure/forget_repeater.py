@@ -82,7 +82,10 @@ async def _repeat(node: Repeating, kept: CutOff) -> bool:
     for agent in filter(None, map(node.agents.find, (header.author.hex(), node.settings.agent))):
         await node.agents.use(agent)
         record = node.agents.record_of(agent)
-        chain, now_ms = facades.records.live_chain(record) if record else None, signing.now_ms()
+        chain, now_ms = (
+            facades.records.live_chain(record) if record else None,
+            signing.record_time_ms(),
+        )
         if chain and all(facades.retention.may_expire(chain, x, now_ms) for x in targets.values()):
             command = Author(Inception(agent), header.namespace, (draft,))
             if isinstance(await node.driver.ask(command), Authored):

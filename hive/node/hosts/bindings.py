@@ -9,7 +9,7 @@ from hive.memory.projects import Project
 from hive.memory.sharing import Facts, project_in
 from hive.node.facades.all import Facades
 from hive.node.hosts.former_trees import former_trees
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.hosts.projects import Projects
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
@@ -36,7 +36,7 @@ def facts_of(node: Binding, personal: str) -> Facts:
     )
 
 
-def project_of(node: Binding, entry: Entry, personal: str) -> Project:
+def project_of(node: Binding, entry: ProjectEntry, personal: str) -> Project:
     project = project_in(entry.sharing, facts_of(node, personal))
     former = former_personal(node, personal, entry.name)
     return project._replace(is_off=entry.switch.is_off, former_personal=former)

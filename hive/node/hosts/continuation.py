@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from hive.memory.sharing import can_merge_unasked, merge
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 
 
-def predecessors(entry: Entry, entries: Sequence[Entry]) -> Iterator[Entry]:
+def predecessors(entry: ProjectEntry, entries: Sequence[ProjectEntry]) -> Iterator[ProjectEntry]:
     """The projects that the repository had under another origin, or may have on another disk."""
     for old in entries:
         is_earlier = old.identity.precedes(entry.identity) or _is_copy(entry, old)
@@ -21,7 +21,7 @@ def predecessors(entry: Entry, entries: Sequence[Entry]) -> Iterator[Entry]:
             yield old
 
 
-def _is_copy(new: Entry, old: Entry) -> bool:
+def _is_copy(new: ProjectEntry, old: ProjectEntry) -> bool:
     """A copy reads its original, unless that was shared. Only a folder's entry has a history."""
     if old.identity.is_remote:
         folder = "" if new.identity.origin else new.repository_name
@@ -32,7 +32,7 @@ def _is_copy(new: Entry, old: Entry) -> bool:
     return history == new.identity.history or old.name in new.sharing.read_names
 
 
-def _undecided_chain(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
+def _undecided_chain(entry: ProjectEntry, entries: Sequence[ProjectEntry]) -> list[ProjectEntry]:
     """A project, then those of its earlier origins, back to the person's last decision."""
     chain = [entry]
     while not chain[-1].sharing.was_bound:
@@ -43,13 +43,15 @@ def _undecided_chain(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
     return chain
 
 
-def earlier_projects(entry: Entry, entries: Sequence[Entry]) -> Iterator[list[Entry]]:
+def earlier_projects(
+    entry: ProjectEntry, entries: Sequence[ProjectEntry]
+) -> Iterator[list[ProjectEntry]]:
     """The `_undecided_chain` of each predecessor."""
     others = [other for other in entries if not entry.sharing.includes(other.name)]
     return (_undecided_chain(old, others) for old in predecessors(entry, others))
 
 
-def stopped_with(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
+def stopped_with(entry: ProjectEntry, entries: Sequence[ProjectEntry]) -> list[ProjectEntry]:
     """The projects of earlier origins that a stop in this repository also concerns.
 
     If one of them is shared and has no other clone here, this is the only place to stop it.
@@ -63,8 +65,8 @@ def stopped_with(entry: Entry, entries: Sequence[Entry]) -> list[Entry]:
 
 
 def continued_by_binding(
-    entry: Entry, entries: Sequence[Entry], personal: str, namespace: str
-) -> list[Entry]:
+    entry: ProjectEntry, entries: Sequence[ProjectEntry], personal: str, namespace: str
+) -> list[ProjectEntry]:
     """The projects that the repository continues if the person chooses this namespace.
 
     There are several, the latest first, if its origin has changed more than once.
@@ -80,22 +82,22 @@ def continued_by_binding(
     return [old for old in namesakes if old.sharing.continues_in(personal, namespace)][:1]
 
 
-def _is_namesake(old: Entry, new: Entry) -> bool:
+def _is_namesake(old: ProjectEntry, new: ProjectEntry) -> bool:
     """A fresh clone of a transferred repository has only its name in common with the old one."""
     if new.sharing.includes(old.name) or not (old.identity.origin and new.identity.origin):
         return False
     return bool(old.repository_name) and old.repository_name == new.repository_name
 
 
-def continued(old: Entry, new: Entry, personal: str) -> Entry:
-    return Entry(
+def continued(old: ProjectEntry, new: ProjectEntry, personal: str) -> ProjectEntry:
+    return ProjectEntry(
         merge(old.sharing, new.sharing, personal),
         old.identity.continued_by(new.identity),
         old.switch.including(new.switch),
     )
 
 
-def next_repair(entries: Sequence[Entry], personal: str) -> Entry | None:
+def next_repair(entries: Sequence[ProjectEntry], personal: str) -> ProjectEntry | None:
     """One entry for the two that release 0.7 kept when a project was continued.
 
     If that would share more than before, they stay apart until `continued_by_binding` applies.

@@ -22,7 +22,7 @@ from hive.node.hosts.repositories import digest_of
 from hive.node.network.servers import Servers
 from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
-from hive.node.trust.signing import now_ms
+from hive.node.trust.signing import record_time_ms
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
@@ -142,14 +142,18 @@ class Deliveries:
         ]
         reduced = {pair.partition("/")[0] for pair in state.partner_ms.keys() - pairs}
         lengths = dict(state.lengths)
-        shared_ms = {key: state.shared_ms.get(key, now_ms()) for key in map(digest_of, namespaces)}
+        shared_ms = {
+            key: state.shared_ms.get(key, record_time_ms()) for key in map(digest_of, namespaces)
+        }
         for namespace in namespaces:
             if digest_of(namespace) in reduced:
-                shared_ms[digest_of(namespace)] = self.waiting(namespace).since_ms or now_ms()
+                shared_ms[digest_of(namespace)] = (
+                    self.waiting(namespace).since_ms or record_time_ms()
+                )
                 for head in self._own_heads(namespace):
                     lengths.pop(head.chain.hex(), None)
                     facades.writes.reset_length_at_partners(head)
-        partner_ms = {pair: state.partner_ms.get(pair, now_ms()) for pair in pairs}
+        partner_ms = {pair: state.partner_ms.get(pair, record_time_ms()) for pair in pairs}
         self._state = state._replace(lengths=lengths, shared_ms=shared_ms, partner_ms=partner_ms)
 
     def _note_undelivered(self, namespaces: list[str]) -> None:
@@ -160,12 +164,12 @@ class Deliveries:
             reached = self._partners(namespace).intersection(self._reached_ms)
             if reached and (since_ms := self.waiting(namespace).since_ms):
                 reached_ms = min(self._reached_ms[org] for org in reached)
-                if now_ms() - max(since_ms, reached_ms) >= TRANSIT_MS:
+                if record_time_ms() - max(since_ms, reached_ms) >= TRANSIT_MS:
                     undelivered_ms[digest_of(namespace)] = since_ms
         self._state = self._state._replace(undelivered_ms=undelivered_ms)
 
     def _note_contacts(self, reached: set[bytes]) -> dict[str, int]:
-        at_ms = now_ms()
+        at_ms = record_time_ms()
         self._reached_ms = {org: self._reached_ms.get(org, at_ms) for org in reached}
         known = self._state.contact_ms
         names = (org.hex() for org in reached)
@@ -211,7 +215,7 @@ class Deliveries:
         """
         if self._state.undelivered_ms.get(digest_of(namespace)) == waiting.since_ms:
             return False
-        at_ms = now_ms()
+        at_ms = record_time_ms()
         reached = self.reached_orgs() & self._partners(namespace)
         return any(at_ms - self._reached_ms.get(org, at_ms) < TRANSIT_MS for org in reached)
 
@@ -225,7 +229,7 @@ class Deliveries:
         ]
         queued_count = len(times_ms)
         count = queued_count
-        shared_ms = self._state.shared_ms.get(digest_of(namespace), now_ms())
+        shared_ms = self._state.shared_ms.get(digest_of(namespace), record_time_ms())
         for head in self._own_heads(namespace):
             confirmed = self._confirmed(head)
             count += head.sequence - confirmed

@@ -17,20 +17,20 @@ from typing import NamedTuple
 
 from hive.memory.sharing import Sharing
 from hive.node.hosts.identity import Identity
-from hive.node.hosts.project_table import Entry, derived_name, merged
+from hive.node.hosts.project_table import ProjectEntry, derived_name, merged
 from hive.node.hosts.repositories import Repository, digest_of
 
 
 class KnownProjects(NamedTuple):
     """A node's own and announced entries, and the state of their namespaces."""
 
-    entries: Sequence[Entry]
+    entries: Sequence[ProjectEntry]
     is_private: Callable[[Sharing], bool]
     is_used: Callable[[str], bool]
     is_restored: bool = False
     """Whether the entries come from a backup, which may be another machine's."""
 
-    def identify(self, repository: Repository) -> tuple[Entry, list[Entry]]:
+    def identify(self, repository: Repository) -> tuple[ProjectEntry, list[ProjectEntry]]:
         """The repository's entry, and the entries that it replaces."""
         repository = self._on_known_route(repository)
         found = self._entries_for(self._without_claimed_origins(repository))
@@ -51,9 +51,11 @@ class KnownProjects(NamedTuple):
             sharing = sharing.reading(*self._readable_names(original))
         if switch.is_off:
             switch = switch.turned_off(repository.clone)
-        return Entry(sharing, identity, switch), found
+        return ProjectEntry(sharing, identity, switch), found
 
-    def _originals_elsewhere(self, repository: Repository, found: Sequence[Entry]) -> list[Entry]:
+    def _originals_elsewhere(
+        self, repository: Repository, found: Sequence[ProjectEntry]
+    ) -> list[ProjectEntry]:
         """The projects without an origin from whose machines the folder may have been copied.
 
         A standby's entry can arrive after the copy was first opened, so it is tested every time.
@@ -67,7 +69,7 @@ class KnownProjects(NamedTuple):
             if entry.may_be_original_of(repository.history, folder)
         ]
 
-    def _readable_names(self, original: Entry) -> tuple[str, ...]:
+    def _readable_names(self, original: ProjectEntry) -> tuple[str, ...]:
         """What a repository reads of a project that it may continue."""
         old = original.sharing
         if original.identity.origin or self.is_private(old):
@@ -86,7 +88,7 @@ class KnownProjects(NamedTuple):
                 )
         return repository
 
-    def _entries_for(self, repository: Repository) -> list[Entry]:
+    def _entries_for(self, repository: Repository) -> list[ProjectEntry]:
         """They include those of machines that know the project only by another of its origins."""
         found = [entry for entry in self.entries if entry.is_for(repository, self.is_private)]
         if aliases := {key for entry in found for key in entry.identity.aliases}:
@@ -94,7 +96,7 @@ class KnownProjects(NamedTuple):
             found += [entry for entry in others if entry.identity.key in aliases]
         return found + self._unlisted(repository, found)
 
-    def _after_origin_change(self, identity: Identity, previous: Entry) -> Identity:
+    def _after_origin_change(self, identity: Identity, previous: ProjectEntry) -> Identity:
         """Notes where the clone's memories are, unless it has only returned to its old origin."""
         if identity.precedes(previous.identity):
             return identity
@@ -116,12 +118,16 @@ class KnownProjects(NamedTuple):
         released = "" if repository.released_origin in claimed else repository.released_origin
         return repository._replace(former_origins=free, released_origin=released)
 
-    def _unlisted(self, repository: Repository, found: Sequence[Entry]) -> list[Entry]:
+    def _unlisted(
+        self, repository: Repository, found: Sequence[ProjectEntry]
+    ) -> list[ProjectEntry]:
         """Its projects without an entry: release 0.6 saved none for a derived name."""
         listed = {name for entry in found for name in (entry.name, *entry.sharing.other_names)}
         digests = filter(None, dict.fromkeys((repository.origin, *repository.former_origins)))
         possible = (
-            Entry(Sharing(derived_name(repository._replace(origin=digest))), Identity(digest))
+            ProjectEntry(
+                Sharing(derived_name(repository._replace(origin=digest))), Identity(digest)
+            )
             for digest in digests
         )
         return [
@@ -130,19 +136,19 @@ class KnownProjects(NamedTuple):
             if entry.name not in listed and self._has_begun(entry.sharing)
         ]
 
-    def _merged(self, found: Sequence[Entry]) -> Entry:
+    def _merged(self, found: Sequence[ProjectEntry]) -> ProjectEntry:
         """Unless one was bound, a shared name is preferred, so that sharing continues."""
         ordered = sorted(found, key=lambda entry: not entry.identity.current_origin)
         return merged(ordered, self.is_private)
 
-    def _new(self, repository: Repository) -> Entry:
+    def _new(self, repository: Repository) -> ProjectEntry:
         """It reads the projects that it may continue, and is off if one of them is."""
-        sharing, identity, switch = Entry()
+        sharing, identity, switch = ProjectEntry()
         for other in self.entries:
             if other.identity.may_precede(repository):
                 switch = switch.with_times_of(other.switch)
                 sharing = sharing.reading(*self._readable_names(other))
-        return Entry(sharing, identity, switch)
+        return ProjectEntry(sharing, identity, switch)
 
     def _unused_name(self, repository: Repository) -> str:
         """Without birth times or commits, a reused folder derives its predecessor's name."""

@@ -29,7 +29,7 @@ _STEM_LENGTH_MAX: Final = 48
 _NAMESPACE_FIELDS: Final = ("name", "bound", "founder", "stopped")
 
 
-class Entry(NamedTuple):
+class ProjectEntry(NamedTuple):
     """One project. It is stored and announced as one JSON object with the fields of all parts."""
 
     sharing: Sharing = Sharing()
@@ -37,7 +37,7 @@ class Entry(NamedTuple):
     switch: OffSwitch = OffSwitch()
 
     @classmethod
-    def from_untrusted(cls, row: Any) -> Entry:
+    def from_untrusted(cls, row: Any) -> ProjectEntry:
         """Raises `ValueError`. Fields of later releases are ignored."""
         if not isinstance(row, dict):
             raise ValueError("an entry is not an object")
@@ -61,16 +61,19 @@ class Entry(NamedTuple):
         return re.sub(rf"-[0-9a-f]{{{_SUFFIX_LENGTH}}}$", "", self.name)
 
     @property
-    def announced(self) -> Entry:
+    def announced(self) -> ProjectEntry:
         """Without what concerns only this machine."""
-        return Entry(self.sharing.announced, self.identity.announced)
+        return ProjectEntry(self.sharing.announced, self.identity.announced)
 
     @property
-    def announcements(self) -> list[Entry]:
+    def announcements(self) -> list[ProjectEntry]:
         """One for each alias, so that a stop also reaches every clone on a node of release 0.7."""
         aliases = self.identity.aliases if self.identity.origin else ()
         others = (Identity(key, key, aliases) for key in aliases if key != self.identity.key)
-        return [self.announced, *(Entry(self.sharing.announced, identity) for identity in others)]
+        return [
+            self.announced,
+            *(ProjectEntry(self.sharing.announced, identity) for identity in others),
+        ]
 
     @property
     def needs_announcing(self) -> bool:
@@ -79,11 +82,11 @@ class Entry(NamedTuple):
         is_derived = self.name.endswith(origin[:_SUFFIX_LENGTH]) and not self.sharing.was_bound
         return bool(self.name and (origin or self.sharing.has_decision)) and not is_derived
 
-    def without_clone(self, clone: str) -> Entry:
+    def without_clone(self, clone: str) -> ProjectEntry:
         clones = tuple(other for other in self.identity.clones if other != clone)
         off_clones = tuple(other for other in self.switch.off_clones if other != clone)
         identity = self.identity._replace(clones=clones)
-        return Entry(self.sharing, identity, self.switch._replace(off_clones=off_clones))
+        return ProjectEntry(self.sharing, identity, self.switch._replace(off_clones=off_clones))
 
     def may_be_original_of(self, history: str, folder: str) -> bool:
         """Whether a repository may be a copy of this one, which has no origin.
@@ -151,11 +154,11 @@ def derived_name(repository: Repository) -> str:
 
 
 def merged(
-    entries: Sequence[Entry], is_private: Callable[[Sharing], bool] = lambda _: True
-) -> Entry:
+    entries: Sequence[ProjectEntry], is_private: Callable[[Sharing], bool] = lambda _: True
+) -> ProjectEntry:
     """One entry for several of one repository. It reads the memories under all their names."""
 
-    def rank(entry: Entry) -> tuple[int | str, ...]:
+    def rank(entry: ProjectEntry) -> tuple[int | str, ...]:
         is_derived = not entry.needs_announcing
         return (
             -entry.sharing.changed_ms,
@@ -174,15 +177,17 @@ def merged(
         sharing = reconcile(sharing, entry.sharing)
         identity = identity.including(entry.identity)
         switch = switch.including(entry.switch)
-    return Entry(sharing, identity, switch)
+    return ProjectEntry(sharing, identity, switch)
 
 
-def merged_by_project(own: Sequence[Entry], announced: Sequence[Entry]) -> list[Entry]:
+def merged_by_project(
+    own: Sequence[ProjectEntry], announced: Sequence[ProjectEntry]
+) -> list[ProjectEntry]:
     """One entry for each project. An announcement changes no known project without an origin."""
     names = {entry.name for entry in own}
     entries = [*own, *(one for one in announced if one.identity.origin or one.name not in names)]
-    groups: list[list[Entry]] = []
-    by_key: dict[str, list[Entry]] = {}
+    groups: list[list[ProjectEntry]] = []
+    by_key: dict[str, list[ProjectEntry]] = {}
     # An entry with merged names connects the groups of those names, so it must precede them.
     for entry in sorted(entries, key=lambda entry: -len(entry.sharing.merged_names)):
         origin = entry.identity.current_origin or entry.identity.origin
@@ -195,24 +200,24 @@ def merged_by_project(own: Sequence[Entry], announced: Sequence[Entry]) -> list[
     return list(map(merged, groups))
 
 
-def encode_entries(entries: Iterable[Entry]) -> bytes:
+def encode_entries(entries: Iterable[ProjectEntry]) -> bytes:
     return json.dumps([each.to_row() for each in entries], separators=(",", ":")).encode()
 
 
-def decode_entries(stored: bytes) -> list[Entry]:
+def decode_entries(stored: bytes) -> list[ProjectEntry]:
     """Raises `ValueError`."""
     if not isinstance(rows := json.loads(stored), list):
         raise ValueError("the projects are not a list")
-    return [Entry.from_untrusted(each) for each in rows]
+    return [ProjectEntry.from_untrusted(each) for each in rows]
 
 
-def released_entries(home: Path) -> list[Entry]:
+def released_entries(home: Path) -> list[ProjectEntry]:
     """The projects of release 0.5. Raises `ConfigError` if their file is damaged."""
-    file, found = home / RELEASED_FILE, list[Entry]()
+    file, found = home / RELEASED_FILE, list[ProjectEntry]()
     try:
         for name, clones in (json.loads(file.read_bytes()) if file.exists() else {}).items():
             for folder, path, origin in clones:
-                entry = Entry.from_untrusted({"name": name, "origin": origin})
+                entry = ProjectEntry.from_untrusted({"name": name, "origin": origin})
                 now = _readable_repository(path)
                 if now and origin in ("", now.released_origin):
                     entry = entry._replace(identity=entry.identity.at(now))

@@ -31,7 +31,7 @@ from hive.node.hosts.continuation import next_repair
 from hive.node.hosts.identification import KnownProjects
 from hive.node.hosts.project_table import (
     RELEASED_FILE,
-    Entry,
+    ProjectEntry,
     decode_entries,
     encode_entries,
     merged,
@@ -84,25 +84,25 @@ class Projects:
         self.is_catching_up = is_catching_up
         """Whether the node is new, and may still lack announcements."""
         self.on_change: Callable[[], None] = lambda: None
-        self._entries: list[Entry] | None = None
+        self._entries: list[ProjectEntry] | None = None
         self._lock = trio.Lock()
-        self._announced: list[Entry] = []
+        self._announced: list[ProjectEntry] = []
         self._announced_heads: list[bytes] = []
         self._announced_row = -1
-        self._current: list[Entry] | None = None
+        self._current: list[ProjectEntry] | None = None
         self.restored_ms = int.from_bytes(node.store.meta(PROJECTS_RESTORED) or b"")
         """Decisions before this time may have been changed without this node's knowledge."""
         if node.is_copy and not (node.store.is_read_only or node.store.meta(REVOCATIONS_KEPT)):
             self.restored_ms = clocks.read().wall_us // 1_000  # the mark comes with its identity
 
     @property
-    def entries(self) -> list[Entry]:
+    def entries(self) -> list[ProjectEntry]:
         if self._entries is None:
             self._entries = noted(self._node.store, META, decode_entries) or []
         return self._entries
 
     @property
-    def current(self) -> list[Entry]:
+    def current(self) -> list[ProjectEntry]:
         """The person's projects, with the changes that their other machines have announced."""
         announced = self._announcements()
         if self._current is None:
@@ -113,14 +113,14 @@ class Projects:
     def announcement_namespace(self) -> str:
         return f"{self._node.settings.namespace}/{ANNOUNCEMENTS}"
 
-    def named(self, name: str) -> Entry:
+    def named(self, name: str) -> ProjectEntry:
         """The entry of a project; a default one if it needs none."""
         found = [
             entry
             for entry in (*self.entries, *self.current)
             if name and entry.sharing.includes(name)
         ]
-        return merged(found) if found else Entry(Sharing(name))
+        return merged(found) if found else ProjectEntry(Sharing(name))
 
     async def start(self) -> None:
         """Converts the projects of earlier releases, so that the next backup has them."""
@@ -130,7 +130,7 @@ class Projects:
         except HiveError as error:  # `open` tries again, and reports it to the host
             self._node.log.write("warning", "projects_not_imported", reason=str(error))
 
-    async def open(self, repository: Repository, personal: str) -> Entry:
+    async def open(self, repository: Repository, personal: str) -> ProjectEntry:
         """The repository's entry. It is saved if the table has room."""
         async with self._lock:
             await self._import_released()
@@ -154,16 +154,16 @@ class Projects:
                 await self._save([*(old.without_clone(repository.clone) for old in others), entry])
             return entry
 
-    async def put(self, entry: Entry) -> None:
+    async def put(self, entry: ProjectEntry) -> None:
         """Saves a change to an entry that `open` returned."""
         async with self._lock:
             await self._put(entry)
 
-    async def _put(self, entry: Entry) -> None:
+    async def _put(self, entry: ProjectEntry) -> None:
         others = [old for old in self.entries if not entry.sharing.includes(old.name)]
         await self._save([*others, entry])
 
-    async def update(self, edit: Callable[[Sequence[Entry]], list[Entry]]) -> bool:
+    async def update(self, edit: Callable[[Sequence[ProjectEntry]], list[ProjectEntry]]) -> bool:
         """Changes the whole table. Returns whether the result differs."""
         async with self._lock:
             entries = edit(self.entries)
@@ -177,7 +177,7 @@ class Projects:
                 return
             await self._put(repaired)
 
-    async def remove(self, is_unwanted: Callable[[Entry], bool]) -> bool:
+    async def remove(self, is_unwanted: Callable[[ProjectEntry], bool]) -> bool:
         """Returns whether any entry was removed."""
         return await self.update(lambda entries: [old for old in entries if not is_unwanted(old)])
 
@@ -230,7 +230,9 @@ class Projects:
         free = (x for x in names if not (self._is_taken(personal, x) or self._is_used(personal, x)))
         return f"{personal}/{next(free)}"
 
-    def _reads_folder_name(self, entry: Entry, repository: Repository, personal: str) -> bool:
+    def _reads_folder_name(
+        self, entry: ProjectEntry, repository: Repository, personal: str
+    ) -> bool:
         """Whether it starts to read `PERSONAL/FOLDER`, where earlier set-ups kept a project."""
         name = repository.folder
         has_begun = repository.origin and self._is_used(personal, entry.name)
@@ -272,7 +274,7 @@ class Projects:
     def _is_ours(self, header: Header) -> bool:
         return self._node.trust.org_of(RecordId(header.leaf)) == self._node.own.org
 
-    def _announcements(self) -> list[Entry]:
+    def _announcements(self) -> list[ProjectEntry]:
         store = self._node.store
         if (row := store.last_row()) == self._announced_row:
             return self._announced
@@ -289,10 +291,10 @@ class Projects:
         self._announced_row = row
         return self._announced
 
-    def _parse(self, text: str) -> Entry | None:
+    def _parse(self, text: str) -> ProjectEntry | None:
         """None for an announcement from before a move, whose namespaces have been renamed."""
         try:
-            entry = Entry.from_untrusted(row := json.loads(text))
+            entry = ProjectEntry.from_untrusted(row := json.loads(text))
         except (ValueError, RecursionError) as error:
             self._node.log.write("warning", "project_announcement_invalid", reason=str(error))
             return None
@@ -319,7 +321,7 @@ class Projects:
             file.unlink(missing_ok=True)
             file.with_suffix(".lock").unlink(missing_ok=True)
 
-    async def _save(self, entries: Sequence[Entry]) -> None:
+    async def _save(self, entries: Sequence[ProjectEntry]) -> None:
         if len(entries) > ENTRY_COUNT_MAX:
             hint = "use another home for further projects"
             raise StateError(f"this node already has {ENTRY_COUNT_MAX:,} projects", hint=hint)

@@ -196,7 +196,7 @@ class Agents:
     def record_of(self, agent: Inception) -> RecordId | None:
         """The agent's newest record. An idle agent becomes active."""
         if active := self._active.get(agent):
-            active.touched_ms = signing.now_ms()
+            active.touched_ms = signing.record_time_ms()
             self._active.move_to_end(agent)
         elif agent not in self._current and (row := self._row_of(agent)):
             self._activate(row)
@@ -265,7 +265,7 @@ class Agents:
         return self._signers.derived.find(record.name, record.generation, record.key.digest)
 
     def _newest(self, row: AgentRow) -> Signed[AgentRecord] | None:
-        trust, now_ms = self._core.trust, signing.now_ms()
+        trust, now_ms = self._core.trust, signing.record_time_ms()
         named = trust.named(row.inception.hex(), now_ms)
         own = [each for each in named if each.record.inception == row.inception]
         own.sort(key=lambda signed: trust.precedence(cast("Signed[Record]", signed), now_ms))
@@ -282,7 +282,7 @@ class Agents:
         if signed is None or (key is None and row.custody == DERIVED):
             return
         self._signers.activate(AGENT_PREFIX + row.name, signed.record.key, key)
-        self._active[row.inception] = _Active(row, signed.record.key, signing.now_ms())
+        self._active[row.inception] = _Active(row, signed.record.key, signing.record_time_ms())
         self._current[row.inception] = signed.id
         if len(self._active) > ACTIVE_COUNT_MAX + self.waiting_count:
             self.deactivate(next(iter(self._active)))
@@ -445,7 +445,7 @@ class Agents:
                 await self.adopt_from_retired_sources()
             except (StateError, StoreError) as error:
                 self._log.write("error", "not_renewed", reason=str(error), hint=error.hint)
-        self._unsaved_uses[agent] = now_ms = signing.now_ms()
+        self._unsaved_uses[agent] = now_ms = signing.record_time_ms()
         await self.renew_if_expiring(agent, now_ms)
 
     async def renew_if_expiring(self, agent: Inception, now_ms: int) -> None:
@@ -469,13 +469,13 @@ class Agents:
         named = self._signers.find(active.key.digest)
         if not record or not named or self._core.is_known_revoked(record):
             return
-        if 0 < active.retry_at_ms - signing.now_ms() <= RETRY_MS:
+        if 0 < active.retry_at_ms - signing.record_time_ms() <= RETRY_MS:
             return
         active.renewing = trio.Event()
         try:
             await self._renew(agent_renewal(named.signer, record))
         finally:
-            active.retry_at_ms = signing.now_ms() + RETRY_MS
+            active.retry_at_ms = signing.record_time_ms() + RETRY_MS
             active.renewing.set()
             active.renewing = None
 
@@ -575,7 +575,7 @@ class Agents:
         key: StoredKey,
     ) -> None:
         await trio.lowlevel.checkpoint()
-        trust, now_ms, made = self._core.trust, signing.now_ms(), list[bytes]()
+        trust, now_ms, made = self._core.trust, signing.record_time_ms(), list[bytes]()
         for each in agents:
             trust.load(each.id, now_ms)
             if (chain := trust.chain_of(each.id)) and is_wanted(chain):
@@ -591,7 +591,7 @@ class Agents:
 
     async def maintain(self) -> None:
         """Renews active agents and unloads unused ones. Idle agents cost nothing here."""
-        now_ms, outlived = signing.now_ms(), self._renewal.has_renewed_parent
+        now_ms, outlived = signing.record_time_ms(), self._renewal.has_renewed_parent
         for agent, active in list(self._active.items()):
             record = self._current.get(agent)
             signed = self._core.trust.signed(record) if record else None

@@ -400,7 +400,7 @@ class RecordRenewal:
 
     def has_unissued_rights(self) -> bool:
         """Whether the organisation was granted rights that this node's issuer does not have yet."""
-        trust, now_ms = self._core.trust, signing.now_ms()
+        trust, now_ms = self._core.trust, signing.record_time_ms()
         own, known = trust.chain_of(self._core.own.record), orgs_of(trust)
         return own is not None and any(
             lacks_gains(issuer, org.record, known)
@@ -412,7 +412,7 @@ class RecordRenewal:
 
     def renew_parent_records(self) -> list[bytes]:
         """New root, org and issuer records that are due: signed by this keyring, or in advance."""
-        now_ms = signing.now_ms()
+        now_ms = signing.record_time_ms()
         return self._solo_renewal.renewed(now_ms) or due_renewal(self._core, now_ms)
 
     def warnings(self) -> list[tuple[str, int]]:

@@ -107,9 +107,9 @@ def _doubt_marks(node: Copy) -> list[PutMeta]:
     service, writes = node.identity.issuer_service, [PutMeta(REVOCATIONS_KEPT, b"")]
     signs = service.is_open or service.closed or holds_root(node.trust, node.keyring)
     if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
-        writes.append(PutMeta(PROJECTS_RESTORED, signing.now_ms().to_bytes(8)))
+        writes.append(PutMeta(PROJECTS_RESTORED, signing.record_time_ms().to_bytes(8)))
         if signs:
-            writes.append(unconfirmed_mark(signing.now_ms()))
+            writes.append(unconfirmed_mark(signing.record_time_ms()))
     return writes
 
 

@@ -113,7 +113,7 @@ class CloneWatch:
             subject=Inception(member.inception),
             generation=member.generation,
             reason=reason,
-            at_ms=signing.now_ms(),
+            at_ms=signing.record_time_ms(),
             seal=[*seal, *keeping(kept)],
         )
         revocation, pages = await sized(len(seal), lambda: facades.seals.fitted(draft()))

@@ -162,7 +162,7 @@ class IssuerService:
 
         With `wanted`, only the record with that id.
         """
-        now_ms = signing.now_ms()
+        now_ms = signing.record_time_ms()
         found: tuple[Signed[IssuerRecord], StoredKey] | None = None
         best = (0, 0, 0)
         for signed in self.trust.records_of(IssuerRecord):
@@ -204,7 +204,7 @@ class IssuerService:
 
     def node_as_issuer(self) -> tuple[Signed[NodeRecord], StoredKey] | None:
         """This node's own record and key, if the record is valid and grants `issue_agent`."""
-        now_ms, record = signing.now_ms(), self._own.record
+        now_ms, record = signing.record_time_ms(), self._own.record
         signed, chain = self.trust.signed(record), self.trust.chain_of(record)
         named = self._signers.find(self._own.key.digest)
         if signed is None or chain is None or named is None:
@@ -307,7 +307,7 @@ class IssuerService:
                 f"{hours} hours", hint=f"an invite's lifetime must be 1 to {INVITE_HOURS_MAX} hours"
             )
         signed, _ = self.require_issuer()
-        now_ms = signing.now_ms()
+        now_ms = signing.record_time_ms()
         root, org = self.trust.root, self.trust.chain_of(signed.id)
         if root is None or org is None:
             raise StateError("the issuer's chain is unknown to this node", hint="run `hive repair`")
@@ -335,13 +335,13 @@ class IssuerService:
 
     def cancel_invite(self, name: str, kind: str) -> PutMeta:
         """Cancels an open invite. Returns the ledger write to commit."""
-        self.invites.cancel(name, kind, signing.now_ms())
+        self.invites.cancel(name, kind, signing.record_time_ms())
         return self._kept()
 
     def _require_free_place(self) -> None:
         """Raises `NotPermitted` if the organisation's active nodes fill its quota."""
         org = next(x.record for x in current_orgs(self.trust) if x.record.inception == self.org)
-        count = len(self._roster.active(signing.now_ms(), self.org)) if self._roster else 0
+        count = len(self._roster.active(signing.record_time_ms(), self.org)) if self._roster else 0
         if count >= org.node_quota:
             raise NotPermitted(
                 f"the node quota is full: {count} of {org.node_quota} nodes",
@@ -351,7 +351,9 @@ class IssuerService:
 
     def _is_name_taken(self, name: str) -> bool:
         """Whether a known member of the organisation has this name, even a retired one."""
-        if any(each.record.org == self.org for each in self.trust.named(name, signing.now_ms())):
+        if any(
+            each.record.org == self.org for each in self.trust.named(name, signing.record_time_ms())
+        ):
             return True
         listed = (each.member for each in self._roster.entries()) if self._roster else ()
         return any((each.org, each.name) == (self.org, name) for each in listed)
@@ -364,7 +366,7 @@ class IssuerService:
 
         The caller admits the record before the next enrolment, so that the quota counts it.
         """
-        now_ms = signing.now_ms()
+        now_ms = signing.record_time_ms()
         try:
             if self._is_foreign_standby_invite(named_invite(letter.sealed)):
                 return EnrolmentReply(b"", b""), None, b""
@@ -437,7 +439,7 @@ class IssuerService:
             self.standby_role.add_recipient(node.record.inception, personal)
 
     def _granted(self, judged: Honoured, path: tuple[bytes, ...]) -> EnrolmentAnswer:
-        records = with_co_owners(self.trust, judged.invite, path, signing.now_ms())
+        records = with_co_owners(self.trust, judged.invite, path, signing.record_time_ms())
         return EnrolmentAnswer(records=records, refusal="")
 
     def _made_before(self, judged: Honoured, issuer: Signed[IssuerRecord]) -> RecordId | None:
@@ -447,7 +449,7 @@ class IssuerService:
             chain = self.trust.chain_of(found)
             if chain is None or self.trust.is_locally_revoked(chain):
                 raise NotPermitted("the identity issued for this invite was revoked")
-        elif signing.now_ms() > judged.invite.not_after_ms:
+        elif signing.record_time_ms() > judged.invite.not_after_ms:
             raise NotPermitted("the invite has expired")
         elif judged.is_cancelled:
             raise NotPermitted("the invite was cancelled")
@@ -473,7 +475,7 @@ class IssuerService:
         self._require_free_place()
         if use:
             require_record_name(use.name)
-        now_ms, place = signing.now_ms(), self._place(invite, request)
+        now_ms, place = signing.record_time_ms(), self._place(invite, request)
         if self.vouching:
             self.vouching.check_joiner(request.storage_backends, now_ms)
         backends = self._tagged(with_use(place.storage_backends, use), now_ms)
@@ -511,7 +513,7 @@ class IssuerService:
                 signed.record for signed in known if not trust.is_signer_locally_revoked(signed.id)
             ]
             nodes = [record for record in live if isinstance(record, NodeRecord)]
-            now_ms = signing.now_ms()
+            now_ms = signing.record_time_ms()
             cell = cell_for(request.key.digest, region, self._own.cell, nodes, now_ms)
         zone = invite.zone or request.zone or ZONE
         place = NodePlace(region, zone, cell, without_sources(request.storage_backends))
@@ -533,7 +535,7 @@ class IssuerService:
             next_key_digest=Digest(request.next_key_digest),
             custody_class=request.custody_class,
             capabilities=invite.capabilities,
-            not_before_ms=signing.now_ms(),
+            not_before_ms=signing.record_time_ms(),
         )
 
     # Agents.
@@ -558,7 +560,7 @@ class IssuerService:
             next_key_digest=next_key_digest,
             custody_class=custody_class,
             capabilities=capabilities,
-            not_before_ms=signing.now_ms(),
+            not_before_ms=signing.record_time_ms(),
             life_ms=hours * HOUR_MS,
         )
 
@@ -575,7 +577,7 @@ class IssuerService:
         """
         if may_be_legacy and self.vouching and letter.kind in (RENEW_NODE, REBIRTH):
             try:
-                self.vouching.check_legacy_node(signing.now_ms())
+                self.vouching.check_legacy_node(signing.record_time_ms())
             except NotPermitted as error:  # not counted, because a newer node retries
                 return RenewalReply((), b"", str(error)), b""
         reply, made = self.answer(letter.kind, lambda: self._renew(letter, is_remote))
@@ -639,7 +641,7 @@ class IssuerService:
         if newest is not None and newest != old.id:
             return RenewalReply(self.path_to(newest), self.leaf_for(newest), ""), b""
         if isinstance(old.record, NodeRecord | AgentRecord):
-            now_ms = signing.now_ms()
+            now_ms = signing.record_time_ms()
             self.allowance.require(old.record, now_ms, is_rebirth=letter.kind == REBIRTH)
         made = self._renewed(letter, parent, held, old, is_remote)
         leaf = b""
@@ -690,7 +692,7 @@ class IssuerService:
         old: Signed,  # type: ignore[type-arg]
         is_remote: bool,
     ) -> Signed[NodeRecord] | Signed[AgentRecord]:
-        now_ms = signing.now_ms()
+        now_ms = signing.record_time_ms()
         record = old.record
         if letter.kind == RENEW_AGENT and isinstance(record, AgentRecord):
             require_same_parent(self.trust, old, parent.record, now_ms)

@@ -92,7 +92,7 @@ class RootSigner:
     async def vote(self, request: Request, collector: Chain) -> Vote:
         """Approves the request's present round. Raises `HiveError` unless it is a plain renewal."""
         async with self._lock:
-            root, now_ms = self._founded.root, signing.now_ms()
+            root, now_ms = self._founded.root, signing.record_time_ms()
             if collector.org_name not in holders_of(root.record):
                 raise NotPermitted("only a root holder's node collects signatures")
             if not collector.is_valid_within_org_at(now_ms):

@@ -12,7 +12,7 @@ from hive.node import clocks
 from hive.node.concurrency.signal import Signal
 from hive.node.pool.channel import Channel
 from hive.node.pool.host import PoolHost
-from hive.node.pool.marks import Marks
+from hive.node.pool.row_map import RowMap
 from hive.node.pool.table import NO_TERM, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
 from hive.protocol.commands import Import
@@ -40,7 +40,7 @@ class Fetcher:
         self._channel = channel
         self._table = table
         self._peer = peer
-        self.marks = Marks(node.store, peer)
+        self.marks = RowMap(node.store, peer)
         self.scope = trio.CancelScope()
         self.complete_term = NO_TERM
         """This node has all that the other one had at some moment of this term."""

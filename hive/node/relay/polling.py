@@ -25,7 +25,7 @@ from hive.node.relay.dialling import anonymous_stream
 from hive.node.relay.messages import RelayPoll, Target
 from hive.node.relay.relays import USED_COUNT, Relay, Relays
 from hive.node.reporting.logs import Log
-from hive.node.trust.signing import now_ms
+from hive.node.trust.signing import record_time_ms
 from hive.protocol.connections.link_requests import LinkAnswer, LinkRequest
 from hive.protocol.limits.bounded import SharedMap
 from hive.transport.frames import FrameStream
@@ -161,8 +161,8 @@ class Poller:
 
     def _lapsed_orgs(self) -> set[bytes]:
         trust = self.facades.trust
-        chains = (trust.chain_of(org.id) for org in newest(orgs_of(trust), now_ms()))
-        return {chain.org for chain in chains if chain and chain.not_after_ms < now_ms()}
+        chains = (trust.chain_of(org.id) for org in newest(orgs_of(trust), record_time_ms()))
+        return {chain.org for chain in chains if chain and chain.not_after_ms < record_time_ms()}
 
     async def _keep_polling(self, relay: Relay) -> None:
         while relay in self._needed() and not self.facades.departure.own:

@@ -23,7 +23,7 @@ from hive.memory.deltas.delta import Header
 from hive.memory.projects import is_whole_org
 from hive.memory.sharing import Marked, Sharing, follow_markers, has_unmarked_start, unmarked_stops
 from hive.node.hosts.bindings import facts_of
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.network.servers import server_in
 from hive.node.relocation.markers import can_write_markers, markers_of, write_marker
 from hive.node.relocation.writer import Relocating
@@ -61,7 +61,7 @@ class DecisionMarkers:
             if entry.sharing.has_decision:  # the others can wait until their repository is used
                 await self.follow_for(entry)
 
-    async def follow_for(self, entry: Entry) -> Entry:
+    async def follow_for(self, entry: ProjectEntry) -> ProjectEntry:
         """`follow` for one project. Returns its present entry."""
         if (sharing := self.applied_to(entry.sharing)) is not entry.sharing:
             entry = entry._replace(sharing=sharing)

@@ -33,7 +33,7 @@ from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
 from hive.node.hosts.bindings import facts_of
-from hive.node.hosts.project_table import Entry
+from hive.node.hosts.project_table import ProjectEntry
 from hive.node.presentation import views
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
@@ -82,7 +82,7 @@ class Relocator:
     def finder(self, layouts: Sequence[Layout] = ()) -> CopyFinder:
         return CopyFinder(self._node, layouts or self.layouts, self._state)
 
-    def layout_of(self, entry: Entry) -> Layout:
+    def layout_of(self, entry: ProjectEntry) -> Layout:
         node = self._node
         projects = (other.sharing for other in node.projects.current)
         return layout_of(entry.sharing, facts_of(node, node.settings.namespace), projects)
@@ -151,7 +151,7 @@ class Relocator:
             without_displaced(wanted, self.hidden_in(set(namespaces))) if self._hidden else wanted
         )
 
-    def pending_count(self, entry: Entry) -> int:
+    def pending_count(self, entry: ProjectEntry) -> int:
         """The approved entries of a project that are not relocated yet."""
         approval = _approval(self.layout_of(entry))
         return sum(given == approval for given in self._state.approved.values())
@@ -187,7 +187,7 @@ class Relocator:
     # Writing.
 
     async def relocate(
-        self, entry: Entry, *, is_stop: bool = False, invitee: bytes = b""
+        self, entry: ProjectEntry, *, is_stop: bool = False, invitee: bytes = b""
     ) -> planning.Plan:
         """Saves a new binding, and approves what it takes along. `catch_up` then writes that."""
         async with self._lock:
@@ -538,7 +538,7 @@ class Relocator:
                 await projects.put(entry._replace(sharing=sharing))
                 self.layouts = self._current_layouts()
 
-    def _left_with_pending(self, entry: Entry) -> frozenset[str]:
+    def _left_with_pending(self, entry: ProjectEntry) -> frozenset[str]:
         layout = self.layout_of(entry)
         unread = entry.sharing.finished_sources
         pending = filter(None, map(self.finder().get, self._state.approved if unread else ()))

@@ -22,7 +22,7 @@ from hive.node.retirement.contents import stranded_histories
 from hive.node.retirement.holdings import REPLY_S, Survey, SurveyingHost, name_for
 from hive.node.retirement.messages import LogLengths
 from hive.node.standbys.channel import Session
-from hive.node.trust.signing import now_ms
+from hive.node.trust.signing import record_time_ms
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import all_cut_offs
@@ -108,7 +108,7 @@ class Drain:
             for id, held in node.approvals.drafts.held.items()
             if held.write.proposal.node == node.own.inception
         )
-        if count := sum(action.is_open(now_ms()) for action in actions if action):
+        if count := sum(action.is_open(record_time_ms()) for action in actions if action):
             yield f"{count} writes on {name} await approval: see `hive policy pending`"
         cut_off = filter(node.facades.history.awaits_restore, all_cut_offs(node.store))
         if any(kept.delta.header.kind != Kind.FORGET for kept in cut_off):

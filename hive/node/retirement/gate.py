@@ -17,7 +17,7 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.turns import Overloaded
 from hive.node.concurrency.waiting import until
 from hive.node.retirement.host import Host
-from hive.node.trust.signing import now_ms
+from hive.node.trust.signing import record_time_ms
 from hive.protocol.ports import DropMeta, PutMeta
 from hive.protocol.refusals import WRITER_NOT_VALID, Refusal
 
@@ -45,7 +45,7 @@ class WriteGate:
     @property
     def is_closed(self) -> bool:
         """False once the node is revoked, which has its own errors."""
-        if not self._until_ms or not 0 < self._until_ms - now_ms() <= 2 * LEASE_MS:
+        if not self._until_ms or not 0 < self._until_ms - record_time_ms() <= 2 * LEASE_MS:
             return False
         return not self._node.records.is_revoked(self._node.own.record)
 
@@ -69,7 +69,7 @@ class WriteGate:
         if not self.is_closed:
             self._refuses_calls = False
             self._refuses_deltas = False
-        self._until_ms = now_ms() + LEASE_MS
+        self._until_ms = record_time_ms() + LEASE_MS
         await commit_in_order(self._node.store, [PutMeta(LEASE_META, self._until_ms.to_bytes(8))])
 
     async def close(self) -> None:
@@ -91,7 +91,7 @@ class WriteGate:
 
     async def _rejoin_pool_later(self) -> None:
         while self.is_closed:  # noqa: ASYNC110 (it sleeps until the lease ends)
-            await trio.sleep(max(self._until_ms - now_ms(), 1) / 1_000)
+            await trio.sleep(max(self._until_ms - record_time_ms(), 1) / 1_000)
         self._rejoin_pool()
 
     def _rejoin_pool(self) -> None:

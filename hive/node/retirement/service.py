@@ -111,7 +111,7 @@ class RetirementService:
         _, key = node.identity.issuer_service.require_issuer()
         signature = await signing.in_thread(key.sign, Step.LABEL, digest(Step.LABEL, session.key))
         while not progress.is_done:
-            request = replace(step, at_ms=signing.now_ms(), signature=signature)
+            request = replace(step, at_ms=signing.record_time_ms(), signature=signature)
             reply = await node.standbys.channel.ask(session, request, REPLY_S)
             progress = Progress.from_body_untrusted(reply)
         return progress
@@ -136,7 +136,7 @@ class RetirementService:
         subject = digest(Step.LABEL, session.key)
         if not (issuer and verify(keys_of(issuer)[0], Step.LABEL, subject, step.signature)):
             return Progress(error="the request is not signed with the current issuer key")
-        if abs(signing.now_ms() - step.at_ms) > AGE_MS_MAX:
+        if abs(signing.record_time_ms() - step.at_ms) > AGE_MS_MAX:
             return Progress(error="the request is too old; compare the nodes' clocks")
         try:
             return await self._poll(step, session.peer.region)

@@ -5,7 +5,7 @@ it as an optimistic transaction instead. The function stops at the first signatu
 device, a worker thread fetches that signature, and the function runs again from the start. Its last
 run is uninterrupted, so its checks (revocation, rate limits) hold at the moment it returns.
 
-The function must be safe to repeat, and must date its records with `now_ms`.
+The function must be safe to repeat, and must date its records with `record_time_ms`.
 """
 
 from __future__ import annotations
@@ -35,9 +35,9 @@ class _SignatureNeeded(Exception):
     """Interrupts a run that needs a device's signature. Its arguments are signer and message."""
 
 
-def now_ms() -> int:
+def record_time_ms() -> int:
     """The wall clock; inside `run`, the time of the first run."""
-    return _STARTED_MS.get() or clocks.read().wall_us // 1_000
+    return _STARTED_MS.get() or clocks.now_ms()
 
 
 async def in_thread(function: Callable[..., T], *arguments: object) -> T:
@@ -61,7 +61,7 @@ async def run(function: Callable[P, T], *args: P.args, **kwargs: P.kwargs) -> T:
 
     context = copy_context()
     context.run(INTERCEPT.set, look_up)
-    context.run(_STARTED_MS.set, now_ms())
+    context.run(_STARTED_MS.set, record_time_ms())
     for _ in range(RUN_COUNT_MAX):
         try:
             return context.run(function, *args, **kwargs)

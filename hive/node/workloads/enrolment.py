@@ -107,7 +107,7 @@ class WorkloadEnrolment:
     async def record_of(self, rule: Rule, subject: str) -> RecordId:
         """The record of the subject's agent, for another node of the organisation that asks."""
         agent = await self.agent_of(rule, subject)
-        await self._agents.renew_if_expiring(agent, signing.now_ms())
+        await self._agents.renew_if_expiring(agent, signing.record_time_ms())
         record = self._agents.record_of(agent)
         assert record is not None
         return record
@@ -130,7 +130,7 @@ class WorkloadEnrolment:
             return True
         own = self._issuer.node_as_issuer()
         can_renew = own is not None and own[0].record.inception == signer.inception
-        return not (can_renew or chain.is_valid_within_org_at(signing.now_ms() + URGENT_MS))
+        return not (can_renew or chain.is_valid_within_org_at(signing.record_time_ms() + URGENT_MS))
 
     async def _move_to_issuer(self, rule: Rule, subject: str, name: str, agent: Inception) -> None:
         """Replaces the agent's record with one from the issuer. A failure is only logged."""

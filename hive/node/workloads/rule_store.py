@@ -148,7 +148,7 @@ class RuleStore:
 
     async def _sign(self, rules: Rules, seed: bytes, after_version: int) -> None:
         issuer, key = self.require_issuer()
-        version = max(signing.now_ms(), after_version + 1)
+        version = max(signing.record_time_ms(), after_version + 1)
         made = RuleSet(version, _digest_of(seed), rules, issuer.id, bytes(SIGNATURE_BYTES))
         try:
             made.to_body()

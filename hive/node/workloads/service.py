@@ -95,7 +95,10 @@ class Workloads:
     async def authenticate(self, untrusted: str) -> Workload:
         """The workload of a JWT. Raises `Unauthenticated`, `NotPermitted` or `ResourceError`."""
         await self.rules.await_standbys()
-        key, now_ms = hashlib.sha256(untrusted.encode(errors="replace")).digest(), signing.now_ms()
+        key, now_ms = (
+            hashlib.sha256(untrusted.encode(errors="replace")).digest(),
+            signing.record_time_ms(),
+        )
         at_ms, found = self._verified.get(key) or (0, None)
         is_recent = 0 <= now_ms - at_ms < CACHED_MS_MAX
         is_current = found and now_ms < found.expires_at_ms and found.rule in self.rules.active
@@ -110,7 +113,7 @@ class Workloads:
 
         async def attempt() -> Verified:
             rules = list(self.rules.active.values())
-            return await verify(untrusted, rules, self.key_set, signing.now_ms())
+            return await verify(untrusted, rules, self.key_set, signing.record_time_ms())
 
         try:
             rule, subject, expires_at_ms, claims = await attempt()
@@ -153,7 +156,7 @@ class Workloads:
 
     async def sync_if_due(self) -> None:
         """Like `sync`, but rate-limited, because unauthenticated callers trigger it."""
-        is_due = abs(signing.now_ms() - self._synced_at_ms) >= SYNC_PAUSE_MS
+        is_due = abs(signing.record_time_ms() - self._synced_at_ms) >= SYNC_PAUSE_MS
         if is_due or self._syncing is not None:
             await self.sync()
 
@@ -175,7 +178,7 @@ class Workloads:
             level = "debug" if isinstance(error, TransportError) else "error"
             self._log.write(level, "workload_rules_not_synced", reason=str(error))
         finally:
-            self._syncing, self._synced_at_ms = None, signing.now_ms()
+            self._syncing, self._synced_at_ms = None, signing.record_time_ms()
             done.set()
 
     async def run(self, serves_http: bool) -> None:

@@ -58,7 +58,9 @@ def test_a_large_rotation_waits_for_the_upgrade_and_then_keeps_every_write(tmp_p
         async with living(Home(tmp_path / "home"), is_online=False) as one:
             assert has_whole_seal(one)
             bundle = base64.b64decode((await one.call("bundle", ids=ids))["bundle"])
-            assert verify_bundle(bundle, None, signing.now_ms()).totals == {"valid": LOG_COUNT}
+            assert verify_bundle(bundle, None, signing.record_time_ms()).totals == {
+                "valid": LOG_COUNT
+            }
 
     run(main)
 
@@ -100,7 +102,7 @@ def test_a_node_that_its_revocation_ends_still_hands_over_the_pages(tmp_path: Pa
             assert made["sealed_chains"] == LOG_COUNT
             (late, *_) = await write_logs(acme)
             await until(lambda: bell.holds(late), "bell has a write beyond the seal")
-            proposal, now_ms = made["proposal"].encode(), signing.now_ms()
+            proposal, now_ms = made["proposal"].encode(), signing.record_time_ms()
             signature = sign_ceremony(proposal, open_founder(realm.founder("acme"), None))
             file = combine_ceremony(proposal, [signature], now_ms)
             with pytest.raises(MalformedFrame, match="all pages"):

@@ -27,7 +27,7 @@ class SharedUses(Kind):
         return Row(key, at_ms.to_bytes(8)) if at_ms else None
 
     async def merge(self, rows: Sequence[Row]) -> None:
-        latest_ms = signing.now_ms() + USE_RESOLUTION_MS
+        latest_ms = signing.record_time_ms() + USE_RESOLUTION_MS
         later = {
             Inception(row.key): at_ms
             for row in rows

@@ -18,7 +18,7 @@ from hive.node.relay.routes import InviteAddresses
 from hive.node.standbys.kind import VALUE_BYTES_MAX, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, SnapshotKind, canonical_json
 from hive.node.standbys.kinds.invite_makers import InviteMakers
-from hive.node.trust.signing import now_ms
+from hive.node.trust.signing import record_time_ms
 from hive.protocol.ports import PutMeta, noted
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX, named_invite
@@ -74,9 +74,9 @@ class Invites(SnapshotKind):
         theirs = InviteLedger()
         load_invites(saved.store, theirs)
         before = self._ledger.export()
-        for issued in theirs.unexpired(now_ms()):
+        for issued in theirs.unexpired(record_time_ms()):
             if self._ledger.find(issued.invite.id):
-                self._ledger.merge(issued, now_ms())
+                self._ledger.merge(issued, record_time_ms())
         after = self._ledger.export()
         await commit_in_order(self._node.store, [PutMeta(LEDGER_META, encode(after))])
         self.publish()
@@ -88,13 +88,13 @@ class Invites(SnapshotKind):
         A time in the future does not count, or a thief could block all later invites.
         """
         times = (theft.at_ms for theft in thefts(self._node.trust, self._node.own.org))
-        return max((at_ms for at_ms in times if at_ms <= now_ms()), default=0)
+        return max((at_ms for at_ms in times if at_ms <= record_time_ms()), default=0)
 
     def _maker_of(self, invite: Digest) -> str:
         return self._maker_by_id.get(invite.hex(), self._node.own.name)
 
     def _compute_rows(self) -> Iterable[Row]:
-        for issued in self._ledger.unexpired(now_ms()):
+        for issued in self._ledger.unexpired(record_time_ms()):
             entries = replace(issued, refused_count=0).merged(issued).entries()
             bodies = tuple(entry.to_body() for entry in entries)
             yield Row(issued.invite.id, encode((self._maker_of(issued.invite.id), bodies)))
@@ -106,14 +106,14 @@ class Invites(SnapshotKind):
             maker, bodies = decode_untrusted(row.value, _VALUE, bytes_max=VALUE_BYTES_MAX)
             received = InviteLedger()
             received.restore(bodies)
-            for issued in received.unexpired(now_ms()):
+            for issued in received.unexpired(record_time_ms()):
                 invite = issued.invite
                 if ledger.find(invite.id) is None:
                     self._maker_by_id[invite.id.hex()] = maker
                 made_ms = invite.not_before_ms
                 if made_ms < theft_ms or self._makers.was_lost_in_restore(maker, made_ms):
                     issued.is_cancelled = True
-                ledger.merge(issued, now_ms())
+                ledger.merge(issued, record_time_ms())
         ids = [issued.invite.id for issued in ledger.unexpired(0)]
         self._maker_by_id = {id.hex(): self._maker_of(id) for id in ids}
         writes = [

@@ -20,7 +20,7 @@ from functools import partial
 from hive.memory.sharing import have_same_bindings, reconcile, stop_first
 from hive.node.hosts.former_trees import FORMER_TREES_META, encode_trees, parse_trees
 from hive.node.hosts.off_periods import shared_times
-from hive.node.hosts.project_table import Entry, decode_entries, merged
+from hive.node.hosts.project_table import ProjectEntry, decode_entries, merged
 from hive.node.hosts.projects import META, is_used
 from hive.node.standbys.kind import Row, SavedNode
 from hive.node.standbys.kinds.base import (
@@ -64,23 +64,23 @@ class ProjectChoices(SnapshotKind):
             return ()
         return self._rows_of(saved.store, noted(saved.store, META, decode_entries) or [])
 
-    def _rows_of(self, store: StoreReader, entries: Iterable[Entry]) -> Iterable[Row]:
+    def _rows_of(self, store: StoreReader, entries: Iterable[ProjectEntry]) -> Iterable[Row]:
         personal = self._node.settings.namespace
-        by_key: dict[bytes, list[Entry]] = defaultdict(list)
+        by_key: dict[bytes, list[ProjectEntry]] = defaultdict(list)
         for entry in filter(partial(self._has_row, store), entries):
             by_key[self._key_of(entry)].append(entry)
         for entry in map(_combined, by_key.values()):
             times = shared_times([entry.switch])
-            shared = Entry(entry.sharing.announced, entry.identity.for_standbys, times)
+            shared = ProjectEntry(entry.sharing.announced, entry.identity.for_standbys, times)
             namespace = f"{personal}/{entry.name}".rstrip("/")
             yield Row(self._key_of(entry), canonical_json(shared.to_row()), (namespace,))
 
-    def _key_of(self, entry: Entry) -> bytes:
+    def _key_of(self, entry: ProjectEntry) -> bytes:
         """Names are relative to the personal namespace, so a node with another ignores them."""
         project = entry.identity.key if entry.identity.origin else entry.name
         return f"{project} {self._node.settings.namespace}".encode()
 
-    def _has_row(self, store: StoreReader, entry: Entry) -> bool:
+    def _has_row(self, store: StoreReader, entry: ProjectEntry) -> bool:
         if not (entry.identity.origin or entry.name):
             return False
         if entry.needs_announcing or entry.switch.is_off or entry.switch.off_periods:
@@ -91,7 +91,7 @@ class ProjectChoices(SnapshotKind):
 
     async def _merge(self, rows: Sequence[Row]) -> None:
         with parsing(self):
-            parsed = {row.key: Entry.from_untrusted(json.loads(row.value)) for row in rows}
+            parsed = {row.key: ProjectEntry.from_untrusted(json.loads(row.value)) for row in rows}
         received = [entry for key, entry in parsed.items() if key == self._key_of(entry)]
         await self._node.projects.update(lambda entries: with_received(entries, received))
 
@@ -109,7 +109,9 @@ class FormerTrees(MetaKind):
         return tuple(self.rows())
 
 
-def with_received(own: Sequence[Entry], received: Iterable[Entry]) -> list[Entry]:
+def with_received(
+    own: Sequence[ProjectEntry], received: Iterable[ProjectEntry]
+) -> list[ProjectEntry]:
     """A node's table with the entries of another."""
     entries = list(own)
     for new in received:
@@ -119,7 +121,7 @@ def with_received(own: Sequence[Entry], received: Iterable[Entry]) -> list[Entry
     return entries
 
 
-def _is_same_project(old: Entry, new: Entry) -> bool:
+def _is_same_project(old: ProjectEntry, new: ProjectEntry) -> bool:
     keys = {new.identity.key, *new.identity.aliases} - {""}
     if not keys.isdisjoint((old.identity.key, *old.identity.aliases)):
         return True
@@ -127,7 +129,7 @@ def _is_same_project(old: Entry, new: Entry) -> bool:
     return has_same_name and (old.identity.is_remote or new.identity.is_remote)
 
 
-def _combined(entries: Sequence[Entry]) -> Entry:
+def _combined(entries: Sequence[ProjectEntry]) -> ProjectEntry:
     """`merged`, with its ties broken in the same way on every node."""
     entry = merged(sorted(entries, key=_precedence))
     rivals = [other for other in entries if _decided(other) == _decided(entry)]
@@ -140,9 +142,9 @@ def _combined(entries: Sequence[Entry]) -> Entry:
     return entry._replace(switch=entry.switch.at_times(times))
 
 
-def _decided(entry: Entry) -> tuple[int, str]:
+def _decided(entry: ProjectEntry) -> tuple[int, str]:
     return entry.sharing.changed_ms, entry.name
 
 
-def _precedence(entry: Entry) -> tuple[bool | int | str, ...]:
+def _precedence(entry: ProjectEntry) -> tuple[bool | int | str, ...]:
     return *stop_first(entry.sharing), not entry.identity.current_origin, entry.identity.origin

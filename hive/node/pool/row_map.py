@@ -16,7 +16,7 @@ MARK_COUNT_MAX: Final = 256
 _MARK: Final = struct.Struct(">Q8sQ")
 
 
-class Marks:
+class RowMap:
     """Each mark says: "by this row of mine, I had all that the other node had by that row"."""
 
     def __init__(self, store: StoreReader, peer: PeerId) -> None:
