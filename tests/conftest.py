@@ -23,10 +23,12 @@ from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from simulations.benchmarks.fixtures.postgres import find_programs, temporary_server
 from simulations.nodes.templates import shared_in
 from tests.compatibility import release as releases
-from tests.cpu_times import CpuTimes
-from tests.forking import forking_python
-from tests.postgres.postgres_world import sql
-from tests.tiers import is_costly, is_release_case
+from tests.support.cpu_times import CpuTimes
+from tests.support.forking import forking_python
+from tests.support.postgres.postgres_world import sql
+from tests.support.tiers import is_costly, is_release_case
+
+pytest_plugins = ["tests.support.node.fixtures"]
 
 # Every run draws the same examples, and none fails for being slow on a busy machine.
 settings.register_profile(
@@ -56,13 +58,13 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 
 LONGEST_FILES = (
-    "test_dashboard_browser.py",
-    "test_frameworks.py",
-    "test_simulation_clients.py",
-    "test_consensus_load.py",
-    "test_simulation_mutants.py",
-    "test_docs_examples.py",
-    "test_install.py",
+    "tests/server/dashboard/test_browser.py",
+    "tests/client/adapters/test_frameworks.py",
+    "tests/simulations/nodes/life_cycle/test_clients.py",
+    "tests/protocol/consensus/test_load.py",
+    "tests/simulations/sweeps/test_mutants.py",
+    "tests/docs/test_examples.py",
+    "tests/deploy/test_install.py",
 )
 """A file runs on one worker, so these start first instead of keeping one worker busy at the end."""
 
@@ -80,7 +82,7 @@ def pytest_collection_modifyitems(items):
             item.add_marker(pytest.mark.integration)
         if is_release_case(item.name):
             item.add_marker(pytest.mark.release)
-    items.sort(key=lambda item: item.path.name not in LONGEST_FILES)
+    items.sort(key=lambda item: item.nodeid.partition("::")[0] not in LONGEST_FILES)
 
 
 def pytest_collection_finish():
@@ -123,7 +125,10 @@ def session_folder(tmp_path_factory):
 @pytest.fixture(autouse=True)
 def shared_templates(request, session_folder):
     """The workers enrol each simulated federation once. A test that may patch hive stores none."""
-    folder = None if request.path.parent.name == "simulations" else session_folder
+    tests_simulator = request.node.nodeid.startswith(
+        ("tests/simulations/", "tests/cli/simulation/")
+    )
+    folder = None if tests_simulator else session_folder
     with shared_in(folder, is_read_only="monkeypatch" in request.fixturenames):
         yield
 
@@ -135,9 +140,9 @@ def virtual_time(request):
     needs_real_time = "real_time" in marks or "launcher" in request.fixturenames
     with pytest.MonkeyPatch.context() as patch:
         if "virtual_time" in marks and not needs_real_time:
-            from tests.virtual_time import VirtualTime
+            from tests.support.virtual_time import VirtualTime
 
-            patch.setattr("node_world.run_loop", VirtualTime().run)
+            patch.setattr("tests.support.node.node_world.run_loop", VirtualTime().run)
         yield
 
 

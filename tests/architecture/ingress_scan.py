@@ -12,7 +12,7 @@ import re
 from collections.abc import Iterator
 from functools import cache
 
-from tests.architecture.source_tree import Source
+from tests.support.architecture.source_tree import Source
 
 BYPASS_WORDS = {
     *("skip", "skips", "skipped", "disable", "disabled", "insecure", "bypass", "force", "forced"),

@@ -14,9 +14,9 @@ from hive.protocol.component import Component
 from hive.protocol.dissemination.messages import TREE_LABELS, Push
 from hive.protocol.reconciliation import messages as reconciliation
 from hive.wire.schema import Record
-from tests.architecture.source_tree import ROOT, Source, sources
-from tests.protocol.peer.peer_federation import found
-from tests.protocol.peer.peer_world import World
+from tests.support.architecture.source_tree import ROOT, Source, sources
+from tests.support.protocol.peer_federation import found
+from tests.support.protocol.peer_world import World
 
 PLANTS_FAULTS = ("simulations/sweeps/mutants.py", "simulations/benchmarks/federation/fuzz.py")
 

@@ -5,7 +5,7 @@ import ast
 import pytest
 
 from tests.architecture.set_scan import SetFinder
-from tests.architecture.source_tree import CONTRACTS, Source, sources
+from tests.support.architecture.source_tree import CONTRACTS, Source, sources
 
 
 @pytest.fixture(scope="module")

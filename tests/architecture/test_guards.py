@@ -19,7 +19,7 @@ from hive.memory.deltas.expiry import expires_at_ms
 from hive.node.presentation.views import View, text_of
 from hive.protocol.commands import Author
 from hive.trust.capability import RECALL
-from tests.node.api.guarded import BASE, NAMES, NODE, forbid, set_policy
+from tests.support.node.guarded import BASE, NAMES, NODE, forbid, set_policy
 
 SECRET = "zqsecret"
 """In everything that is stored, and in no request."""

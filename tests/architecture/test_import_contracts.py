@@ -7,7 +7,7 @@ import sys
 
 import pytest
 
-from tests.architecture.source_tree import CONTRACTS, PRODUCT, ROOT
+from tests.support.architecture.source_tree import CONTRACTS, PRODUCT, ROOT
 
 # The contract that must break, the package that gets a new module, and that module's text.
 VIOLATIONS = [

@@ -14,7 +14,7 @@ from tests.architecture.ingress_scan import (
     suspicious_names,
     weak_ingresses,
 )
-from tests.architecture.source_tree import PRODUCT, Source, sources
+from tests.support.architecture.source_tree import PRODUCT, Source, sources
 
 PAGE = "the offset of the next page of a DHT lookup"
 HARMLESS: dict[str, str] = {

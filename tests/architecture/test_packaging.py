@@ -11,7 +11,7 @@ from packaging.utils import canonicalize_name
 
 from hive.client import hatch_build
 from hive.system import VERSION
-from tests.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
+from tests.support.architecture.source_tree import PRODUCT, PYPROJECT, ROOT, sources
 
 PIN = re.compile(r"^([a-z0-9._-]+)==(\S+)(?: ; (.*))?(?: \\\n +--hash=sha256:[0-9a-f]{64})+$", re.M)
 

@@ -2,7 +2,7 @@
 
 import ast
 
-from tests.architecture.source_tree import Source, sources
+from tests.support.architecture.source_tree import Source, sources
 
 READERS = {
     "hive/protocol/consensus/nodes/roster.py:_newest_chains": "is the roster",

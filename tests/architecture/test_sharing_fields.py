@@ -7,7 +7,7 @@ import pytest
 
 from hive.memory.projects import Project
 from hive.memory.sharing import Sharing
-from tests.architecture.source_tree import Source, sources
+from tests.support.architecture.source_tree import Source, sources
 
 OWNER = "hive/memory/sharing.py"
 PLAIN_DATA = {"name", "other_names", "merged_names", "read_names", "founder", "changed_ms"}

@@ -13,7 +13,8 @@ from hive.custody.passphrase import Passphrase
 from hive.federation.cards import make_keys
 from hive.trust.crypto.secrets_at_rest import RANDOM_PASSPHRASE
 from hive.wire.randomness import Stream
-from tests.cli.shell import Laptop
+from tests.cli.threaded_nodes import world  # noqa: F401
+from tests.support.cli.shell import Laptop
 
 
 @pytest.fixture

@@ -19,7 +19,7 @@ from pathlib import Path
 from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
 from hive.transport.tls.contexts import TlsContexts
-from tests.forking import forking_hive
+from tests.support.forking import forking_hive
 
 PROTOCOL_4 = "13ec74d"
 PROTOCOL_5 = "dfe5b32"

@@ -4,9 +4,9 @@ import pytest
 
 from hive import HiveError, StateError, connect
 from simulations.benchmarks.fixtures.homes import found_homes
-from tests.cli.shell import done
 from tests.compatibility.release import Federation, eventually
-from tests.privacy.privacy_world import grant
+from tests.support.cli.shell import done
+from tests.support.privacy.privacy_world import grant
 
 pytestmark = pytest.mark.slow
 GRANT = 'namespace = "acme/x"\n' + grant()

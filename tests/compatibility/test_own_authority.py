@@ -5,8 +5,8 @@ from unittest import mock
 
 import pytest
 
-from tests.cli.machines import Machines
 from tests.compatibility.release import PROTOCOL_7, eventually
+from tests.support.cli.machines import Machines
 
 pytestmark = [
     pytest.mark.slow,

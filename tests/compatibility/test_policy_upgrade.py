@@ -3,8 +3,8 @@
 import pytest
 
 from hive import connect
-from tests.cli.shell import done
 from tests.compatibility.release import ROOT, eventually
+from tests.support.cli.shell import done
 
 pytestmark = pytest.mark.slow
 

@@ -3,9 +3,9 @@
 import pytest
 
 from tests.compatibility.release import PROTOCOL_13
-from tests.custody.key_stores import require
-from tests.pool.processes import NAMES, real_pool
-from tests.pool.working_agents import Agents, new_tokens
+from tests.support.custody.key_stores import require
+from tests.support.pool.processes import NAMES, real_pool
+from tests.support.pool.working_agents import Agents, new_tokens
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
 

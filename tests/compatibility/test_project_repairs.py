@@ -12,7 +12,7 @@ from hive.node.hosts.repositories import repository_of
 from tests.compatibility.installation import from_0_8, from_0_9
 from tests.compatibility.outbox_states import succeeds
 from tests.compatibility.release import eventually
-from tests.forking import forking_hive
+from tests.support.forking import forking_hive
 
 pytestmark = [pytest.mark.slow, pytest.mark.release]
 

@@ -6,8 +6,8 @@ import pytest
 
 from hive import HiveError, NotFound, connect
 from tests.compatibility.release import PROTOCOL_6, PROTOCOL_7, since
-from tests.postgres.postgres_world import is_in_files, sql
-from tests.tiers import first_by_default
+from tests.support.postgres.postgres_world import is_in_files, sql
+from tests.support.tiers import first_by_default
 
 pytestmark = pytest.mark.usefixtures("set_age")
 governed = pytest.mark.parametrize("commit", since(PROTOCOL_6))

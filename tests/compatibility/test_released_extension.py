@@ -7,8 +7,8 @@ from hive.protocol.extension import Extension
 from hive.protocol.commands import Done, ExtensionCommand
 from hive.protocol.events import Reply, Store
 from hive.protocol.machine import Sign, Token
-from tests.protocol.peer.peer_federation import found
-from tests.protocol.peer.peer_world import World
+from tests.support.protocol.peer_federation import found
+from tests.support.protocol.peer_world import World
 
 
 @dataclass(frozen=True)

@@ -11,7 +11,6 @@ import trio
 from hive.memory.filters import NO_FILTER
 from hive.search.analysis import QueryTerms, analyse_query
 from hive.search.scoring import WordScores
-from node_world import living, run
 
 from hive.node.home import AGENT_PREFIX, NODE, Home, initialise
 from hive.node.identity import restore, rotation
@@ -41,9 +40,10 @@ from hive.protocol.replication import Replication
 from hive.protocol.state.holders import Holders
 from hive.store.memory_store import MemoryStore
 from hive.trust.capability import covers_namespace
-from tests.protocol.ingress.ingress_gate import EU, SENDER, Gate
-from tests.protocol.peer.peer_federation import found
-from tests.protocol.peer.peer_world import World
+from tests.support.node.node_world import living, run
+from tests.support.protocol.ingress_gate import EU, SENDER, Gate
+from tests.support.protocol.peer_federation import found
+from tests.support.protocol.peer_world import World
 
 CONFIG, STRANGER = PeerConfig(), bytes(32)
 
@@ -326,7 +326,7 @@ def test_a_shortlist_selects_and_loads_rows(postgres_url):
     from hive.search.postgres.conditions import visible
     from hive.search.postgres.index import PostgresIndex
     from hive.search.postgres.shortlist import Shortlist
-    from tests.postgres.test_postgres_search import EMBEDDER, Database, fill
+    from tests.search.postgres.test_index import EMBEDDER, Database, fill
 
     with closing(Database(postgres_url, b"org", b"node")) as database:
         index = PostgresIndex(database, EMBEDDER)

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from tests.compatibility.release import PROTOCOL_13
-from tests.importers.spaces import run, write
+from tests.support.importers.spaces import run, write
 
 pytestmark = pytest.mark.slow
 FORM = "Standard plan.\n\nPays by invoice.\n\nAgrees to mail.\n\n"

@@ -8,7 +8,6 @@ from hive import HiveError, StateError, connect
 from hive.testbed.loopback import free_addresses
 from hive.wire.version import OWN
 from simulations.benchmarks.fixtures.homes import found_homes
-from tests.cli.shell import done
 from tests.compatibility.release import (
     CURRENT,
     PROTOCOL_6,
@@ -18,6 +17,7 @@ from tests.compatibility.release import (
     eventually,
     since,
 )
+from tests.support.cli.shell import done
 
 pytestmark = pytest.mark.slow
 

@@ -15,7 +15,7 @@ from tests.compatibility.project_states import running_homes, texts
 from tests.compatibility.release import PROTOCOL_12, eventually, recorded
 from tests.compatibility.standby_states import ERASED, HOMES
 from tests.compatibility.walkthrough import hive
-from tests.importers.spaces import run, write
+from tests.support.importers.spaces import run, write
 
 pytestmark = pytest.mark.integration
 MADE = recorded(PROTOCOL_12, "standbys")

@@ -1,12 +1,12 @@
 """Upgrades a federation in which the release leaked private data and obeyed a foreign forget."""
 
 import pytest
-from node_world import bytes_under
 
 from hive import HiveError, connect
 from hive.testbed.loopback import free_addresses
-from tests.cli.shell import Laptop
 from tests.compatibility.release import CURRENT, eventually
+from tests.support.cli.shell import Laptop
+from tests.support.node.node_world import bytes_under
 
 
 def call(world, node, operation, **arguments):

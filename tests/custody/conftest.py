@@ -5,7 +5,7 @@ import trio
 
 from hive.custody import device
 from simulations.benchmarks.fixtures.softhsm import temporary_token
-from tests.custody import key_stores
+from tests.support.custody import key_stores
 
 
 @pytest.fixture(autouse=True)

@@ -4,10 +4,10 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from node_world import address, eventually
 
-from tests.deploy.deploy_world import PATIENCE_S
-from tests.forking import forking_hive
+from tests.support.deploy.deploy_world import PATIENCE_S
+from tests.support.forking import forking_hive
+from tests.support.node.node_world import address, eventually
 
 
 class Fleet:

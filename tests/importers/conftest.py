@@ -6,7 +6,7 @@ import pytest
 from cli.common.session import Session
 from hive import connect
 from hive.importers.files import read
-from tests.importers.spaces import Space, run
+from tests.support.importers.spaces import Space, run
 
 
 @pytest.fixture

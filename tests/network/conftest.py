@@ -5,9 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from network_federation import Federation, federation, places, six
-from network_hosts import why_impossible
-from node_processes import Launcher
+
+from tests.network.network_federation import Federation, federation, places, six
+from tests.support.network.network_hosts import why_impossible
+from tests.support.node.node_processes import Launcher
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
@@ -19,13 +20,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Every test in this folder needs root."""
     item.add_marker(pytest.mark.slow)
-
-
-@pytest.fixture(scope="session")
-def launcher() -> Iterator[Launcher]:
-    found = Launcher()
-    yield found
-    found.close()
 
 
 @pytest.fixture(scope="session")

@@ -10,15 +10,14 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from network_hosts import Network, Place, network, place
-from node_processes import Launcher, Process
-from node_world import ORGS, REGIONS, Realm, found, seconds
-
 from hive.client.client import Client
 from hive.errors import HiveError, Refused
 from hive.node import config
 from hive.node.first_node import initialise_member
 from hive.node.home import Home
+from tests.support.network.network_hosts import Network, Place, network, place
+from tests.support.node.node_processes import Launcher, Process
+from tests.support.node.node_world import ORGS, REGIONS, Realm, found, seconds
 
 PORT = 7_440
 POLL_S = 0.3

@@ -2,11 +2,10 @@
 
 from contextlib import contextmanager
 
-from network_federation import Federation
-from network_hosts import network, place
-from node_world import found
-
-from tests.cli.shell import done
+from tests.network.network_federation import Federation
+from tests.support.cli.shell import done
+from tests.support.network.network_hosts import network, place
+from tests.support.node.node_world import found
 
 NODE_COUNT = 20
 ORG_NAMES = ("acme", "bell", "corp", "dune", "echo")

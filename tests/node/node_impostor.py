@@ -11,7 +11,7 @@ from hive.node.issuer.messages import RenewalReply
 from hive.transport.addresses import format_address
 from hive.transport.frames import FrameStream
 from hive.trust.crypto.keys import Ed25519Key
-from tests.transport.stream_nodes import Issuer, Member, book_of, served, tls
+from tests.support.transport.stream_nodes import Issuer, Member, book_of, served, tls
 
 
 @asynccontextmanager

@@ -13,13 +13,12 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from store_deltas import chain_name, chain_of, inception, memory
-
 from hive.errors import HiveError
 from hive.memory.deltas.log import State, head_after
 from hive.protocol.ports import Forget, PutBody, PutDelta, PutForget, PutMeta, PutRecord, Write
 from hive.store.lmdb.store import LmdbStore
 from hive.wire.ids import DeltaId, RecordId, digest
+from tests.support.store.store_deltas import chain_name, chain_of, inception, memory
 
 WAITING_MAX = 8
 

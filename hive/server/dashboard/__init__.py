@@ -20,7 +20,7 @@ A dashboard token reads everything that the node stores. These choices protect i
 The page is plain ES modules, with no build step. The node reads them when it opens the port. The
 browser tests need `chromium` on PATH, and their graph.png is the README's picture:
 
-    DASHBOARD_SCREENSHOTS=/tmp/screenshots pytest -m slow tests/dashboard
+    DASHBOARD_SCREENSHOTS=/tmp/screenshots pytest -m slow tests/server/dashboard
 
 Diagrams use Cytoscape.js 3.35.1 (MIT), which is one file, includes layouts and draws labels on a
 canvas. `static/vendor` holds the unmodified cytoscape.esm.min.mjs and the licence from `npm pack

@@ -1,6 +1,6 @@
 """The operations that the `life-cycle` scenario does not call, each with the reason.
 
-`tests/simulations/test_simulation_operations.py` runs fixed scripts, and fails for any
+`tests/simulations/nodes/life_cycle/test_operations.py` runs fixed scripts, and fails for any
 other operation of the registry that they did not call. So a new operation needs a step, or
 an entry here.
 """

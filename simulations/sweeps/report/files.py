@@ -203,13 +203,17 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"scenario", "seed", "violations"}, "hive simulate run", _run),
     ({"rows", "findings"}, "hive simulate sweep", _sweep),
     ({"peer_count", "is_apart"}, "hive simulate fleet", _fleet),
-    ({"real", "peers", "fleet"}, "pytest tests/network/test_network_levels.py", _levels),
+    ({"real", "peers", "fleet"}, "pytest tests/network/test_levels.py", _levels),
     ({"goal_met"}, "hive bench", _benchmark),
-    ({"stream_count", "topic_count"}, "python tests/node/api/watches/watch_cost.py", _watch_cost),
-    ({"stream_count", "missed_count"}, "python tests/node/api/watches/resume_cost.py", _watch_cost),
-    ({"memory_count", "share_cpu_s"}, "python tests/hosts/project_cost.py", _among_memories),
-    ({"memory_count", "task_count"}, "python tests/hosts/prompt_quality.py", _among_memories),
-    ({"killed_s", "frozen_s"}, "python -m tests.pool.measure_failover", _failover),
+    ({"stream_count", "topic_count"}, "python tests/measurements/watch_cost.py", _watch_cost),
+    ({"stream_count", "missed_count"}, "python tests/measurements/resume_cost.py", _watch_cost),
+    ({"memory_count", "share_cpu_s"}, "python tests/measurements/project_cost.py", _among_memories),
+    (
+        {"memory_count", "task_count"},
+        "python tests/measurements/prompt_quality.py",
+        _among_memories,
+    ),
+    ({"killed_s", "frozen_s"}, "python -m tests.measurements.pool_failover", _failover),
     ({"runs"}, "hive simulate run", _runs),
 )
 """The keys that identify each command's output."""

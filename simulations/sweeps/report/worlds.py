@@ -214,7 +214,7 @@ def _repeated(rows: Sequence[Result]) -> list[tuple[Result, Result]]:
 def _replay(row: Result) -> str:
     if row.experiment == "mutants":
         seeds = f"{row.seed}:{row.seed + 1}"
-        return f'`python -m tests.simulations.mutant_rows DIR {seeds} "{row.settings["mutant"]}"`'
+        return f'`python -m tests.measurements.mutant_rows DIR {seeds} "{row.settings["mutant"]}"`'
     if row.experiment != SWEEP:
         given = "".join(f" --set {key}={value}" for key, value in row.settings.items())
         return f"`{MEASURE} {row.experiment}{given} --seeds {row.seed}:{row.seed + 1} --to DIR`"
@@ -248,7 +248,7 @@ def mutants(results: Results) -> Section:
             "Each mutant is production code with one deliberate bug, to show that the checks "
             "detect it. Mutants are run from the test suite in the source tree."
         ),
-        command="python -m tests.simulations.mutant_rows DIR 0:5",
+        command="python -m tests.measurements.mutant_rows DIR 0:5",
         used=used,
         headline=f"{caught} of {len(lines)} caught.",
         failures=[f"Mutant not caught: {line[0]}" for line in lines if line[2] == "not caught"],

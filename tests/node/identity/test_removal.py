@@ -6,8 +6,8 @@ import trio
 from hive.errors import Refused, StateError
 from hive.node.monitoring import health
 from simulations.nodes.world import run_world
-from tests.hosts.team import Clone
-from tests.node.standbys.shared_agents_world import (
+from tests.support.hosts.team import Clone
+from tests.support.node.shared_agents_world import (
     FIRST,
     ORDINARY,
     PARTNER,

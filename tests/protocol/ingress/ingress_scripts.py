@@ -13,7 +13,7 @@ from hive.memory.deltas.receipt import Receipt, receipt_proofs
 from hive.memory.deltas.run import joined
 from hive.wire import merkle
 from hive.wire.ids import ZERO_DIGEST, DeltaId, Digest
-from tests.protocol.ingress.ingress_gate import ADMITTED_MS, Pen
+from tests.support.protocol.ingress_gate import ADMITTED_MS, Pen
 
 COUNT = 12
 

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field, replace
 from typing import Any
 
 import msgpack
-from ingress_gate import ADMITTED_MS, SENDER, START_MS, Gate, Pen, with_step, without
 
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, Undecoded
@@ -43,7 +42,16 @@ from hive.wire.ids import DeltaId, FederationId, Inception, PeerId, digest
 from hive.wire.version import NEW_FORMATS
 from simulations.peers.world.federation import FOUNDED_MS
 from tests.protocol.ingress.ingress_scripts import Script, run_of
-from tests.protocol.peer.peer_federation import EU, key
+from tests.support.protocol.ingress_gate import (
+    ADMITTED_MS,
+    SENDER,
+    START_MS,
+    Gate,
+    Pen,
+    with_step,
+    without,
+)
+from tests.support.protocol.peer_federation import EU, key
 
 Attack = Callable[[Gate], bool]
 

@@ -8,8 +8,6 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field, replace
 
-from membership_network import SECOND, Identity, NamedNodes
-
 from hive.protocol.machine import Send, Ticked
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Event, Joined, MemberDied, MemberLeft, PeerUnknown
@@ -20,6 +18,7 @@ from hive.protocol.membership.swim import Swim
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 from simulations.peers.components.hierarchy import Datagram, HierarchyMachine
+from tests.protocol.membership.membership_network import SECOND, Identity, NamedNodes
 
 LATENCY = 2_000
 

@@ -1,0 +1,114 @@
+"""`hive upgrade` on one machine, and what an operator does with held writes."""
+
+import pytest
+
+from cli.operate import cut_off
+from hive import StateError, connect
+from hive.protocol.policy.watermark_proofs import WatermarkProofs
+from hive.protocol.state.watermarks import Coverage
+from tests.compatibility.release import eventually
+from tests.support.cli.shell import Laptop
+
+GUARDED = 'namespace = "acme/x"\napproval = {approvers = ["acme"], actions = ["forget", "write"]}'
+
+
+@pytest.fixture
+def org(tmp_path):
+    laptop = Laptop(tmp_path / "home")
+    laptop.ask("init", "--org", "acme")
+    return laptop
+
+
+def test_the_doctor_advises_the_upgrade_until_it_is_made(org):
+    assert "hive upgrade" in str(org.ask("doctor")["advice"])
+    status = org.ask("upgrade", "--dry-run")
+    assert (status["ready"], status["upgraded"]) == (True, False)
+    assert "--yes" in org.type("upgrade").output
+    assert "no node or organisation" in org.type("upgrade", "--yes", "--without", "bob").output
+    assert org.ask("upgrade", "--yes")["upgraded"]
+    assert not org.ask("doctor")["advice"]
+
+    org.ask("governance", "enable")  # a later log repeats the decision
+    with connect(org.home) as hive:
+        eventually(lambda: hive.call("governance_status")["protocol"] == 7)
+
+
+def test_an_upgrade_charter_cannot_bypass_the_node_version_check(org):
+    with connect(org.home) as hive:
+        charter = hive.call("upgrade_draft")["charter"]
+        with pytest.raises(StateError, match="is an upgrade"):
+            hive.call("governance_apply", charter=charter)
+
+
+def test_a_policy_that_needs_new_formats_cannot_bypass_the_node_version_check(org, monkeypatch):
+    async def one_is_stopped(call, wait_s=0):
+        node = {"org": "bell", "name": "spare", "node": "00", "state": "no_answer"}
+        return {"nodes": [node], "orgs_without_known_nodes": []}
+
+    audited = 'namespace = "acme/x"\naudit_reads = true'
+    with connect(org.home) as hive:
+        with monkeypatch.context() as patch:
+            patch.setattr("hive.api.policy.upgrade.upgrade_status", one_is_stopped)
+            with pytest.raises(StateError, match="bell/spare did not answer"):
+                hive.call("policy_propose", source=audited)
+        assert not hive.call("upgrade_status")["upgraded"]
+        hive.call("policy_propose", source=audited)
+        assert hive.call("upgrade_status")["upgraded"]
+
+
+def test_held_writes_and_forgets_are_listed_and_submitted_for_approval(org, monkeypatch):
+    def texts():
+        return {each["text"] for each in hive.call("list", prefix="acme/x")["memories"]}
+
+    def findings():
+        return [each["code"] for each in hive.call("doctor")["findings"]]
+
+    org.ask("upgrade", "--yes")
+    with connect(org.home) as hive:
+        otter = hive.remember("an otter", namespace="acme/x")
+        hive.remember("a heron", namespace="acme/x")
+        hive.call("forget", ids=[otter["id"]])
+        # As if the node had been disconnected after its first write.
+        monkeypatch.setattr(WatermarkProofs, "coverage", lambda *arguments: Coverage(1, False))
+        hive.call("policy_propose", source=GUARDED, approve=True)
+        eventually(lambda: "writes_held" in findings())
+        held = hive.call("cut_off_list")["entries"]
+        assert [(e["kind"], e["cause"]) for e in held] == [
+            ("memory", "policy"),
+            ("forget", "policy"),
+        ]
+        assert cut_off._table(held).endswith(otter["id"][:12])
+        assert not texts()
+        assert not hive.recall("heron")["hits"]
+        assert hive.call("show", id=otter["id"])["state"] != "forgotten"
+        assert "inconsistent" not in findings()
+
+        skipped = hive.call("cut_off_restore", all=True)["skipped"]
+        assert len(skipped) == 2
+        assert "pending action" in skipped[0]["reason"]
+        (action,) = hive.call("policy_pending")["actions"]
+        hive.call("policy_approve", id=action["id"])
+        eventually(lambda: texts() == {"a heron"})
+        assert hive.call("show", id=otter["id"])["state"] == "forgotten"
+        assert not {"writes_held", "inconsistent"} & set(findings())
+
+
+def test_a_forget_by_id_erases_a_held_memory(org, monkeypatch):
+    org.ask("upgrade", "--yes")
+    with connect(org.home) as hive:
+        heron = hive.remember("a heron", namespace="acme/x")
+        monkeypatch.setattr(WatermarkProofs, "coverage", lambda *arguments: Coverage(0, False))
+        hive.call("policy_propose", source=GUARDED.replace('"forget", ', ""), approve=True)
+        eventually(lambda: hive.call("cut_off_list")["entries"])
+        hive.call("forget", ids=[heron["id"]])
+        assert not hive.call("cut_off_list")["entries"]
+
+
+def test_a_federation_can_start_upgraded_and_its_first_policy_follows_the_upgrade(tmp_path):
+    org, policy = Laptop(tmp_path / "home"), tmp_path / "policy.toml"
+    org.ask("init", "--org", "acme", "--upgraded")
+    assert org.ask("upgrade", "--dry-run")["upgraded"]
+    policy.write_text('namespace = "acme"\nretention_days = 3650\n')
+    org.ask("policy", "propose", str(policy), "--approve")
+    entries = sorted(org.ask("governance", "log")["entries"], key=lambda each: each["index"])
+    assert 0 <= str(entries).find("upgrade") < str(entries).find("policy-"), entries

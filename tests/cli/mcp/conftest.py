@@ -1,0 +1,1 @@
+from tests.support.hosts.fixtures import project, served, team, user  # noqa: F401

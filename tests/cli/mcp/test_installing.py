@@ -1,0 +1,256 @@
+"""What `hive mcp install` does to a host's files."""
+
+import json
+import os
+import shlex
+import sys
+import tomllib
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from cli.mcp import jsonc, proof
+from cli.mcp.hosts import INSTALLABLE
+from cli.mcp.installing import Setup, edit
+from hive.errors import StateError
+from tests.support.cli.shell import Laptop
+
+HOOK = '{"hooks": [{"type": "command", "command": "say hello"}]}'
+FILES = {
+    "claude-code": {
+        ".claude.json": '{"numStartups": 1.50, "name": "Zo\\u00eb"}',
+        ".claude/settings.json": '{\n\t"permissions": {"allow": ["Bash(ls)"]},\n'
+        f'\t"hooks": {{"SessionStart": [{HOOK}]}}\n}}\n',
+    },
+    "codex": {
+        ".codex/config.toml": "# mine\nmodel = 'o'  # too\n\n[mcp_servers.other]\ncommand = 'x'\n\n"
+        "# fast\n[profiles.fast]\nmodel = 'p'\n",
+        ".codex/hooks.json": f'{{"hooks": {{"UserPromptSubmit": [{HOOK}]}}}}\n',
+    },
+    "cursor": {".cursor/hooks.json": '{"version": 1, "hooks": {"stop": [{"command": "x"}]}}'},
+    "gemini": {
+        ".gemini/settings.json": '\ufeff// mine\r\n{\r\n    "mcpServers": {\r\n'
+        '        /* a, b */\r\n        "other": {"url": "http://x//y"} // last\r\n    }\r\n}\r\n'
+    },
+    "opencode": {".config/opencode/opencode.jsonc": '{\n  "model": "a/b", // mine\n}\n'},
+}
+
+
+def write(user, files):
+    for name, text in files.items():
+        (user / name).parent.mkdir(parents=True, exist_ok=True)
+        (user / name).write_bytes(text if isinstance(text, bytes) else text.encode())
+
+
+def read(user):
+    files = (each for each in user.rglob("*") if each.is_file())
+    return {str(each.relative_to(user)): each.read_bytes().decode() for each in files}
+
+
+def install(user, host, undo=False, **options):
+    files = edit(Setup(host, user / "my hive", host, **options), undo=undo)
+    for each in files:
+        each.save(each.after())
+    return files
+
+
+@pytest.mark.parametrize("is_new", [True, False])
+@pytest.mark.parametrize("host", INSTALLABLE)
+def test_an_install_can_be_repeated_and_undone_to_the_byte(user, host, is_new):
+    write(user, before := {} if is_new else FILES[host])
+    options = {"approves": True, "captures": True}
+    install(user, host, **options)
+    after = "".join(read(user).values())
+    assert "--project" in after
+    assert after.count("mcp hook ") == {"opencode": 0, "cursor": 2}.get(host, 3)
+    assert all(comment in after for comment in ("mine", "last") if comment in str(before))
+    assert install(user, host, **options) == []
+    install(user, host, undo=True)
+    assert read(user) == before
+    assert install(user, host, undo=True) == []
+
+
+@pytest.mark.parametrize(
+    ("host", "waivers"),
+    [
+        ("codex", ["approval_mode", "trusted_hash"]),
+        ("gemini", ["trust"]),
+        ("claude-code", ["allow"]),
+    ],
+)
+def test_approval_is_waived_and_conversations_are_captured_only_on_request(user, host, waivers):
+    def has(word):
+        return word in "".join(read(user).values()).replace(str(user), "")
+
+    install(user, host)
+    assert not any(map(has, (*waivers, "SessionEnd")))
+    install(user, host, approves=True, captures=True)
+    assert all(map(has, (*waivers, "SessionEnd")))
+    install(user, host)
+    assert not any(map(has, (waivers[0], "SessionEnd")))
+
+
+def test_a_rule_that_the_user_wrote_outlasts_installs_and_the_undo(user):
+    write(user, before := {".claude/settings.json": '{"permissions": {"allow": ["mcp__hive"]}}'})
+    install(user, "claude-code", approves=True)
+    assert install(user, "claude-code") == []
+    install(user, "claude-code", undo=True)
+    assert read(user) == before
+
+
+def test_an_install_keeps_the_empty_lists_of_a_file(user):
+    write(user, {".claude/settings.json": '{"permissions": {"allow": [], "deny": []}}'})
+    install(user, "claude-code")
+    assert '"allow": [], "deny": []' in read(user)[".claude/settings.json"]
+
+
+def test_an_entry_that_the_user_wrote_for_a_project_comes_back_with_the_undo(user):
+    entry = {"command": "hive", "args": ["mcp", "--project", "."], "env": {"HIVE_URL": "x"}}
+    write(user, {".cursor/mcp.json": json.dumps(own := {"mcpServers": {"hive": entry}})})
+    assert install(user, "cursor", undo=True) == []
+    install(user, "cursor")
+    assert "HIVE_URL" not in read(user)[".cursor/mcp.json"]
+    install(user, "cursor", undo=True)
+    assert json.loads(read(user)[".cursor/mcp.json"]) == own
+
+
+def test_a_read_only_file_stops_the_install_and_the_hint_names_the_agent(user):
+    write(user, before := {".cursor/mcp.json": "{}"})
+    (user / ".cursor/mcp.json").chmod(0o444)
+    done = Laptop(user / "hive").type("mcp", "install", "cursor")
+    assert (done.exit_code, "`hive agent issue cursor`" in done.stderr) == (5, True)
+    assert read(user) == before
+
+
+def test_the_check_explains_a_program_whose_interpreter_has_moved(user, monkeypatch):
+    write(user, {"bin/hive": f"#!{user}/old/python\n"})
+    (user / "bin/hive").chmod(0o755)
+    monkeypatch.setattr(sys, "executable", str(user / "bin/python"))
+    with pytest.raises(StateError, match="cannot run") as caught:
+        proof.prove(Setup("codex", user, "codex"))
+    assert "moved" in caught.value.hint
+
+
+def test_the_undo_brings_back_the_entry_that_was_replaced_and_keeps_later_comments(user):
+    config = "[mcp_servers.hive]\ncommand = 'old'\nenv.A = 'b'\n\n# mine\n[tui]\nx = 1\n"
+    write(user, {".codex/config.toml": config})
+    install(user, "codex")
+    assert (
+        "env" not in tomllib.loads(text := read(user)[".codex/config.toml"])["mcp_servers"]["hive"]
+    )
+    assert "# mine" in text
+    install(user, "codex", undo=True)
+    ((_, text),) = read(user).items()
+    assert (tomllib.loads(text), "# mine" in text) == (tomllib.loads(config), True)
+
+
+@pytest.mark.parametrize(
+    "config",
+    [
+        "mcp_servers = {other = {command = 'x'}}\n",
+        "mcp_servers.other.command = 'x'\nmodel = 'o'",
+        "[mcp_servers.a]\ncommand = 'x'\n[tui]\n[mcp_servers.b]\ncommand = 'y'\n",
+        "[[hooks.Stop]]\n[[hooks.Stop.hooks]]\ncommand = 'x'\n",
+        "notes = '''\n[mcp_servers.hive]\n# text\n'''\n",
+    ],
+)
+def test_every_layout_of_toml_is_edited(user, config):
+    write(user, {".codex/config.toml": config})
+    install(user, "codex", approves=True)
+    assert tomllib.loads(read(user)[".codex/config.toml"])["mcp_servers"]["hive"]["required"]
+    install(user, "codex", undo=True)
+    assert tomllib.loads(read(user)[".codex/config.toml"]) == tomllib.loads(config)
+
+
+@pytest.mark.parametrize(
+    ("host", "name", "content", "expected"),
+    [
+        ("gemini", ".gemini/settings.json", '{\n"a": 1\n"b": 2}', "line 3"),
+        ("gemini", ".gemini/settings.json", '{\n"a": [1, /* open', "line 2"),
+        ("gemini", ".gemini/settings.json", b'{\n"a": "\xe9"}', "line 2"),
+        ("gemini", ".gemini/settings.json", '{"hooks": []}', "`hooks` is not an object"),
+        ("cursor", ".cursor/hooks.json", "[]", "line 1"),
+        ("codex", ".codex/config.toml", "a = 1\nb = \n", "line 2"),
+        ("codex", ".codex/config.toml", "a = 1\nb = [", "line 2"),
+        ("codex", ".codex/hooks.json", "{} x", "line 1"),
+        ("opencode", ".config/opencode/plugins/hive.js", "// mine", "another plugin"),
+    ],
+)
+def test_a_file_that_does_not_parse_stops_the_install_before_any_change(
+    user, host, name, content, expected
+):
+    write(user, {name: content})
+    before = (user / name).read_bytes()
+    done = Laptop(user / "hive").type("mcp", "install", host)
+    assert (done.exit_code, name in done.stderr, expected in done.stderr) == (2, True, True)
+    assert [each.read_bytes() for each in user.rglob("*") if each.is_file()] == [before]
+
+
+def test_a_dry_run_shows_the_changes_and_makes_none(user):
+    done = Laptop(user / "hive").type("mcp", "install", "gemini", "--dry-run", "--approve")
+    assert all(each in done.stdout for each in ("BeforeAgent", '"trust": true', "commons"))
+    assert ("No file was changed" in done.stdout, "restart" in done.stdout) == (True, False)
+    assert not list(user.iterdir())
+
+
+def test_a_write_keeps_the_link_and_mode_and_a_failed_one_keeps_the_content(user, monkeypatch):
+    write(user, {"dotfiles/mcp.json": '{"a": 1}', ".cursor/hooks.json": "{}"})
+    (target := user / "dotfiles/mcp.json").chmod(0o640)
+    (user / ".cursor/mcp.json").symlink_to(target)
+    install(user, "cursor")
+    assert ("hive" in target.read_text(), target.stat().st_mode & 0o777) == (True, 0o640)
+    before = read(user)
+    monkeypatch.setattr(os, "fsync", lambda _: os.close(-1))
+    with pytest.raises(OSError, match="descriptor"):
+        install(user, "cursor", undo=True)
+    assert read(user) == before
+
+
+VALUES = st.recursive(
+    st.sampled_from([0, 1, True, None, "// a", '"/*']),
+    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.sampled_from("abc"), inner),
+    max_leaves=6,
+)
+
+
+@settings(max_examples=80)
+@given(VALUES, VALUES, st.sampled_from([" // note\n", " /* note */ "]))
+def test_an_edit_gives_the_value_and_keeps_every_comment(old, new, comment):
+    text = json.dumps({"a": [old], "b": 1}, indent=0).replace("\n", comment)
+    changed = jsonc.edited(text, wanted := {"a": [new, old], "c": new})
+    assert jsonc.loads(changed) == wanted
+    assert changed.count("note") == text.count("note")
+
+
+def test_an_install_creates_the_agent_and_proves_what_it_wrote(served, user, monkeypatch):
+    laptop = Laptop(served.home)
+    assert len(laptop.ask("mcp", "install", "cursor")["checks"]) == 2
+    (hook,) = json.loads(read(user)[".cursor/hooks.json"])["hooks"]["beforeSubmitPrompt"]
+    assert shlex.split(hook["command"])[-2:] == ["--agent", "cursor"]
+    assert not served.operator.search("installation check")["hits"]
+    id = served.operator.remember("The port is 80", namespace="home/corrected")["id"]
+    served.operator.update(id, text="The port is 81", agent="cursor")
+    assert served.operator.get(id)["author_name"] == "cursor"
+    served.operator.forget([id], agent="cursor")
+
+    def fail(setup):
+        raise StateError("the installed server failed")
+
+    before = read(user)
+    monkeypatch.setattr(proof, "prove", fail)
+    assert laptop.type("mcp", "install", "codex").exit_code == 1
+    assert read(user) == before
+    monkeypatch.setattr(proof, "prove", lambda _: [])
+    assert "Conversations are not stored" in laptop.type("mcp", "install", "codex").stdout
+
+
+def test_the_undo_keeps_what_was_added_after_hives_tables(user):
+    write(user, {".codex/config.toml": (before := "model = 'o'\n")})
+    install(user, "codex", approves=True)
+    later = "\n# mine\n[tui]\nx = 1\n"
+    with (user / ".codex/config.toml").open("a") as file:
+        file.write(f"{later}\n[mcp_servers.hive.env]\nA = 'b'\n# last\n")
+    install(user, "codex", approves=True, captures=True)
+    install(user, "codex", undo=True)
+    assert read(user) == {".codex/config.toml": f"{before}{later}# last\n"}

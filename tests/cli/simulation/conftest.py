@@ -1,0 +1,1 @@
+from tests.support.simulations.fixtures import tiny  # noqa: F401

@@ -1,0 +1,135 @@
+"""The shipped unit, readiness notifications, credentials and the log format."""
+
+import io
+import json
+import os
+import re
+import shlex
+import socket
+import subprocess
+from datetime import datetime
+
+import pytest
+
+from hive import connect
+from hive.custody.passphrase import Passphrase, from_environment
+from hive.errors import ConfigError
+from hive.node.home import initialise
+from hive.node.reporting.logs import Log
+from hive.node.reporting.systemd import notify
+from tests.compatibility.release import eventually
+from tests.support.deploy.deploy_world import DEPLOY, HIVE, PATIENCE_S, output, service, tool
+
+UNIT = (DEPLOY / "hive.service").read_text().replace("/opt/hive/bin/hive", HIVE)
+SETTINGS = dict(re.findall(r"^(\w+)=(.*)", UNIT, re.MULTILINE))
+COMMAND = SETTINGS["ExecStart"].split()
+CREDENTIAL = SETTINGS["LoadCredential"].partition(":")[0]
+
+
+@pytest.fixture
+def environment(tmp_path):
+    home = tmp_path / "node"
+    initialise(
+        home,
+        name="acme-1",
+        listen="127.0.0.1:0",
+        passphrase=Passphrase(b"open sesame"),
+        upgraded=True,
+    )
+    (tmp_path / CREDENTIAL).write_text("open sesame\n")
+    return {"HIVE_HOME": str(home), "CREDENTIALS_DIRECTORY": str(tmp_path), "TZ": "JST-9"}
+
+
+def test_the_service_serves_once_ready_and_reports_its_stop(environment, tmp_path):
+    with service(COMMAND, environment, tmp_path / "log") as (process, manager):
+        with connect(tmp_path / "node") as hive:
+            assert not hive.is_embedded
+            hive.remember("written as soon as the service was ready")
+        rotated = (tmp_path / "log").rename(tmp_path / "log.1")
+        reload = shlex.split(SETTINGS["ExecReload"])
+        subprocess.run(reload, env={"MAINPID": str(process.pid), "PATH": ""}, check=True)
+        eventually((tmp_path / "log").exists)
+        process.terminate()
+        assert manager.recv(4_096) == b"STOPPING=1"
+        assert process.wait(PATIENCE_S) == 0
+    assert "stopping" not in rotated.read_text()
+    text = rotated.read_text() + (tmp_path / "log").read_text()
+    lines = [json.loads(line) for line in text.splitlines()]
+    assert {"listening", "ready", "reloaded", "stopping"} <= {line["event"] for line in lines}
+    for line in lines:
+        assert line["node"] == "acme-1"
+        assert int(datetime.fromisoformat(line["time"]).timestamp()) == line["at"]
+
+
+def test_an_abstract_socket_is_notified_and_a_closed_one_is_logged():
+    lines, name = io.StringIO(), f"hive-test-{os.getpid()}"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(f"\0{name}")
+        manager.settimeout(PATIENCE_S)
+        notify(f"@{name}", Log(lines), "READY=1")
+        assert manager.recv(64) == b"READY=1"
+    notify(f"@{name}", Log(lines), "STOPPING=1")
+    assert json.loads(lines.getvalue())["event"] == "notify_failed"
+
+
+def test_a_descriptor_overrides_the_credential(environment, tmp_path):
+    (tmp_path / "other").write_text("other")
+    environment["HIVE_PASSPHRASE_FD"] = str(os.open(tmp_path / "other", os.O_RDONLY))
+    assert from_environment(environment).secret == b"other"
+
+
+def test_a_credential_may_be_absent_but_not_unusable(tmp_path):
+    environment, path = {"CREDENTIALS_DIRECTORY": str(tmp_path)}, tmp_path / CREDENTIAL
+    assert from_environment(environment) is None
+    for content, error in (("\n", "is empty"), ("x" * 5_000, "exceeds 1024 bytes")):
+        path.write_text(content)
+        with pytest.raises(ConfigError, match=f"{CREDENTIAL} {error}"):
+            from_environment(environment)
+    path.unlink()
+    path.mkdir()
+    with pytest.raises(ConfigError, match="cannot read"):
+        from_environment(environment)
+
+
+@pytest.mark.slow
+def test_systemd_accepts_the_unit_and_rates_it_as_hardened(tmp_path):
+    unit, analyze = tmp_path / "hive.service", tool("systemd-analyze")
+    unit.write_text(UNIT)
+    assert unit.name not in output(analyze, "verify", unit)  # a misspelt key is only a warning
+    output(analyze, "security", "--offline=true", "--threshold=25", unit)
+
+
+def system_calls(name):
+    if not name.startswith("@"):
+        return {name}
+    listed = output(tool("systemd-analyze"), "syscall-filter", name)
+    return set().union(*map(system_calls, re.findall(r"^ +([@\w-]+)$", listed, re.MULTILINE)))
+
+
+@pytest.mark.slow
+def test_the_node_stays_within_the_sandbox_of_the_unit(environment, tmp_path):
+    command = [tool("strace"), "-D", "-f", "-s0", "-o", tmp_path / "trace", *COMMAND]
+    environment |= {"HIVE_HTTP": "127.0.0.1:0", "PYTHONDONTWRITEBYTECODE": "1"}
+    with service(command, environment, tmp_path / "log") as (process, _):
+        with connect(tmp_path / "node") as hive:
+            hive.remember("pump seven")
+            hive.forget([hive.recall("pump")["hits"][0]["id"]])
+            hive.call("compact")
+            hive.call("backup", path=str(tmp_path / "backup"))
+        process.terminate()
+        assert process.wait(PATIENCE_S) == 0
+    trace = (tmp_path / "trace").read_text()
+    used = set(re.findall(r"^\d+ +(\w+)\(", trace, re.MULTILINE))
+    assert "fdatasync" in used
+    assert not used - system_calls(SETTINGS["SystemCallFilter"])
+    families = set(re.findall(r"socket\((AF_\w+)", trace))
+    assert families <= set(SETTINGS["RestrictAddressFamilies"].split())
+    written = re.findall(r'"(/[^"]+)", O_(?:WRONLY|RDWR)', trace)
+    assert written
+    assert [each for each in written if not each.startswith((str(tmp_path), "/dev/null"))] == []
+
+
+def test_a_lasting_failure_reaches_the_start_limit_even_if_each_start_takes_a_minute():
+    assert "StartLimit" not in UNIT.partition("[Service]")[2]
+    interval_s = 60 * int(SETTINGS["StartLimitIntervalSec"].removesuffix("min"))
+    assert int(SETTINGS["StartLimitBurst"]) * (int(SETTINGS["RestartSec"]) + 60) < interval_s

@@ -1,0 +1,90 @@
+"""Published figures come from saved output."""
+
+import json
+import runpy
+import tomllib
+
+import pytest
+
+from simulations.benchmarks.federation.load_report import chart_svg
+from tests.docs.docs_pages import ROOT
+
+FIGURES = runpy.run_path(str(ROOT / "docs/figures.py"))
+SAVED = {"recall": {"p95: us": 10_400}, "peer": None, "origin": {"commit": "0123abcd4567"}}
+P95_MS = "recall['p95: us'] / 1000"
+TABLE = {
+    "section": "Speed",
+    "command": "hive bench latency",
+    "commit": "0123abcd",
+    "host": "slow host",
+    "source": "saved.json",
+    "columns": ["Figure", "Result"],
+    "rows": [["Recall, p95", f"{{{P95_MS}:.0f}} ms"]],
+}
+
+
+@pytest.fixture
+def fill(tmp_path):
+    """Fills `TABLE` with some keys changed. None removes a key."""
+    (tmp_path / "saved.json").write_text(json.dumps(SAVED))
+
+    def filled(**changes):
+        table = {key: value for key, value in (TABLE | changes).items() if value is not None}
+        return FIGURES["fill"](table, tmp_path)
+
+    return filled
+
+
+def test_a_table_shows_the_saved_values_and_their_origin(fill):
+    table = fill()
+    assert table.rows == [("Recall, p95", "10 ms")]
+    assert table.origin == "`hive bench latency`; slow host; commit `0123abcd`."
+
+
+def test_a_headline_names_the_earlier_release_that_it_describes(fill):
+    table = fill(headline=[[*TABLE["rows"][0], "A peer"]], release="0.6")
+    assert table.headline_rows == [("Recall, p95 (release 0.6)", "10 ms", "A peer")]
+
+
+@pytest.mark.parametrize(
+    ("changes", "message"),
+    [
+        ({"command": None}, "lacks command"),
+        ({"commit": None}, "lacks commit"),
+        ({"host": ""}, "lacks host"),
+        ({"rows": []}, "lacks rows"),
+        ({"commit": "unknown"}, "not a commit hash"),
+        ({"commit": "ffffffff"}, "records another commit"),
+        ({"source": None}, "lacks source"),
+        ({"source": "absent.json"}, "No such file"),
+        ({"more_rows": [["Hidden", ""]]}, "unknown keys: more_rows"),
+        ({"rows": [["Recall"]]}, "one cell for each column"),
+        ({"rows": [["Recall", "9 ms"]]}, "typed figure"),
+        ({"headline": [["Recall", "9 ms", "A peer"]]}, "typed figure"),
+        ({"rows": [["Recall", "{recall.p50}"]]}, "no value for `recall.p50`"),
+        ({"rows": [["Recall", "{peer}"]]}, "no value for `peer`"),
+        ({"headline": TABLE["rows"]}, "a peer or a floor"),
+    ],
+)
+def test_an_invalid_table_is_refused(fill, changes, message):
+    with pytest.raises(SystemExit, match=message):
+        fill(**changes)
+
+
+def test_every_saved_output_is_published():
+    folder = FIGURES["RESULTS"]
+    tables = tomllib.loads((folder / "figures.toml").read_text(encoding="utf-8"))["table"]
+    assert {path.name for path in folder.glob("*.json*")} <= {x.get("source") for x in tables}
+
+
+def test_the_load_curve_is_drawn_from_its_saved_output():
+    saved = json.loads((FIGURES["RESULTS"] / "bench-replication-load.json").read_bytes())
+    drawn = (ROOT / "docs/images/load-curve.svg").read_text(encoding="utf-8")
+    assert drawn == chart_svg(saved), "run: python docs/generate.py"
+
+
+def test_the_readme_has_the_current_figures():
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    tables = FIGURES["load"]()
+    rows = "".join(f"| {' | '.join(row)} |\n" for table in tables for row in table.headline_rows)
+    assert f"|---|---|\n{rows}\n" in readme, "run: python docs/generate.py"

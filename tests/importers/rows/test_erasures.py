@@ -1,0 +1,116 @@
+"""An erased text stays out of a repeated import, and takes no other text with it."""
+
+from pathlib import Path
+
+import pytest
+
+from hive.importers.marks import marks_file
+from tests.support.importers.spaces import write
+from tests.support.tiers import first_by_default
+
+SECRET = "Call Anna Schmidt"
+NOTE = f"# Notes\n\nUse tabs\n\n## People\n\n{SECRET}\n"
+
+
+def entity(name, kind):
+    return {
+        "entities": [{"name": name, "entityType": kind, "observations": ["Use tabs", SECRET]}],
+        "relations": [],
+    }
+
+
+def chat(title):
+    messages = [
+        {"uuid": text[:3], "sender": "human", "text": text} for text in ("Use tabs", SECRET)
+    ]
+    return [{"uuid": "1", "name": title, "chat_messages": messages}]
+
+
+EDITS = {
+    "heading": ("md", NOTE, NOTE.replace("Notes", "My notes")),
+    "nothing": ("md", NOTE, NOTE),
+    "no heading": ("md", NOTE, f"{SECRET}\n\nUse tabs"),
+    "first heading": ("md", f"Use tabs\n\n{SECRET}", NOTE),
+    "tags": ("md", f"---\ntags: [a]\n---\n{NOTE}", f"---\ntags: [b]\ntitle: T\n---\n{NOTE}"),
+    "empty section": ("md", f"# A\n\nUse tabs\n\n## {SECRET}", f"# B\n\nUse tabs\n\n## {SECRET}"),
+    "order and wrapping": ("txt", f"Use tabs\n\n{SECRET}", "Call Anna\n  Schmidt\n\nUse tabs"),
+    "record": ("json", ["Use tabs", SECRET], [{"text": SECRET, "tags": ["a"]}, "Use tabs"]),
+    "entity": ("json", entity("Shop", "project"), entity("Web shop", "product")),
+    "chat": ("json", chat("Monday"), chat("Plans")),
+}
+
+
+def erase(space, part="Anna"):
+    space.client.forget([memory["id"] for memory in space.memories() if part in memory["text"]])
+
+
+def check_stays_out(space, name):
+    assert space.load(name)["forgotten"] == 1
+    assert [text.rpartition("\n")[2] for text in space.texts()] == ["Use tabs"]
+    assert space.load(name)["imported"] == 0
+    assert b"Anna" not in marks_file(space.home).read_bytes()
+
+
+@pytest.mark.parametrize("stem", ["notes", "folder/rules"])
+@pytest.mark.parametrize("edit", first_by_default(2, EDITS))
+def test_an_erased_text_stays_out_of_an_edited_or_moved_file(space, edit, stem):
+    suffix, before, after = EDITS[edit]
+    space.load(f"notes.{suffix}", before)
+    erase(space)
+    Path(f"notes.{suffix}").unlink()
+    write(f"{stem}.{suffix}", after)
+    check_stays_out(space, f"{stem}.{suffix}")
+    assert space.load(f"{stem}.{suffix}", None, "--again")["imported"] == 1
+
+
+@pytest.mark.parametrize("name", ["notes.md", "rules.md"])
+@pytest.mark.parametrize("edit", first_by_default(1, ["heading", "first heading", "tags"]))
+def test_a_history_without_passages_is_searched_by_former_headings(space, edit, name):
+    _, before, after = EDITS[edit]
+    space.load_earlier("notes.md", before)
+    erase(space)
+    Path("notes.md").rename(name).write_text(after)
+    check_stays_out(space, name)
+
+
+def test_an_erased_row_stays_out_under_other_column_names(space):
+    space.load("a.csv", "name,town\nAnna,Kiel\nBo,Ulm\n")
+    erase(space)
+    assert space.load("a.csv", "city,person\nUlm,Bo\nKiel,Anna\n")["forgotten"] == 1
+    assert "Anna" not in str(space.texts())
+
+
+def test_erased_front_matter_stays_out_when_another_property_changes(space):
+    note = "---\nauthor: Anna Schmidt\nstatus: draft\n---\nUse tabs"
+    space.load("a.md", note)
+    erase(space, "")
+    space.load("a.md", note.replace("draft", "final"))
+    space.load("copy.md", note)
+    assert space.texts() == []
+
+
+def test_the_same_words_about_somebody_else_are_kept(space):
+    note = "# Allergies\n\n## Anna\n\nNone\n\n## Bo\n\nNone\n"
+    space.load("a.md", note)
+    erase(space)
+    space.load("a.md", note := f"{note}\n## Cy\n\nNone\n")
+    space.load("a.md", note.replace("Allergies", "Food"))
+    space.load("b.md", "# Di\n\nNone")
+    assert space.texts() == ["Di\n\nNone", "Food > Bo\n\nNone", "Food > Cy\n\nNone"]
+
+
+def test_a_text_that_was_imported_again_survives_edits_of_its_heading(space):
+    space.load("a.md", f"# A\n\n{SECRET}")
+    erase(space)
+    space.load("a.md", f"# B\n\n{SECRET}", "--again")
+    for heading in "CA":
+        space.load("a.md", f"# {heading}\n\n{SECRET}")
+        assert space.texts() == [f"{heading}\n\n{SECRET}"]
+
+
+def test_a_note_from_the_same_template_does_not_replace_a_deleted_one(space):
+    space.is_named = False  # it is about sources that only their paths identify
+    space.load("bo.md", "# Bo\n\nCustomer\n\nPays on time\n\nLives in Ulm")
+    Path("bo.md").unlink()
+    space.load("cy.md", "# Cy\n\nCustomer\n\nPays on time\n\nLives in Kiel")
+    assert len(space.texts()) == 6

@@ -1,0 +1,99 @@
+"""All namespaces of a project use one import record."""
+
+import subprocess
+
+import pytest
+
+from hive import connect
+from tests.compatibility.release import Federation
+from tests.support.importers.spaces import run, write
+
+pytestmark = pytest.mark.integration
+
+
+@pytest.fixture(scope="module")
+def opened(tmp_path_factory):
+    """`hive mcp share` needs a running node."""
+    with Federation(tmp_path_factory.mktemp("projects"), {}) as nodes:
+        home = nodes.home("home")
+        run(home, "init", "--upgraded", "--listen", "127.0.0.1:0")
+        nodes.start("home")
+        with connect(home) as client:
+            yield home, client
+
+
+@pytest.fixture
+def private(space):
+    """The namespace of a new repository in the current folder."""
+    subprocess.check_call(["git", "init", "--quiet"])
+    subprocess.check_call(["git", "remote", "add", "origin", f"https://git.example/{space.name}"])
+    return run(space.home, "mcp", "share")["namespace"]
+
+
+def load(space, namespace, day, heading="Notes"):
+    write("notes.md", f"# {heading}\n\nDeploy on {day}\n\nAnna owes money\n\nUse tabs")
+    return run(space.home, "import", "notes.md", "-n", namespace)
+
+
+def passages(space, namespace):
+    memories = space.client.memories(prefix=namespace)
+    return sorted(memory["text"].rpartition("\n")[2] for memory in memories)
+
+
+def share(space, *options):
+    return run(space.home, "mcp", "share", *options, "--yes")["namespace"]
+
+
+@pytest.mark.parametrize(("named", "below"), [("private", ""), ("shared", "/docs")])
+def test_the_record_follows_a_start_a_stop_and_a_resumption(space, private, named, below):
+    shared = f"commons/{space.name}"
+    namespace = {"private": private, "shared": shared}[named] + below
+    load(space, private + below, "Monday")
+    space.client.forget_matching(prefix=private, contains="Anna")
+    steps = {"Tuesday": ["-n", shared], "Wednesday": ["--undo"], "Thursday": ["-n", shared]}
+    for day, options in steps.items():
+        present = share(space, *options)
+        assert run(space.home, "import", "notes.md", "-n", namespace)["imported"] == 0, day
+        done = load(space, namespace, day, heading=f"{day}'s notes")
+        assert (done["imported"], done["updated"], done["forgotten"]) == (2, 2, 1), day
+        assert ("warnings" in done) == (present + below != namespace)
+        assert passages(space, present) == [f"Deploy on {day}", "Use tabs"]
+        assert "Deploy on Wednesday" not in passages(space, shared)
+
+
+def test_records_that_began_separately_are_both_used(space, private):
+    shared = f"commons/{space.name}"
+    load(space, private, "Monday")
+    space.client.forget_matching(prefix=private, contains="Anna")
+    write("other.md", "Other")
+    run(space.home, "import", "other.md", "-n", shared)
+    share(space, "-n", shared)
+    load(space, shared, "Tuesday")
+    assert passages(space, shared) == ["Deploy on Tuesday", "Other", "Use tabs"]
+    space.client.forget_matching(prefix=shared, contains="tabs")
+    load(space, shared, "Friday", heading="Rules")
+    assert passages(space, shared) == ["Deploy on Friday", "Other"]
+
+
+def test_a_text_that_is_erased_after_sharing_stays_out_of_all_namespaces(space, private):
+    shared = f"commons/{space.name}"
+    load(space, private, "Monday")
+    share(space, "-n", shared)
+    memories = space.client.memories(prefix=shared)
+    space.client.forget([memory["id"] for memory in memories if "Anna" in memory["text"]])
+    for namespace in (private, shared):
+        assert load(space, namespace, "Monday", heading=namespace)["forgotten"] == 1
+    assert passages(space, shared) == ["Deploy on Monday", "Use tabs"]
+    assert passages(space, private) == []
+
+
+def test_a_sync_follows_a_start_and_a_stop(space, private):
+    def sync(namespace, day):
+        write("a.csv", f"id,text\n1,Deploy on {day}\n2,Anna on {day}\n{day},Only {day}\n3,Tabs")
+        run(space.home, "import", "a.csv", "-n", namespace, "--sync")
+
+    sync(private, "Monday")
+    space.client.forget_matching(prefix=private, contains="Anna")
+    for day, options in {"Tuesday": ["-n", f"commons/{space.name}"], "Friday": ["--undo"]}.items():
+        sync(present := share(space, *options), day)
+        assert passages(space, present) == [f"Deploy on {day}", f"Only {day}", "Tabs"]

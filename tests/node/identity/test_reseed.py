@@ -1,0 +1,81 @@
+"""Replacing the workload seed after the theft of a standby."""
+
+from types import SimpleNamespace
+
+import pytest
+
+from hive.errors import NotPermitted
+from simulations.nodes.standbys.topics import Rules
+from simulations.nodes.world import run_world
+from tests.support.node.shared_agents_world import FIRST, ORDINARY, STANDBY, promote_second
+
+pytestmark = pytest.mark.integration
+
+
+async def with_rule(world):
+    await promote_second(world)
+    await Rules(SimpleNamespace(world=world, call=world.call)).add(FIRST, "pods")
+    await world.call(ORDINARY, "workload_list")
+
+
+def run(scenario):
+    run_world(0, scenario, setup=with_rule, names=(FIRST, STANDBY, ORDINARY), is_upgraded=False)
+
+
+async def sign_in(world, node, subject):
+    workloads = world.node(node).workloads
+    (rule,) = workloads.rules.active.values()
+    with world.machines[node].command():
+        return (await workloads.enrolment.agent_of(rule, subject)).hex()
+
+
+async def write(world, node, subject):
+    agent = await sign_in(world, node, subject)
+    return (await world.call(node, "remember", agent=agent, text=f"{subject} at {node}"))["id"]
+
+
+async def steal_standby(world):
+    await world.advance(5)
+    stolen = world.node(STANDBY).signers.derived
+    await world.remove(STANDBY)
+    await world.call(FIRST, "revoke", name=STANDBY, wait_s=1)
+    await world.call(FIRST, "org_rotate", key="issuer")
+    return stolen
+
+
+def test_workloads_keep_their_identities_and_revocations_under_keys_that_the_thief_lacks():
+    async def scenario(world):
+        await write(world, ORDINARY, "web")
+        web = await sign_in(world, ORDINARY, "web")
+        reader = await sign_in(world, FIRST, "reader")
+        await world.call(FIRST, "revoke", name=await sign_in(world, FIRST, "gone"), wait_s=1)
+        stolen = await steal_standby(world)
+        await world.call(FIRST, "keys_reseed")
+        for _ in range(2):
+            await world.call(FIRST, "rotate", name="pods-web")
+            await world.advance(1)
+        await world.stop(FIRST)
+        await world.settle()
+        for node in (ORDINARY, FIRST):
+            for subject in ("web", "new"):
+                await write(world, node, subject)
+                record = world.node(node).agents.signed(f"pods-{subject}").record
+                assert not stolen.find(record.name, record.generation, record.key.digest)
+                assert not stolen.find(record.name, record.generation + 1, record.next_key_digest)
+            assert await sign_in(world, node, "web") == web
+            assert await sign_in(world, node, "reader") == reader
+            with pytest.raises(NotPermitted, match="revoked"):
+                await sign_in(world, node, "gone")
+
+    run(scenario)
+
+
+def test_the_seed_stays_without_a_theft_and_while_a_node_is_too_old(monkeypatch):
+    async def scenario(world):
+        await world.call(FIRST, "keys_reseed")
+        await steal_standby(world)
+        monkeypatch.setattr("hive.api.admin.keys.WORKLOAD_SALTS", 1_000)
+        assert f"upgrade {ORDINARY}," in (await world.call(FIRST, "keys_reseed"))["warnings"][0]
+        assert len(world.node(FIRST).signers.derived.shared) == 1
+
+    run(scenario)
