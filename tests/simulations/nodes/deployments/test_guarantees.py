@@ -1,22 +1,17 @@
 """Seeds draw every deployment, and find the faults of 0.9 that showed only where features met."""
 
+from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
 
 from simulations.nodes.deployment_shapes import Deployment
-from simulations.nodes.script import CHOICES
+from simulations.nodes.script import CHOICES, parse_script
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
 
 SCENARIO = load("life-cycle")
 MUTANTS = {
-    "a pool has one voter": (
-        "hive.api.governance.first_voters",
-        lambda node: (),
-        26,
-        "writes resume in ten seconds: acme/eu/app",
-    ),
     "a primary with a full disk keeps its role": (
         "hive.node.pool.watchdog.Watchdog._fail",
         lambda self, reason: None,
@@ -57,3 +52,14 @@ def test_a_drawn_script_finds_that(monkeypatch, name):
     monkeypatch.setattr(target, mutant)
     (violation,) = run(case).violations
     assert violation.text.startswith(check)
+
+
+@pytest.mark.integration
+@pytest.mark.release
+def test_the_last_failure_of_a_run_finds_a_pool_with_one_voter(monkeypatch):
+    script = parse_script(["0 acme-1 deploy shape=pool", "1 acme-1 residency"])
+    case = replace(case_of(SCENARIO, 26), script=script)  # this seed kills the first node
+    assert run(case).violations == ()
+    monkeypatch.setattr("hive.api.governance.first_voters", lambda node: ())
+    (violation,) = run(case).violations
+    assert violation.text.startswith("writes resume in ten seconds: acme/eu/app")
