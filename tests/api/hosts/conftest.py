@@ -1,1 +1,1 @@
-from tests.support.hosts.fixtures import project, served, team, user  # noqa: F401
+from tests.support.hosts.fixtures import in_place, project, served, team, user  # noqa: F401
