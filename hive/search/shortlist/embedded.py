@@ -95,6 +95,7 @@ class ScopeSketch:
             for offset, part in zip(self.offsets, self.parts, strict=True)
             if part.layout and part.layout.has_neighbour.any()
         ]
+        self.has_threads = bool(self._threaded)
 
     def candidates(self, query: Query, question: Question, similarity_min: int) -> list[Candidate]:
         """The query's filter is that of the sketch, perhaps with `orgs` added."""
@@ -218,7 +219,7 @@ class ScopeSketch:
         return sum(part.columns.total_word_count() for part in self.parts)
 
     def has_neighbours(self, allowed: Mask) -> bool:
-        return bool(self._threaded) and bool((self._is_linked & allowed).any())
+        return self.has_threads and bool((self._is_linked & allowed).any())
 
     def is_linked(self, slots: Integers) -> Mask:
         return self._is_linked.take(slots)
@@ -355,6 +356,8 @@ class _Excerpts:
 
     def include_with_context(self, rows: Sequence[int]) -> None:
         self._slots.update(rows)
+        if not self._sketch.has_threads:
+            return
         for step in (self._sketch.previous, self._sketch.next):
             adjacent = step(np.array(rows, dtype=np.int64))
             self._slots.update(adjacent.tolist(), step(adjacent).tolist())

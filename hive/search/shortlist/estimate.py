@@ -32,14 +32,20 @@ from hive.search.ranking.scoring import (
     SIMILARITY_GAIN,
     UNIT,
 )
-from hive.search.shortlist.matches import Scores, WordMatches, is_among
+from hive.search.shortlist.matches import Scores, WordMatches, intersection, is_among
 from hive.search.shortlist.picking import distinct_count, top_indexes, turns_of
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
+from hive.search.storage.contents import Scalar
 from hive.search.storage.signs import Probe
 
 POOL_RATIO: Final = 16
 """Rows that get the second estimate, for each row that is fetched."""
+PROMPT_POOL_RATIO: Final = 48
+"""`context` compares each hit with all others, so even a missing last hit can change its choice."""
+COARSE_WEIGHT: Final = 0.7
+"""Discounts the similarity that a coarse probe suggests. Among many rows, its highest counts are
+partly chance, and at full weight those rows would displace good word matches."""
 POOL_GROWTH_MAX: Final = 32
 """The pool grows up to so many times, to make up for the places that duplicates take."""
 OTHER_ORG_COUNT: Final = 16
@@ -128,13 +134,15 @@ class Estimate:
         self.matches = matches
         self.statistics = matches.statistics
         self._witnesses: list[int] = []
-        """Slots without which the final ranking would give other bonuses."""
+        """Slots without which the final ranking would give other bonuses or similarities."""
+        self._imputed_similarity = SIMILARITY_PERCENT / 100
+        """For rows without a vector. It rises to that of the most similar word match seen."""
         self._find_bonuses(matches)
         self._dated = sketch.dated(question.periods, self._size) if question.periods else None
         asks_only_when = question.asks_only_when and not question.words.identifier_count
         self._date_bonus = (4 if asks_only_when else 1) * DATE_PERCENT / 100
         self._scores = np.zeros(0, dtype=np.uint16)
-        """The first estimate, after a comparison. It is positive for allowed slots."""
+        """The first estimate of the `_few`, or else of all slots. Only allowed slots have one."""
         self.vector = question.vector if question.has_vector else None
         """See `weighted_vector`."""
         if question.has_vector and has_context:
@@ -152,6 +160,8 @@ class Estimate:
         counts = self._sketch.equal_signs(probe, self._size, self._few) * is_allowed.view(np.uint8)
         np.maximum(counts, is_allowed.view(np.uint8), out=counts)
         cosine_per_bit = min(probe.cosine_per_bit, 2 / probe.bit_count)
+        if self._is_led_by_words:
+            cosine_per_bit *= COARSE_WEIGHT
         self._finish(counts * np.uint16(max(1, round(self._steps * self._gain * cosine_per_bit))))
 
     @property
@@ -177,16 +187,17 @@ class Estimate:
     def keep_only(self, row_ids: Sequence[int] | Integers) -> None:
         """Allows no other rows."""
         self._allowed &= mask_of(self._sketch, row_ids, self._size)
-        self._scores *= self._allowed
+        self._scores *= self._estimated(self._allowed)
 
     def reject(self, row_ids: Sequence[int]) -> None:
         """Stops allowing these rows."""
-        slots = self._sketch.slots_of(row_ids)
-        self._allowed[slots], self._scores[slots] = False, 0
+        if row_ids:
+            self._allowed[self._sketch.slots_of(row_ids)] = False
+            self._scores *= self._estimated(self._allowed)
 
     def pass_over(self, slots: Mask) -> None:
         """Leaves these slots out of `best`, but not out of `linked`."""
-        self._scores[slots] = 0
+        self._scores[self._estimated(slots)] = 0
 
     def best(self, depth: int, *, with_duplicates: bool = False) -> Choice:
         """The best `depth` statements, some of every organisation, and the best by words."""
@@ -201,7 +212,7 @@ class Estimate:
         is_waiting = np.array(
             [not wanted or org in wanted for org in list(self._sketch.org_numbers)]
         )
-        ranked, truncated, is_complete = self._ranked(self._few, depth, limit, with_duplicates)
+        ranked, truncated, is_complete = self._ranked(None, depth, limit, with_duplicates)
         groups = [ranked[:depth] if with_duplicates else self._leading(ranked, depth)]
         # Each round serves the organisations that have enough rows among the best that are left.
         while len(ranked):
@@ -212,14 +223,13 @@ class Estimate:
             ):
                 own, is_waiting[org] = ranked[owners == org], False
                 if len(own) < org_depth and not is_complete:
-                    own, more, _ = self._ranked(
-                        np.flatnonzero(orgs == int(org)), org_depth, limit, with_duplicates
-                    )
+                    theirs = np.flatnonzero(self._estimated(orgs) == int(org))
+                    own, more, _ = self._ranked(theirs, org_depth, limit, with_duplicates)
                     truncated += more
                 groups.append(own[:org_depth])
             if is_complete or not is_waiting.any():
                 break
-            left = np.flatnonzero(of_orgs(orgs, is_waiting) & self._allowed)
+            left = np.flatnonzero(of_orgs(self._estimated(orgs), is_waiting))
             ranked, more, is_complete = self._ranked(left, depth, limit, with_duplicates)
             truncated += more
         if self.question.crosses_languages:
@@ -309,11 +319,12 @@ class Estimate:
 
     def _by_similarity(self, count: int) -> Integers:
         """The best rows by vector alone, because one in another language shares no words."""
-        similarities = self._scores - np.minimum(self._base, self._scores)
-        pool = top_indexes(similarities, count * POOL_RATIO)
-        pool = pool[self._allowed[pool]]
-        if self._vector is None or not len(pool):
-            return pool[top_indexes(similarities[pool], count)]
+        similarities = self._scores - np.minimum(self._estimated(self._base), self._scores)
+        if self._vector is None:
+            return self._slots_at(top_indexes(similarities, count))
+        pool = self._slots_at(top_indexes(similarities, count * POOL_RATIO))
+        if not len(pool):
+            return pool
         return pool[top_indexes(self._sketch.products(pool, self._vector), count)]
 
     def _find_bonuses(self, matches: WordMatches) -> None:
@@ -355,6 +366,7 @@ class Estimate:
         if self.question.has_vector:
             parts = (slots[self._sketch.lacks_vector(slots)] for slots in postings)
             bare = np.concatenate([close[:0], *parts])
+            self._bare = bare, base.take(bare)
             base[bare] = base.take(bare) * (1 + self._gain * SIMILARITY_PERCENT / 100)
         for slots, bonus in self._bonuses:
             base[slots] += round(bonus * self._steps)
@@ -386,7 +398,7 @@ class Estimate:
             else:
                 others.append(slots)
         equal = matches.with_terms(theirs)
-        return np.concatenate([subjects, *(equal[is_among(equal, slots)] for slots in others)])
+        return np.concatenate([subjects, *(intersection(equal, slots) for slots in others)])
 
     def _by_words(self) -> Integers:
         """The best rows by BM25, and the newest of the close matches, such as daily readings."""
@@ -398,12 +410,16 @@ class Estimate:
 
     def _finish(self, scores: NDArray[np.uint16]) -> None:
         """Adds `_base` to the similarities of the `_few`, or else of all slots."""
-        if self._few is None:
-            scores += self._base
-            self._scores = scores
-        else:
-            self._scores = np.zeros(self._size, dtype=np.uint16)
-            self._scores[self._few] = scores + self._base.take(self._few)
+        scores += self._estimated(self._base)
+        self._scores = scores
+
+    def _estimated(self, column: NDArray[Scalar]) -> NDArray[Scalar]:
+        """The values of a column that correspond to `_scores`."""
+        return column if self._few is None else column.take(self._few)
+
+    def _slots_at(self, indexes: Integers) -> Integers:
+        """The slots of these indexes into `_scores`."""
+        return indexes if self._few is None else self._few.take(indexes)
 
     def _ranked(
         self, among: Integers | None, depth: int, limit: int, with_duplicates: bool
@@ -411,6 +427,7 @@ class Estimate:
         """The best slots in order, with at most `limit` of each organisation's statement.
 
         Also the slots kept of each statement that has more, and whether no other slot is left.
+        `among` are indexes into `_scores`; None stands for all.
         """
         sketch = self._sketch
         pool, is_complete = self._pool(among, depth, with_duplicates)
@@ -428,12 +445,12 @@ class Estimate:
         scores = self._scores if among is None else self._scores.take(among)
 
         def slots_at(indexes: Integers) -> Integers:
-            return indexes if among is None else among.take(indexes)
+            return self._slots_at(indexes if among is None else among.take(indexes))
 
         def ids_at(indexes: Integers) -> Integers:
             return sketch.id_prefixes.take(slots_at(indexes))
 
-        wanted = depth * (1 if with_duplicates else POOL_RATIO)
+        wanted = depth if with_duplicates else depth * self._pool_ratio
         count = wanted
         while True:
             pool = slots_at(top_indexes(scores, count, ids_at))
@@ -444,13 +461,23 @@ class Estimate:
                 return pool, False
             count = min(8 * count, count * wanted // statement_count)
 
+    @property
+    def _pool_ratio(self) -> int:
+        """A larger pool needs whole vectors to help. Flood protection uses only its best hits."""
+        if self.query.is_for_prompt and self._sketch.is_complete and not self.query.is_narrowed:
+            return PROMPT_POOL_RATIO
+        return POOL_RATIO
+
     def _sorted(self, slots: Integers) -> Integers:
         """The slots in descending order of the second estimate. Ties go to the lowest id."""
         if self._vector is not None and len(slots):
             scores = self._base.take(slots) / self._steps
-            scores += self._sketch.products(slots, self._vector) * (self._gain / UNIT)
+            similarities = self._sketch.products(slots, self._vector) / UNIT
+            self._impute(slots, similarities, is_match=scores > 0)
+            scores += similarities * self._gain
         else:
-            scores = self._scores.take(slots) / self._steps
+            indexes = slots if self._few is None else self._few.searchsorted(slots)
+            scores = self._scores.take(indexes) / self._steps
         if self.spreads:  # short turns of a conversation lose a little
             missing = np.maximum(FULL_LENGTH - self._sketch.lengths.take(slots), 0)
             missing *= self._sketch.is_linked(slots)
@@ -460,6 +487,24 @@ class Estimate:
         keys = (scores.take(by_id) * -UNIT).astype(np.int64) << 32 | np.arange(len(slots))
         keys.sort()
         return slots.take(by_id.take(keys & 0xFFFFFFFF))
+
+    def _impute(self, slots: Integers, similarities: Scores, is_match: Mask) -> None:
+        """Raises the `similarities` of word matches without a vector, as `imputation` will.
+
+        `_base` assumes `SIMILARITY_PERCENT` for them. That is too low if another word match is more
+        similar. The final ranking needs that match too, so it becomes a witness.
+        """
+        bare, bm25 = self._bare
+        if not len(bare):
+            return
+        nearest = int((similarities * is_match).argmax())
+        if is_match[nearest] and similarities[nearest] > self._imputed_similarity:
+            self._imputed_similarity = similarities.item(nearest)
+            self._witnesses.append(slots.item(nearest))
+        if missing := self._imputed_similarity - SIMILARITY_PERCENT / 100:
+            is_pooled = is_among(bare, slots)
+            places = slots.searchsorted(bare[is_pooled])
+            similarities[places] += bm25[is_pooled] * (missing / self._steps)
 
 
 def mask_of(sketch: RowSketch, row_ids: Sequence[int] | Integers, size: int) -> Mask:

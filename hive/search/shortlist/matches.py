@@ -68,7 +68,7 @@ class WordMatches:
         lists = sorted((self.by_term[number] for number in numbers), key=len)
         found = lists[0] if lists else _NO_SLOTS
         for slots in lists[1:]:
-            found = found[is_among(found, slots)]
+            found = intersection(found, slots)
         return found
 
     def _term_postings(self, names: list[int], languages: list[str] | None) -> list[Posting]:
@@ -143,6 +143,12 @@ def summed(parts: Sequence[tuple[Integers, Scores]]) -> tuple[Integers, Scores]:
     repeats = np.flatnonzero(~is_first)
     np.add.at(sums, repeats - np.arange(1, len(repeats) + 1), amounts.take(repeats))
     return packed[is_first], sums
+
+
+def intersection(one: Integers, other: Integers) -> Integers:
+    """Of two ascending arrays. It costs a binary search for each slot of the shorter."""
+    shorter, longer = sorted((one, other), key=len)
+    return shorter[is_among(shorter, longer)]
 
 
 def is_among(slots: Integers, ascending: Integers) -> Mask:

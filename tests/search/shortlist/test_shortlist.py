@@ -329,3 +329,14 @@ def test_context_uses_the_shortlist_of_a_large_store(in_world, texts, scored):
         found = await world.call("acme-1", "context", prompt=prompt)
         assert found["memories"] == exact["memories"] != []
         assert max(scored) < len(items) / 2
+
+
+def test_a_match_without_a_vector_counts_as_similar_as_the_most_similar_match():
+    unembedded = entry(1, "Das ist nicht die water pump")
+    nearest = entry(2, "It is in the water pump")
+    close = [entry(row, f"It is the water pump {row}") for row in range(3, 200)]
+    index = index_of([unembedded, nearest, *close])
+    query = Query("water pump", ("n",), 10)
+    exact, _ = index.query(replace(query, is_exact=True))
+    assert unembedded.delta_id in [hit.delta_id for hit in exact[:2]]
+    assert index.query(query) == (exact, False)
