@@ -233,8 +233,8 @@ def test_the_remedy_for_a_started_trial_removes_only_the_copy(in_world):
         await spare.stop()
 
         remedy = (await findings(world, "acme-1"))["enrolled_from_copy"]["remedy"]
-        _, verb, name, _, reason = remedy.split("`")[1].split()
-        await world.call("acme-1", verb, name=name, reason=reason)
+        _, verb, name = remedy.split("`")[1].split()
+        await world.call("acme-1", verb, name=name, accept_losses=True)  # as at its prompt
         await world.advance(30)
         assert world.node("acme-2").store.has(bytes.fromhex(await write(world, "acme-1")))
         assert "enrolled_from_copy" not in await findings(world, "acme-1")
