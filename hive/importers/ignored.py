@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from hive.errors import ConfigError
+from hive.node.hosts.git import git_environment
 
 
 def ignored_files(folder: Path, files: Sequence[Path]) -> list[Path]:
@@ -39,9 +40,7 @@ def _listed(folder: Path, *options: str) -> set[Path]:
 
 def _git(folder: Path, *words: str) -> bytes:
     command = ["git", "-c", "core.fsmonitor=false", *words]  # a repository could name a program
-    # A git hook sets these for its own repository and folder.
-    local = ("GIT_DIR", "GIT_WORK_TREE", "GIT_INDEX_FILE")
-    env = {name: value for name, value in os.environ.items() if name not in local}
+    env = git_environment()
     try:
         return subprocess.run(command, cwd=folder, env=env, capture_output=True, check=True).stdout
     except subprocess.CalledProcessError as error:

@@ -119,11 +119,16 @@ def _output(folder: Path, done: subprocess.CompletedProcess[bytes]) -> str:
     return os.fsdecode(done.stdout)
 
 
-def _run(command: list[str], **variables: str) -> subprocess.CompletedProcess[bytes]:
+def git_environment() -> dict[str, str]:
+    """This process's environment, without the variables that choose another repository."""
     inherited = {name: value for name, value in os.environ.items() if not _OVERRIDE.match(name)}
     # Hosts often lack the shell's PATH. A relative entry could find a committed program.
     folders = filter(os.path.isabs, (*os.get_exec_path(), *os.get_exec_path({})))
-    env = inherited | variables | {"LC_ALL": "C", "PATH": os.pathsep.join(folders)}
+    return inherited | {"LC_ALL": "C", "PATH": os.pathsep.join(folders)}
+
+
+def _run(command: list[str], **variables: str) -> subprocess.CompletedProcess[bytes]:
+    env = git_environment() | variables
     try:
         return subprocess.run(
             command, stdin=subprocess.DEVNULL, capture_output=True, env=env, timeout=TIMEOUT_S
