@@ -488,7 +488,7 @@ class Estimate:
         keys.sort()
         return slots.take(by_id.take(keys & 0xFFFFFFFF))
 
-    def _impute(self, slots: Integers, similarities: Scores, is_match: Mask) -> None:
+    def _impute(self, slots: Integers, similarities: NDArray[np.float64], is_match: Mask) -> None:
         """Raises the `similarities` of word matches without a vector, as `imputation` will.
 
         `_base` assumes `SIMILARITY_PERCENT` for them. That is too low if another word match is more
