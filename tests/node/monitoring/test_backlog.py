@@ -41,7 +41,10 @@ def count_stored_deltas(node):
 
 
 @pytest.mark.integration
-def test_many_deferred_deltas_are_admitted_in_several_events(in_world):
+def test_many_deferred_deltas_are_admitted_in_several_events(in_world, monkeypatch):
+    # In threads, the second batch can be verified first, and is then stored with the first.
+    monkeypatch.setattr("hive.node.runtime.driver.INLINE_COUNT_MAX", 1_000)
+
     async def scenario(world):
         writer = world.node(WRITER)
         reader = world.node(READER)
