@@ -170,7 +170,7 @@ class Remote:
     async def _push(self, session: Session) -> bool:
         """Sends the keys that are unsent now. The peer's pulls retry what it fails to store."""
         is_stored = True
-        for kind in self._replica.kinds:
+        for kind in list(self._replica.kinds):
             unsent = self._unsent.get(kind, {})
             keys = list(unsent)
             while keys:
