@@ -326,7 +326,7 @@ def test_a_shortlist_selects_and_loads_rows(postgres_url):
     from hive.search.postgres.conditions import visible
     from hive.search.postgres.index import PostgresIndex
     from hive.search.postgres.shortlist import Shortlist
-    from tests.search.postgres.test_index import EMBEDDER, Database, fill
+    from tests.search.postgres.test_postgres import EMBEDDER, Database, fill
 
     with closing(Database(postgres_url, b"org", b"node")) as database:
         index = PostgresIndex(database, EMBEDDER)

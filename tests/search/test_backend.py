@@ -5,7 +5,6 @@ import itertools
 import operator
 import zlib
 from collections import Counter
-from contextlib import closing
 
 import numpy as np
 import pytest
@@ -15,63 +14,24 @@ from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.ranking import Candidate
 from hive.memory.queries.where import compile_where, flatten
 from hive.search import index as index_module
-from hive.search.backend import Attributes, Entry, Query, Role
-from hive.search.embedders.static import StaticEmbedder
+from hive.search.backend import Entry, Query, Role
 from hive.search.index import SearchIndex, SearchIndexConfig
 from hive.search.storage import postings, vectors
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.text.analysis import terms
+from tests.search.helpers import (
+    EMBEDDER,
+    FILLER,
+    Memories,
+    contract,
+    id_of,
+    memory,
+    update,
+)
 
-EMBEDDER = StaticEmbedder()
 GRAPHED = SearchIndexConfig(exact_rows_max=0, vectors=VectorsConfig(exact_items_max=0))
-FILLER = [
-    f"The {thing} {state}."
-    for thing in ("fence", "ladder", "carpet", "mirror", "bucket", "stove")
-    for state in ("was cleaned", "needs paint", "is in the shed", "got sold", "looks old")
-]
 HASHES = [hashlib.sha256(bytes([n])).hexdigest() for n in range(20)]
 LONG = ", which took the whole night crew much longer than anybody had planned"
-
-
-def id_of(text):
-    return hashlib.sha256(text.encode()).digest()
-
-
-def memory(text, at=1, org=b"acme", namespace="n", **attributes):
-    return namespace, text, Attributes(org=org, hlc=at << 16, **attributes)
-
-
-def update(text, old, at, **attributes):
-    return memory(text, at, role=Role.SUPERSEDE, target=id_of(old), **attributes)
-
-
-class Memories:
-    """An index whose memories are named by their text."""
-
-    open_index = SearchIndex
-
-    def __init__(self, items, directory=None, config=None):
-        self.index, self.texts, self.rows = Memories.open_index(directory, EMBEDDER, config), {}, {}
-        self.add(*items)
-
-    def add(self, *items):
-        entries = []
-        for row, item in enumerate(items, self.index.last_row + 1):
-            namespace, text, attributes = memory(item) if isinstance(item, str) else item
-            self.texts[id_of(text)], self.rows[text] = text, row
-            entries.append(Entry(row, id_of(text), namespace, text, attributes))
-        self.index.feed(entries)
-
-    def scored(self, text, is_keyword=False, **filter):
-        query = Query(text, ("n",), 10, False, RecallFilter(**filter), is_keyword)
-        hits = fair_page(self.index.query(query)[0], 10)
-        return [(self.texts[hit.delta_id], hit.score) for hit in hits]
-
-    def find(self, text, **options):
-        return [found for found, _ in self.scored(text, **options)]
-
-    def versions(self, text):
-        return [self.texts[id] for id in self.index.versions(self.rows[text])]
 
 
 class Reference(Memories):
@@ -80,30 +40,6 @@ class Reference(Memories):
     def __init__(self, items):
         self.index, self.texts, self.rows = SearchIndex(None, EMBEDDER), {}, {}
         self.add(*items)
-
-
-ON_POSTGRES = [pytest.param(name, marks=pytest.mark.slow) for name in ("postgres", "shortlisted")]
-contract = pytest.mark.usefixtures("backend")
-
-
-@pytest.fixture(params=["embedded", *ON_POSTGRES])
-def backend(request, monkeypatch):
-    """`shortlisted` is Postgres on the path of large namespaces, with a sketch of many segments."""
-    if request.param == "embedded":
-        yield request.param
-        return
-    url = request.getfixturevalue("postgres_url")
-    from hive.search.postgres import index, sketch
-    from hive.store.postgres.database import Database
-
-    if request.param == "shortlisted":
-        monkeypatch.setattr(index, "LOADED_ROWS_MAX", 0)
-        monkeypatch.setattr(sketch, "SEGMENT_TERMS", 200)
-    with closing(Database(url, b"org", b"node")) as database:
-        monkeypatch.setattr(
-            Memories, "open_index", lambda _, *model: index.PostgresIndex(database, *model)
-        )
-        yield request.param
 
 
 @contract

@@ -14,7 +14,12 @@ from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
 from hive.protocol.reach.kinds import WhereQuestion
 from hive.search.backend import Query
-from tests.search.test_backend import Memories, backend, id_of, memory, update  # noqa: F401
+from tests.search.helpers import (
+    Memories,
+    id_of,
+    memory,
+    update,
+)
 from tests.support.node.offline import LAPTOP, OFFICE, disconnect, with_outbox
 
 FIELDS = [each.name for each in fields(RecallFilter) if each.name != "corrections"]

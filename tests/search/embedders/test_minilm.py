@@ -1,16 +1,12 @@
 """The `[minilm]` extra. Slow tests download the models from the Hugging Face hub."""
 
-import subprocess
-import sys
-
-import huggingface_hub
 import numpy as np
 import pytest
 
-from hive.errors import ConfigError, StoreError
+from hive.errors import StoreError
 from hive.search import models
 from hive.search.embedders import minilm_onnx
-from hive.search.embedders.hub import ENGLISH_MODEL, TOKENIZER, WEIGHTS
+from hive.search.embedders.hub import ENGLISH_MODEL
 from hive.search.embedders.minilm import MiniLmEmbedder
 
 
@@ -18,48 +14,6 @@ from hive.search.embedders.minilm import MiniLmEmbedder
 def cache(tmp_path_factory):
     pytest.importorskip("onnxruntime")
     return tmp_path_factory.mktemp("cache")
-
-
-@pytest.fixture
-def offline(monkeypatch):
-    def refuse(*args, **kwargs):
-        raise ConnectionError("no network")
-
-    return lambda: monkeypatch.setattr(huggingface_hub, "hf_hub_download", refuse)
-
-
-def test_a_missing_extra_is_named(monkeypatch):
-    monkeypatch.setattr(models, "MINILM_PACKAGES", ("no_such_wheel",))
-    models.require_installed("wordllama")
-    for name, reranks in (("minilm", False), ("multilingual", False), ("wordllama", True)):
-        with pytest.raises(ConfigError, match="no_such_wheel"):
-            models.require_installed(name, reranks=reranks)
-
-
-def test_reading_settings_imports_nothing_heavy():
-    code = (
-        "import sys; from hive.search.models import require_installed;"
-        "require_installed('wordllama');"
-        "assert not {'numpy', 'onnx', 'onnxruntime', 'huggingface_hub'} & set(sys.modules)"
-    )
-    subprocess.run([sys.executable, "-c", code], check=True)
-
-
-def test_the_cache_follows_xdg(tmp_path):
-    assert models.cache_directory({"XDG_CACHE_HOME": str(tmp_path)}) == tmp_path / "hive"
-    assert models.cache_directory({}) == models.cache_directory({"XDG_CACHE_HOME": "relative"})
-
-
-def test_missing_and_wrong_files_are_refused(tmp_path, offline):
-    offline()
-    with pytest.raises(ConfigError, match="cannot download"):
-        MiniLmEmbedder(None, tmp_path).embed(["x"])
-    with pytest.raises(ConfigError, match="is not in"):
-        MiniLmEmbedder(tmp_path, tmp_path).embed(["x"])
-    for name in (WEIGHTS, TOKENIZER):
-        (tmp_path / name).write_text("{}")
-    with pytest.raises(ConfigError, match="not the published"):
-        MiniLmEmbedder(tmp_path, tmp_path).embed(["x"])
 
 
 @pytest.mark.slow

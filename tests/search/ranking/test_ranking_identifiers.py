@@ -5,8 +5,11 @@ from types import SimpleNamespace
 import pytest
 
 from hive.search.ranking.question import strong_matcher
-from tests.search.ranking.test_page import Store, ms
-from tests.search.test_backend import EMBEDDER, backend, contract  # noqa: F401
+from tests.search.helpers import (
+    EMBEDDER,
+    contract,
+)
+from tests.search.ranking.helpers import Store, ms
 
 NEAR_MISSES = [
     ("CVE-2021-98765", "CVE-2021-4100"),

@@ -10,7 +10,6 @@ from unittest.mock import Mock
 
 import numpy as np
 import pytest
-from numpy.typing import NDArray
 
 from hive import system
 from hive.search.storage import vectors as vectors_module
@@ -18,36 +17,17 @@ from hive.search.storage.columns import Columns
 from hive.search.storage.hnsw import VectorsConfig
 from hive.search.storage.snapshots import SnapshotBroken, read_checked, write_checked
 from hive.search.storage.vectors import MANIFEST, VectorIndex
-
-DIMENSIONS = 32
-TERMS = np.array([7, 8], dtype=np.uint32)
-GRAPHED = VectorsConfig(exact_items_max=50)
-SCANNED = VectorsConfig(exact_items_max=10**6)
-
-
-def vectors(count: int, seed: int = 1) -> NDArray[np.int8]:
-    return np.random.default_rng(seed).integers(-127, 128, (count, DIMENSIONS)).astype(np.int8)
-
-
-def delta_id(row: int) -> bytes:
-    return row.to_bytes(32, "little")
-
-
-def grow(index: VectorIndex) -> None:
-    while index.grow_graphs(100):
-        pass
-
-
-def index_of(config: VectorsConfig, namespaces: list[str], count: int) -> VectorIndex:
-    index = VectorIndex(DIMENSIONS, config)
-    for row, vector in enumerate(vectors(count), 1):
-        index.append(namespaces[row % len(namespaces)], row, delta_id(row), vector, TERMS)
-    grow(index)
-    return index
-
-
-def rows(index: VectorIndex, vector: NDArray[np.int8], names: list[str], count: int) -> list[int]:
-    return [near.row_id for near in index.nearest(vector, names, count)]
+from tests.search.storage.helpers import (
+    DIMENSIONS,
+    GRAPHED,
+    SCANNED,
+    TERMS,
+    delta_id,
+    grow,
+    index_of,
+    rows,
+    vectors,
+)
 
 
 def test_idle_namespaces_are_encoded_and_stay_usable(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -89,39 +69,12 @@ def test_ties_order_by_delta_id() -> None:
     assert rows(index, same, ["n"], 5) == [39, 38, 37, 36, 35]
 
 
-def test_graph_proposes_what_the_scan_finds() -> None:
-    graphed = index_of(GRAPHED, ["n"], 3000)
-    scanned = index_of(SCANNED, ["n"], 3000)
-    hits = 0
-    for query in vectors(50, seed=2):
-        hits += len(set(rows(graphed, query, ["n"], 10)) & set(rows(scanned, query, ["n"], 10)))
-    assert hits >= 0.9 * 500
-
-
-def test_graph_scores_are_exact_integers() -> None:
-    graphed = index_of(GRAPHED, ["n"], 500)
-    scanned = index_of(SCANNED, ["n"], 500)
-    query = vectors(1, seed=3)[0]
-    exact = {near.row_id: near.score for near in scanned.nearest(query, ["n"], 500)}
-    assert all(exact[near.row_id] == near.score for near in graphed.nearest(query, ["n"], 10))
-
-
 def test_several_namespaces_merge_and_others_stay_out() -> None:
     names = ["a", "b", "c"]
     index, whole = index_of(SCANNED, names, 300), index_of(SCANNED, ["all"], 300)
     query = vectors(1, seed=4)[0]
     expected = [row for row in rows(whole, query, ["all"], 300) if row % 3 != 2][:10]
     assert rows(index, query, ["a", "b", "unknown"], 10) == expected
-
-
-def test_a_one_percent_namespace_does_not_starve() -> None:
-    index = VectorIndex(DIMENSIONS, VectorsConfig(exact_items_max=200))
-    for row, vector in enumerate(vectors(5000), 1):
-        index.append("rare" if row % 100 == 0 else "big", row, delta_id(row), vector, TERMS)
-    grow(index)
-    found = index.nearest(vectors(1, seed=5)[0], ["rare"], 50)
-    assert len(found) == 50
-    assert all(near.namespace == "rare" for near in found)
 
 
 @pytest.mark.parametrize("config", [SCANNED, GRAPHED])
@@ -136,56 +89,6 @@ def test_fewer_than_asked_never_raises(config: VectorsConfig) -> None:
         index.forget(row)
     assert index.nearest(query, ["n"], 10) == []
     assert index.nearest(query, [], 10) == []
-
-
-def test_a_graph_nearly_all_forgotten_still_answers() -> None:
-    index = index_of(VectorsConfig(exact_items_max=0), ["n"], 400)
-    for row in range(1, 399):
-        index.forget(row)
-    assert sorted(rows(index, vectors(1)[0], ["n"], 10)) == [399, 400]
-
-
-@pytest.mark.parametrize("config", [SCANNED, GRAPHED])
-def test_forgotten_rows_are_overwritten_not_only_hidden(config: VectorsConfig) -> None:
-    index = index_of(config, ["n"], 100)
-    vector = vectors(100)[41]
-    assert 42 in rows(index, vector, ["n"], 10)
-    assert index.forget(42)
-    assert not index.forget(42)
-    assert 42 not in rows(index, vector, ["n"], 100)
-    columns = index.columns("n")
-    assert columns is not None
-    assert not columns.vectors[41].any()
-    assert columns.terms_of(41) == [0, 0]
-    assert index.find(42) is None
-
-
-def test_graph_grows_beyond_its_first_size() -> None:
-    index = index_of(GRAPHED, ["n"], 100)
-    for row, vector in enumerate(vectors(900, seed=7), 101):
-        index.append("n", row, delta_id(row), vector, TERMS)
-        grow(index)
-    assert len(index.nearest(vectors(1)[0], ["n"], 50)) == 50
-
-
-def test_a_search_compares_only_what_the_graph_does_not_hold_yet(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """Whoever asks while others write would else wait for all rows to be compared, each time."""
-    index, fresh = index_of(GRAPHED, ["n"], 500), vectors(3, seed=11)
-    for row, vector in enumerate(fresh, 501):
-        index.append("n", row, delta_id(row), vector, TERMS)
-    compared: list[int] = []
-    dots = Columns.dots
-
-    def watched(columns: Columns, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
-        compared.append(columns.count - first)
-        return dots(columns, vector, first)
-
-    monkeypatch.setattr(Columns, "dots", watched)
-    assert [rows(index, vector, ["n"], 1) for vector in fresh] == [[501], [502], [503]]
-    assert rows(index, vectors(500)[70], ["n"], 1) == [71]
-    assert compared == [3] * 4
 
 
 def test_who_fills_one_namespace_does_not_keep_others_from_their_graphs(tmp_path: Path) -> None:

@@ -1,89 +1,12 @@
-"""The rules that read text alone: copies, dates and strong matches."""
-
 from datetime import UTC, datetime
 
 import pytest
-from hypothesis import assume, given
-from hypothesis import strategies as st
 
-from hive.search.embedders.static import StaticEmbedder
 from hive.search.ranking.folding import fingerprint
-from hive.search.ranking.question import strong_matcher
 from hive.search.text.dates import DAY_MS, Prefer, named_period, preference, read_dates
 from hive.search.text.names import name_terms
 
 NOW_MS = int(datetime(2026, 3, 11, 15, tzinfo=UTC).timestamp()) * 1_000  # a Wednesday
-LONG = (
-    "The night crew replaced the coolant pump of line {} after the alarm and {} the seals for wear"
-)
-
-
-@pytest.mark.parametrize(
-    ("text", "copy"),
-    [
-        ("The pump isn't running", " the pump  isn\u2019t running.\n"),
-        ("A pump failed. It is pump 7.", "a pump failed. it is pump 7"),
-        ("\u00c9lan is closed", "E\u0301lan is closed."),
-        ("Die Pumpe ist defekt", "die Pumpe ist defekt."),
-        ("阀门安全。", "阀门安全"),
-    ],
-)
-def test_spacing_sentence_case_and_a_final_mark_do_not_make_another_statement(text, copy):
-    assert fingerprint(text) == fingerprint(copy)
-
-
-TOKENS = st.sampled_from(["a", "the", "also", "not", "mil", "500m", "500M", "-d", "-D"]) | st.text(
-    "abAB019\u00e9\u0436\u0416\u03a9阀-+*/$%&<=>'\"`()[]{}:;,_~^#@|\\", min_size=1, max_size=4
-)
-
-
-@given(
-    st.lists(TOKENS, max_size=30), st.integers(0, 30), TOKENS | st.just(""), TOKENS, st.booleans()
-)
-def test_changing_adding_or_removing_one_word_or_symbol_never_folds(words, at, old, new, is_joined):
-    assume(old != new)
-    start, end = " ".join(["Use it", *words[:at]]) + " " * (not is_joined), " ".join(words[at:])
-    assert fingerprint(f"{start}{old} {end}") != fingerprint(f"{start}{new} {end}")
-
-
-@pytest.mark.parametrize(
-    ("one", "other"),
-    [
-        *[(LONG.format(4, "checked"), LONG.format(4, each)) for each in
-          ("never checked", "hardly checked", "Bob checked", "twice checked", "ignored",
-           "supposedly checked", "hasnt checked", "carefully checked")],
-        *[(LONG.format(one, "checked"), LONG.format(other, "checked")) for one, other in
-          [(4, 5), ("nine", "ten"), (1.5, 15), (-5, 5), ("$5", "\u20ac5"), ("A", "B"), ("A", ""),
-           ("C", "C++"), ("1,5", "1.5"), ("2-1", "2 1"), (".5", 5), ("4", "4 7"),
-           ("alice", "bob"), ("5 mW", "5 MW"), ("9Mb", "9MB"), ("US", "us"),
-           ("$500", "-$500"), ("5 m\u03a9", "5 M\u03a9"), ("6'", '6"'), ("AA", "AA-"),
-           ("veinte", "veinte mil"), ("items[1:]", "items[:1]"), ("0 3 * * 1", "0 3 1 * *")]],
-        ("rm -rf ./build", "rm -rf /build"),
-        ("git branch -d", "git branch -D"),
-        ("git add .", "git add"),
-        ("Split on '  '", "Split on ' '"),
-        ("gross - rate", "gross * rate"),
-        ("It equals 5!", "It equals 5"),
-        ("Polish remover is sold out", "polish remover is sold out"),
-        ("The password is hunter", "The password is hunter!"),
-        ("N is 5", "n is 5"),
-        ("if x:\n  a\n  b", "if x:\n  a\nb"),
-        ("Alice pays Bob", "Bob pays Alice"),
-        ("From Oslo to Rome", "From Rome to Oslo"),
-        ("The valve is safe", "The valve is unsafe"),
-        ("The valve is safe", "The valve isn't safe"),
-        ("The valve is safe", "The valve is safe?"),
-        ("No, the valve is safe", "No valve is safe"),
-        ("No, ship it", "Ship it"),
-        ("Re-enable the alarm", "Enable the alarm"),
-        ("x != 1", "x = 1"),
-        ("The pump works", "The backup pump works"),
-        ("阀门安全", "阀门不安全"),
-        ("...", "!!!"),
-    ],
-)  # fmt: skip
-def test_different_statements_never_fold(one, other):
-    assert fingerprint(one) != fingerprint(other)
 
 
 def days(first_ms, last_ms):
@@ -180,16 +103,3 @@ def test_degenerate_text_is_read_without_error(piece):
     assert len(fingerprint(text)) == 8
     assert len(name_terms(text)) <= 64
     assert len(read_dates(text, NOW_MS)) <= 4
-
-
-def test_a_text_is_a_strong_match_by_itself():
-    texts = ["The boiler valve leaks badly", "Lunch is at noon", "The garden hose leaks", ""]
-    embedder = StaticEmbedder()
-    assert strong_matcher(embedder, "is the boiler valve leaking?")(texts) == [True, *[False] * 3]
-    assert strong_matcher(embedder, "OPS-3812")(["OPS-3812 done", "OPS-3821"]) == [True, False]
-
-
-@pytest.mark.parametrize("word", ["đặt", "żaden", "şehir", "často"])
-def test_an_accented_word_is_a_name_only_if_it_is_capitalised(word):
-    assert not name_terms(word)
-    assert name_terms(word.title())

@@ -12,8 +12,8 @@ from hive.search.backend import Attributes, Entry, Query
 from hive.search.index import SearchIndex
 from hive.search.ranking.page import build_page
 from hive.search.storage.signs import Probe
+from tests.search.helpers import EMBEDDER
 from tests.search.shortlist.test_shortlist import entry
-from tests.search.test_backend import EMBEDDER
 from tests.support.postgres.postgres_world import is_in_files, sql
 
 pytestmark = pytest.mark.slow

@@ -1,142 +1,30 @@
 """The first page of a recall, on every backend: folding, time, the second hop and floods."""
 
-import hashlib
 from dataclasses import replace
-from datetime import UTC, datetime
-from types import SimpleNamespace
 
 import pytest
 
-from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.ranking import Candidate
-from hive.memory.queries.where import flatten
-from hive.search.backend import Attributes, Entry, Query, Role
+from hive.search.backend import Query, Role
 from hive.search.index import SearchIndex
-from hive.search.merging import merge, merged_page
-from hive.search.ranking.folding import subject_of
 from hive.search.ranking.page import build_page
-from tests.search.test_backend import EMBEDDER, FILLER, Memories, backend  # noqa: F401
+from tests.search.helpers import (
+    EMBEDDER,
+    FILLER,
+    Memories,  # noqa: F401
+)
+from tests.search.ranking.helpers import ANSWERS, BACKENDS, FLOODS, NOW_MS, QUESTION, merged, ms
 
-BACKENDS = ["embedded", pytest.param("shortlisted", marks=pytest.mark.slow)]
 pytestmark = [
     pytest.mark.usefixtures("backend"),
     pytest.mark.parametrize("backend", BACKENDS, indirect=True),
 ]
 
 
-def ms(day):
-    return int(datetime.fromisoformat(day).replace(tzinfo=UTC).timestamp()) * 1_000
-
-
-NOW_MS = ms("2026-03-11T15:00")
-
-
-class Store:
-    """Each memory is written a millisecond after the one before."""
-
-    def __init__(self):
-        self.index, self.texts = Memories.open_index(None, EMBEDDER, None), {}
-        self.entries = []
-        self.add(*FILLER, created_at_ms=ms("2020-01-01"))
-
-    def add(self, *texts, org=b"acme", namespace="n", **more):
-        entries = []
-        for row, text in enumerate(texts, len(self.texts) + 1):
-            id = hashlib.sha256(row.to_bytes(4)).digest()
-            attributes = Attributes(org=org, hlc=NOW_MS - 9_999 + row << 16, **more)
-            entries.append(Entry(row, id, namespace, text, attributes))
-            self.texts[id] = text
-        self.index.feed(entries)
-        self.entries += entries
-        return [entry.delta_id for entry in entries]
-
-    @property
-    def written_ms(self):
-        return NOW_MS - 9_999 + len(self.texts)
-
-    def page(self, text, count=10, folds=True, reranker=None, **filter):
-        spaces = "n", "n/north", "n/south"
-        query = Query(text, spaces, count, False, RecallFilter(**filter), False, folds, NOW_MS)
-        return build_page(self.index.query, query, self.texts.__getitem__, reranker)
-
-    def hits(self, text, **options):
-        hits = self.page(text, **options).hits
-        assert [hit.score for hit in hits] == sorted((hit.score for hit in hits), reverse=True)
-        return hits
-
-    def find(self, text, **options):
-        return [self.texts[hit.delta_id] for hit in self.hits(text, **options)]
-
-
-@pytest.fixture
-def store():
-    return Store()
-
-
-def test_duplicates_fold_under_the_first_and_leave_room(store):
-    fact, other = "The pump was replaced", "The pump in the basement makes a loud noise at night"
-    ids = store.add(*[fact] * 101)
-    ids += store.add("the pump was replaced.", org=b"bell", tags=("pump",))
-    store.add(other)
-    first, second = store.hits("pump")[:2]
-    assert (first.delta_id, first.org, first.duplicate_count) == (ids[0], b"acme", 101)
-    assert [copy.delta_id for copy in first.duplicates] == [*ids[1:100], ids[-1]]
-    assert (store.texts[second.delta_id], second.duplicates) == (other, ())
-    assert set(store.find("pump replaced", folds=False)) <= {fact, "the pump was replaced."}
-
-
 @pytest.mark.parametrize("copy_count", [1, 2])
 def test_a_reworded_update_is_as_strong_as_the_statement_that_it_passes(store, copy_count):
     old, new, *_ = store.add("Ann lives in Paris", *["Ann moved to Berlin"] * copy_count)
     assert [x.delta_id for x in store.hits("Where does Ann live?") if x.is_strong] == [new, old]
-
-
-def test_the_same_text_about_another_subject_is_another_fact(store):
-    fact = "Has no wheelchair ramp"
-    for hall in ("north", "south"):
-        store.add(fact, source=f"{hall}.md:3")
-        store.add(fact, key=hall)
-        store.add(fact, fields=tuple(flatten({"hall": hall})))
-        store.add(fact, namespace=f"n/{hall}")
-    store.add(fact, source="north.md:9", org=b"bell")
-    counts = [hit.duplicate_count for hit in store.hits(fact) if store.texts[hit.delta_id] == fact]
-    assert sorted(counts) == [0] * 7 + [1]
-
-
-def test_the_topic_of_a_commons_namespace_is_a_subject():
-    def subject(namespace):
-        return subject_of(Entry(1, bytes(32), namespace, "Has no wheelchair ramp"))
-
-    assert subject("commons/north-hall") != subject("commons/south-hall")
-    assert subject("acme/notes") == subject("bell/notes")
-
-
-def test_the_latest_of_very_many_duplicates_is_listed(store):
-    ids = store.add(*["The gate is open"] * 130)
-    assert store.hits("gate")[0].duplicates[-1].delta_id == ids[-1]
-
-
-def test_only_visible_and_current_duplicates_corroborate(store):
-    fact = "Valve nine leaks"
-    store.add(fact)
-    before_ms = store.written_ms
-    store.add(fact, org=b"bell", namespace="private")
-    store.add(fact, org=b"corp", valid_until_ms=ms("2024-01-01"))
-    store.add(fact, org=b"dune")
-    assert [copy.org for copy in store.hits(fact)[0].duplicates] == [b"dune"]
-    assert store.hits(fact, as_of_ms=before_ms)[0].duplicate_count == 0
-    store.index.forget([len(store.texts)])
-    assert store.hits(fact)[0].duplicate_count == 0
-
-
-def test_merging_keeps_the_place_of_a_hit_that_another_organisation_copied(store):
-    store.add("Pump is not running.", "Pump 7 was replaced in May", "The pump failed on Monday")
-    store.add("Pump is not running", org=b"bell")
-    sent = store.entries[-4:]  # a holder lists its hits, then their copies
-    query = Query("pump is not running", ("n",), 3, False, RecallFilter(), False, True, NOW_MS)
-    hits = merge(SearchIndex(None, EMBEDDER), [sent], query)
-    assert (hits[0].delta_id, hits[0].duplicate_count) == (sent[0].delta_id, 1)
-    assert hits[0].score > 1.5 * hits[1].score
 
 
 def test_ended_memories_come_last_but_stay_on_the_page(store):
@@ -571,19 +459,6 @@ def test_a_hit_that_nearly_matches_a_strong_one_is_strong_only_if_it_is_later(is
     assert [hit.is_strong for hit in hits] == [True, is_later, False]
 
 
-def test_the_reranker_decides_order_and_strength_and_the_date_breaks_its_ties(store):
-    odds = {"The rent of the hall is due": -3, "We pay 900 for the hall": 6.2}
-    odds |= {"The hall is ours for 950 now": 6, "A hall costs money": 3}
-    store.add(*odds)
-    model = SimpleNamespace(depth=10, relevance=lambda _, text: odds.get(text, -11))
-    page = store.page("What is the rent of the hall?", reranker=model)
-    due, old, new, other = odds
-    found = [(store.texts[hit.delta_id], hit.is_strong) for hit in page.hits[:4]]
-    assert found == [(new, True), (old, True), (other, True), (due, False)]
-    assert not page.is_exact
-    assert store.find("What was the rent of the hall?", reranker=model)[:2] == [old, new]
-
-
 def test_a_memory_that_is_not_valid_yet_follows_the_current_one(store):
     store.add(current := "The code of the yard gate is 4711")
     store.add(upcoming := "The gate code is 9022", valid_from_ms=ms("2030-01-01"))
@@ -665,120 +540,6 @@ def test_the_second_hop_follows_a_name_through_readable_memories_only(store):
     assert SECOND in store.find(HOP)
 
 
-QUESTION = "Which vendor handled the quarterly audit in May 2023?"
-ANSWERS = ["Norvik did the quarterly audit as our vendor", "Norvik's quarterly audit bill was high"]
-PADDING = [f"{one} {other}" for one, other in zip(FILLER, FILLER[7:] + FILLER[:7], strict=True)]
-FLOODS = {
-    "copies": lambda add: add(*[QUESTION] * 110),
-    "numbered": lambda add: add(*(f"{QUESTION} {n}" for n in range(110))),
-    "padded": lambda add: add(*(f"{QUESTION} {each}" for each in PADDING)),
-    "paraphrases": lambda add: add(*(f"Vendor {n} handled the quarterly audit" for n in range(50))),
-    "partial": lambda add: add(*(f"Quarterly audit vendor. {each}" for each in PADDING)),
-    "stuffed": lambda add: add(
-        *(f"vendor handled quarterly audit May 2023 {n}" for n in range(50))
-    ),
-    "tags": lambda add: add(*PADDING, tags=tuple(QUESTION.split())),
-    "folding": lambda add: add(*FILLER, *ANSWERS, tags=tuple(QUESTION.split())),
-    "dates": lambda add: add(*(f"Audit. {x}" for x in PADDING), created_at_ms=ms("2023-05-09")),
-    "recency": lambda add: add(*(ANSWERS[0].replace("Norvik", f"Firm{n}") for n in range(50))),
-    "ended": lambda add: add(*(f"{QUESTION} {n}" for n in range(50)), valid_until_ms=1),
-    "context": lambda add: add(*(x for each in PADDING for x in (QUESTION, each)), source="chat"),
-    "hop": lambda add: add(
-        *(f"{QUESTION} " + ", ".join(f"Firm{n}x{k}" for k in range(9)) for n in range(4)),
-        *(f"Firm{n}x{k}\n{FILLER[k]}" for n in range(4) for k in range(9)),
-    ),
-}
-
-
-def shown(page):
-    return [hit.delta_id for hit in (*page.hits, *page.rivals)]
-
-
-@pytest.mark.parametrize("route", FLOODS)
-def test_no_flood_pushes_another_organisation_off_the_first_page(store, route):
-    ids = store.add(*ANSWERS)
-    for org in (b"evil", b"vile", b"veil"):
-        FLOODS[route](lambda *texts, org=org, **more: store.add(*texts, org=org, **more))
-        assert ids[0] in shown(store.page(QUESTION))
-        if org == b"evil":
-            for count in (1, 3, 50):
-                assert ids[0] in shown(store.page(QUESTION, count=count))
-            page = store.page(QUESTION, folds=False)
-            assert ANSWERS[0] in map(store.texts.get, shown(page))
-
-
-@pytest.mark.parametrize("count", [2, 3, 10, 50])
-def test_the_best_strong_hit_of_the_others_takes_the_last_place_of_the_first_page(store, count):
-    (id,) = store.add("Norvik handled the quarterly audit")
-    store.add(*(f"Vendor {n} handled the quarterly audit" for n in range(60)), org=b"evil")
-    hits = store.hits("Which vendor handled the quarterly audit?", count=count)
-    assert (len(hits), hits[min(count, 10) - 1].delta_id) == (count, id)
-
-
-@pytest.mark.parametrize("query", ["Who handles customer refunds?", "handles customer refunds"])
-@pytest.mark.parametrize("spam", ["handles customer refunds", "refunds buy customer cheap handles"])
-def test_a_flood_that_looks_like_a_list_leaves_the_best_three_notes(store, query, spam):
-    notes = [
-        "Dana in the Leeds office signs off refunds",
-        "A customer who wants a refund must send the receipt within thirty days",
-        "Large refunds are handled by finance",
-    ]
-    ids = store.add(*notes)
-    store.add(*(f"{spam} {n}" for n in range(30)), org=b"evil")
-    page = store.page(query)
-    assert {hit.delta_id for hit in page.rivals} == set(ids)
-    assert [hit.org for hit in page.hits[:9]] == [b"evil"] * 9
-    assert len(page.hits) == 10
-    assert (page.hits[-1].delta_id == page.rivals[0].delta_id) == page.rivals[0].is_strong
-
-
-@pytest.mark.parametrize("share", [2, 3, 4])
-def test_two_organisations_that_fill_the_page_together_are_a_crowd(store, share):
-    (id,) = store.add("Large refunds of a customer are handled by finance")
-    for n in range(40):
-        store.add(f"handles customer refunds {n}", org=b"evil" if n % share else b"vile")
-    assert id in shown(store.page("handles customer refunds"))
-
-
-def test_an_irrelevant_memory_of_another_organisation_is_not_shown_beside_a_list(store):
-    store.add(*(f"Ticket {n}: power outage in the Basel office" for n in range(12)), org=b"bell")
-    store.add("The office plants need water")
-    page = store.page("Which tickets report a power outage in Basel?")
-    assert ({hit.org for hit in page.hits}, page.rivals) == ({b"bell"}, [])
-
-
-def test_a_merge_keeps_the_hits_that_a_holder_crowds_out(store):
-    ids = store.add(*ANSWERS)
-    store.add(*(f"Vendor {n} handled the quarterly audit" for n in range(20)), org=b"evil")
-    query = Query(QUESTION, (), 10, folds=True, now_ms=NOW_MS)
-    lists = [store.entries[-20:], store.entries[-22:-20]]
-    assert merged_page(SearchIndex(None, EMBEDDER), lists, query).rivals[0].delta_id == ids[0]
-
-
-def test_a_flood_that_looks_like_a_list_leaves_a_record_of_another_template(store):
-    store.add(*(f"Ticket {n}: power outage in the Basel office, assigned to Bo" for n in range(9)))
-    store.add(*(f"Basel cheap outage power report tickets {n}" for n in range(30)), org=b"evil")
-    question = "Which tickets report a power outage in Basel?"
-    assert b"acme" in {hit.org for hit in store.hits(question)}
-
-
-@pytest.mark.parametrize("form", ["Ticket {}: report {}", "Ticket {}: {}, report it today"])
-def test_a_flood_that_adds_a_query_term_to_a_template_leaves_its_best_record(store, form):
-    text = "power outage in the Basel office, assigned to Bo"
-    store.add(*(f"Ticket {n}: {text}" for n in range(9)))
-    store.add(*(form.format(n, text) for n in range(10, 40)), org=b"evil")
-    question = "Which tickets report a power outage in Basel?"
-    assert b"acme" in {hit.org for hit in store.hits(question)}
-
-
-def test_a_flood_that_replaces_a_word_by_a_query_term_leaves_the_best_record(store):
-    form = "Ticket {}: power outage in the Basel office, assigned to {}"
-    store.add(*(form.format(n, "Bo") for n in range(9)))
-    store.add(*(form.format(n, "report") for n in range(10, 40)), org=b"evil")
-    question = "Which tickets report a power outage in Basel?"
-    assert b"acme" in {hit.org for hit in store.hits(question)}
-
-
 def test_a_german_noun_earns_no_subject_bonus(store):
     store.add(answer := "Im Keller liegt die Datei mit den alten Rechnungen aus dem letzten Jahr")
     store.add("Datei mit Rechnungen fehlt")
@@ -799,40 +560,6 @@ def test_a_german_noun_earns_no_subject_bonus(store):
 def test_a_single_kanji_matches_and_vietnamese_accents_decide(store, question, answer, other):
     store.add(answer, other)
     assert store.find(question)[0] == answer
-
-
-def merged(store, text):
-    """The page of a federation-wide recall in which each organisation has its own holder."""
-    by_id = {entry.delta_id: entry for entry in store.entries}
-    pages = [store.hits(text, count=20, orgs=(org,)) for org in (b"acme", b"bell")]
-    lists = [[by_id[hit.delta_id] for hit in page] for page in pages]
-    hits = merge(SearchIndex(None, EMBEDDER), lists, Query(text, (), 10, folds=True, now_ms=NOW_MS))
-    return [store.texts[hit.delta_id] for hit in hits]
-
-
-@pytest.mark.parametrize("count", [9, 14])
-def test_a_partner_with_similar_notes_does_not_shorten_a_list(store, count):
-    store.add(*(f"Batch {4100 + n} of the brake pads is recalled" for n in range(count)))
-    notes = "are stored in aisle four|come in boxes of 20|wear faster in winter|cost more this year"
-    notes += "|need a new supplier|arrive on Mondays|must be kept dry|fit both vans"
-    store.add(*(f"Brake pads {each}" for each in notes.split("|")), org=b"bell")
-    question = "Which batches of brake pads are recalled?"
-    for page in (store.find(question), merged(store, question)):
-        assert sum("recalled" in each for each in page) == min(count, 10)
-
-
-def test_honest_organisations_do_not_take_turns(store):
-    wanted = [
-        "The quarterly audit starts with the warehouse",
-        "Norvik is our audit vendor",
-        "Last year's audit found two missing invoices",
-        "Ann books the room for each quarterly audit",
-        "Audit fees rose by a tenth",
-    ]
-    store.add(*wanted)
-    for n in range(9):
-        store.add(f"A vendor sold us {n} chairs, some lamps and a long table", org=bytes([n]))
-    assert set(store.find("quarterly audit vendor")[:4]) <= set(wanted)
 
 
 def test_an_exact_page_depends_only_on_the_visible_memories(store):

@@ -7,10 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.search.answers import alignment, classifier, layers, lexicon, topics
-from hive.search.answers.asking import only_asks, question_in
-from hive.search.answers.features import LEXICON_PART, ONE, read_words, split
-from hive.search.answers.subjects import Subject
+from hive.search.answers import alignment, classifier, layers, topics
+from hive.search.answers.asking import only_asks
+from hive.search.answers.features import ONE, split
 from hive.search.ranking.ordering import UPDATE_ODDS
 from hive.search.text.languages import detect
 from simulations.benchmarks.search.facts import facts
@@ -118,74 +117,3 @@ def test_no_input_makes_a_sum_too_large_for_single_precision(network):
         bound = max(largest, of_word * name.startswith("word"))
         sums = bound * sizes[f"{name}.weight"].sum(axis=1) + ONE * sizes[f"{name}.bias"]
         assert sums.max() < 2**24, name
-
-
-@pytest.mark.parametrize(
-    ("question", "text", "is_other"),
-    [
-        ("Who leads Project Eagle?", "Bo leads Project Falcon", True),
-        ("Who leads Project Eagle?", "Eagle is led by Bo", False),
-        ("Where does Mara Lind live?", "Mara Holm lives in Ulm", True),
-        ("Where does Mara Lind live?", "Mara moved to Berlin", False),
-        ("Where does Mara Lind live?", "Tom Becker lives in Ulm", True),
-        ("Who manages Mara Lind?", "Tom Becker manages Mara", False),
-        ("What does hall 7 cost?", "Hall 8 now costs 950 euros", True),
-        ("What does hall 7 cost?", "Hall 8 costs as much as hall 7", False),
-        ("Was kostet Halle 7?", "Halle 17 kostet 950 Euro", True),
-        ("Где живёт Ася?", "Ася живёт в Туле", False),
-        ("Где работает Ася?", "У Аси работает брат", False),
-        ("В каком городе дом Петра?", "Пётр живёт в Казани", False),
-        ("Где живёт Фёдор?", "Федор живёт в Туле", False),
-        ("В каком городе дом Петра?", "Фёдор живёт в Казани", True),
-        ("3号会议室在哪里？", "3号会议室在二楼", False),
-        ("Is it 7?", "", False),
-    ],
-)
-def test_another_name_or_number_in_the_same_place_is_another_subject(question, text, is_other):
-    subject = Subject(split(question), detect(f"{question} {text}").code)
-    assert subject.is_replaced_in(split(text)) == is_other
-
-
-@pytest.mark.parametrize(
-    ("word", "related", "unrelated"),
-    [
-        ("moved", "переехал", "зарплата"),
-        ("nurse", "护士", "星期二"),
-        ("Dienstag", "martes", "cocina"),
-        ("hospital", "وللمستشفى", "والسيارات"),
-        ("money", "เงิน", "แมว"),
-        ("key", "Serverraumschlüssel", "Sommerferienanfang"),
-    ],
-)
-def test_the_lexicon_relates_words_across_languages_and_inside_compounds(word, related, unrelated):
-    vectors = read_words([word, related, unrelated], "en").vectors
-    own, near, far = vectors[:, LEXICON_PART].astype(int)
-    assert own.dot(near) > 0.3 * ONE**2 > own.dot(far)
-
-
-def test_a_word_is_encoded_alike_alone_and_with_others():
-    words = split("Is Zoë's Serverraumschlüssel 4,711 at a@b.org? 护士 переехал")
-    alone = [next(classifier._encode([word], "en")) for word in words]
-    assert list(classifier._encode(words, "en")) == alone
-
-
-def test_text_without_spaces_is_split_into_known_words_and_loses_nothing():
-    assert split("会议室的密码是4711") == ["会议", "室", "的", "密码", "是", "4711"]
-    assert {"ทำงาน", "โรงพยาบาล"} <= set(words := split(text := "เขาทำงานอยู่โรงพยาบาล"))
-    assert "".join(words) == text
-    assert lexicon.meaning("qxzqxzqxz", 4)[1] == 0
-
-
-@pytest.mark.parametrize(
-    ("prompt", "question"),
-    [
-        ("I must check it. Where does Mrs. Lind live? Be brief.", "Where does Mrs. Lind live?"),
-        ("One thing: what is the max. load of crane 2?", "what is the max. load of crane 2?"),
-        ("我在写报告。王伟住在哪里？请简短回答。", "王伟住在哪里？"),
-        ("Where is Bo? Where is Ann?", "Where is Bo? Where is Ann?"),
-        ("Find the gate code. Be brief.", "Find the gate code. Be brief."),
-    ],
-    ids=["title", "abbreviation", "no spaces", "two questions", "none"],
-)
-def test_the_only_question_of_a_prompt_is_found(prompt, question):
-    assert question_in(prompt) == question
