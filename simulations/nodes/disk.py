@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import io
+import os
 import shutil
 from collections import deque
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Final, TypeAlias
@@ -54,10 +56,7 @@ class SimulatedHome(Home):
 
     def image(self) -> Image:
         """The files as they are now, which is what `kill -9` would leave."""
-        return {
-            str(each.relative_to(self.path)): None if each.is_dir() else each.read_bytes()
-            for each in sorted(self.path.rglob("*"))
-        }
+        return dict(_read_folder(str(self.path), "")) if self.path.exists() else {}
 
     def restore(self, image: Image) -> None:
         if self.path.exists():
@@ -69,6 +68,17 @@ class SimulatedHome(Home):
             else:
                 (self.path / name).touch(mode=0o600)
                 (self.path / name).write_bytes(content)
+
+
+def _read_folder(folder: str, prefix: str) -> Iterator[tuple[str, bytes | None]]:
+    """Avoids `pathlib`, which costs more than reading a home's small files."""
+    for entry in sorted(os.scandir(folder), key=lambda entry: entry.name):
+        if entry.is_dir():
+            yield prefix + entry.name, None
+            yield from _read_folder(entry.path, f"{prefix}{entry.name}/")
+        else:
+            with io.FileIO(entry.path) as file:
+                yield prefix + entry.name, file.readall()
 
 
 class _Store(LmdbStore):

@@ -1,4 +1,4 @@
-"""Lets the processes of one test session share the federations that they have enrolled.
+"""Lets the processes of one sweep or test session share the federations that they have enrolled.
 
 Enrolment is deterministic, so a stored template equals a new one while the source is unchanged.
 The folder must therefore not outlive the session, and code that patches hive must not add to it.

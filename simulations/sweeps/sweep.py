@@ -9,8 +9,9 @@ from __future__ import annotations
 import itertools
 import json
 import shlex
+import tempfile
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from pathlib import Path
 from typing import Any
@@ -24,6 +25,7 @@ from ..engine.runs.rows import drop_torn_line
 from ..engine.runs.statistics import percentile
 from ..nodes.features import FAULTS, LONG_SWEEP_RUN_COUNT, OTHER_FAULTS, missing_pairs
 from ..nodes.script import SHARING_VERBS
+from ..nodes.templates import shared_in
 from ..peers.invariants.guarantees import PROMISES
 from .by_setting import SettingSummary
 from .capacity import require_room
@@ -52,6 +54,8 @@ class Task:
     source: str = ""
     world: str = ""
     version: str = ""
+    template_folder: Path | None = None
+    """Where the workers share the federations of whole nodes that they have enrolled."""
 
     @property
     def key(self) -> Key:
@@ -129,7 +133,8 @@ def work(task: Task, report: Callable[[float], None] = lambda _: None) -> Row:
     case, steps = case_of(task.scenario, task.seed), itertools.count(1)
     phases = case.scenario.phases
     step_count = len(case.script) or phases.warm_s + phases.inject_s
-    row = run(case, on_progress=lambda: report(next(steps) / step_count)).to_plain()
+    with shared_in(task.template_folder):
+        row = run(case, on_progress=lambda: report(next(steps) / step_count)).to_plain()
     return {**task.named, **row, "origin": origin()}
 
 
@@ -325,7 +330,9 @@ def engine_of(
 
 
 def _results(tasks: Iterable[Task], pool: Engine) -> Iterator[Row]:
-    with pool:
+    with tempfile.TemporaryDirectory(prefix="hive-templates-") as folder, pool:
+        if isinstance(pool, Pool):  # Dask's workers may be on other machines
+            tasks = [replace(task, template_folder=Path(folder)) for task in tasks]
         for task, result in pool.run(tasks):
             yield _death(task, result) if isinstance(result, Died) else result
 
