@@ -78,9 +78,11 @@ class LifeReader:
         if self._hidden or not all(self._is_written(x.hlc, x.id) for x in versions):
             self._past[family] = self.life(self._as_they_were(families), namespace)
             return self._past[family]
-        if id and len(families) > 1 and self._has_expired(family):
-            # Its key is free again, even while the bodies that name the key await removal.
-            families, versions = [family], table.decisive(family)
+        if id and len(families) > 1 and (expired := set(filter(self._has_expired, families))):
+            # Their key is free again, even while the bodies that name the key await removal.
+            live = [other for other in families if other not in expired]
+            families = [family] if family in expired else live
+            versions = [version for other in families for version in table.decisive(other)]
         versions = list(self._committed(versions))
         wanted = {id, *(each.text_id for each in versions)}
         is_complete = not any(x.replaces or x.origins or x.replaced_hlc for x in versions)

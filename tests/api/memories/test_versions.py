@@ -53,6 +53,20 @@ def test_an_expired_memory_never_names_the_next_value_of_its_key(in_world):
             await a("get", id=first["id"])
 
 
+def test_the_next_value_of_a_key_inherits_no_dispute_from_an_expired_memory(in_world):
+    @in_world
+    async def _(world):
+        a, *_ = clients(world)
+        first = await a("remember", text="1111", **KEY)
+        await a("dispute", id=first["id"], because="tried it")
+        await a("remember", text="2222", expires_at_ms=world.now_ms + 20, **KEY)
+        await world.advance(0.03)
+        third = await a("remember", text="3333", **KEY)
+        assert world.node("acme-1").store.delta(bytes.fromhex(first["id"])).delta.body
+        assert (await a("get", id=third["id"]))["disputed_by"] == []
+        assert (await a("get", **KEY))["disputed_by"] == []
+
+
 @pytest.mark.parametrize("stance", ["dispute", "confirm"])
 def test_an_earlier_version_takes_no_stance_once_the_latest_has_expired(in_world, stance):
     @in_world
