@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Awaitable, Callable
 from typing import Final
@@ -10,7 +11,7 @@ from hive.errors import HiveError
 
 from ..deployments.setup import enrol
 from ..reference.model import Write
-from ..script import BACKED_UP, Step
+from ..script import BACKED_UP, FOUNDER, Step
 from ..session import Session
 from ..world import World
 from .backups import Backups
@@ -34,6 +35,8 @@ class Churn:
         self._settler, self._backups, self._set_up = settler, backups, set_up
         self.destroyed: set[Write] = set()
         """Writes whose only copy was on a machine that was replaced."""
+        self._has_new_member = False
+        settler.on_settled.append(self._give_vote_to_new_member)
 
     async def run(self, step: Step) -> str:
         """Returns the outcome."""
@@ -110,3 +113,18 @@ class Churn:
             self.destroyed |= (before.logged | before.outbox).difference(*held)
         await self._enrol(node, name)
         self._session.policies.doubt_all()
+        deployment = self._session.deployment
+        self._has_new_member = node in deployment.pool and not deployment.has_partners
+
+    async def _give_vote_to_new_member(self) -> None:
+        """Runs the command that `hive doctor` gives, since only the root's holders add a voter."""
+        if not self._has_new_member:
+            return
+        self._has_new_member = False
+        call = self._session.call
+        for finding in (await call(FOUNDER, "doctor"))["findings"]:
+            if finding["code"] == "pool_needs_voter":
+                voters = re.findall(r"--voter (\w+)", finding["remedy"])
+                drafted = await call(FOUNDER, "governance_draft", action="voters", voters=voters)
+                await call(FOUNDER, "governance_apply", charter=drafted["charter"])
+                await self._settler.settle()
