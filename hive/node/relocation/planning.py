@@ -30,6 +30,7 @@ from hive.node.relocation.copies import Copies, CopyFinder, Finding
 from hive.node.relocation.layouts import Layout
 from hive.policy.regions import admits
 from hive.trust.capability import covers_namespace
+from hive.trust.identity.departures import departures
 from hive.wire.ids import DeltaId, RecordId
 
 CHAT_MESSAGES: Final = "chat messages"
@@ -88,6 +89,7 @@ async def plan_relocation(
     `invitee` is a member organisation that is about to gain the home.
     """
     receivers = {*node.facades.access.receivers(layout.home), invitee}
+    receivers.difference_update(departures(node.trust))  # a former member can bring nothing
     plan = Plan()
     seen: set[bytes] = set()
     arriving: set[bytes] = set()

@@ -32,6 +32,20 @@ def test_a_dispute_of_a_private_memory_stays_private(team):
         assert not world.files_containing(bob.node, "zqunderpaid")
 
 
+def test_a_dispute_of_a_former_members_memory_goes_to_no_new_namespace(team):
+    @team
+    async def scenario(world, ann, bob):
+        await ann.share_with(bob)
+        rule = await bob.store("Use tabs")
+        await world.settle()
+        await ann.call("dispute", id=rule, because="zqspaces")
+        planned = await ann.call("project_bind", namespace=SHARED, dry_run=True)
+        assert planned["preview"]["statement_count"] == 1
+        await world.call(ann.node, "org_expel", name=bob.org, wait_s=1)
+        planned = await ann.call("project_bind", namespace=SHARED, dry_run=True)
+        assert planned["preview"]["statement_count"] == 0
+
+
 def test_a_memory_with_a_residency_rule_stays_out_of_a_namespace_without_one(team):
     @team
     async def scenario(world, ann, bob):
