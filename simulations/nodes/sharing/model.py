@@ -205,8 +205,14 @@ class SharingModel:
     def consent(self, replica: Replica, project: str, namespace: str, held: Container[str]) -> None:
         """Allows the current values of the memories that a machine could show in its preview.
 
-        `held` are the texts that have reached the machine.
+        `held` are the texts that have reached the machine. The person's dispute of a partner's
+        memory follows if that partner receives the namespace too.
         """
+        for partner in self.audiences[namespace] - self.former_members - {replica.person}:
+            for memory in self.memories_of(partner, project):
+                for text, person in memory.disputes.items():
+                    if person == replica.person:
+                        self._consented[text].add(namespace)
         for memory in self.memories_of(replica.person, project):
             reasons = [text for text, person in memory.disputes.items() if person == memory.person]
             if any(value in held for value in memory.values):

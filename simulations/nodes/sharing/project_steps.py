@@ -33,10 +33,10 @@ class ProjectSteps:
         namespace = plan["namespace"]
         await self._consent(host, plan)
         invite = await host.command("project_invite", name=invitee)
+        self._model.audiences[namespace] |= {step.org, invitee}
         self._consent_to_arrivals(host, namespace)
         if fingerprint := invite.get("fingerprint"):
             await self._machines.approve_request(invitee, fingerprint)
-        self._model.audiences[namespace] |= {step.org, invitee}
         self._offers[invitee, host.project] = namespace
         await self._machines.await_ownership(invitee, namespace)
         return True

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, replace
 from itertools import chain, islice
 
-from hive.errors import Refused
+from hive.errors import QuorumNotMet, Refused
 
 from .. import homes
 from ..deployment_shapes import Deployment
@@ -165,8 +165,9 @@ class _Runner:
         host = self._checks.host(step.node, project)
         try:
             has_run = await self._host_steps[step.verb](step, host)
-        except Refused as error:
-            if self._session.is_calm or error.reason not in UNAVAILABLE:
+        except (Refused, QuorumNotMet) as error:
+            is_unavailable = not isinstance(error, Refused) or error.reason in UNAVAILABLE
+            if self._session.is_calm or not is_unavailable:
                 raise
             counts["steps repeated"] += 1
             await self._machines.settle()
