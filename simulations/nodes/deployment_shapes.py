@@ -74,6 +74,11 @@ class Deployment:
         return self.issuers + self.writers
 
     @property
+    def second_machine(self) -> str | None:
+        """A node of acme that works without the first one. Those of a pool work only together."""
+        return next((node for node in self.own_nodes[1:] if node not in self.pool), None)
+
+    @property
     def nodes(self) -> tuple[str, ...]:
         return self.own_nodes + (PARTNERS if self.has_partners else ())
 

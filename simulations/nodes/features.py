@@ -28,9 +28,9 @@ FEATURES: Final = (
 SHARING: Final = "sharing"
 """It has scripts and a model of its own, and so no row in the table of pairs."""
 OPTIONAL_FEATURES: Final = (*(name for name in FEATURES if name != "reach"), SHARING)
-COMPLETE_ROWS: Final = ("outbox", "coordinate")
+COMPLETE_ROWS: Final = ("outbox", "coordinate", *DEPLOYMENT_FEATURES)
 """In a long sweep, these features must meet all others."""
-LONG_SWEEP_RUN_COUNT: Final = 200
+LONG_SWEEP_RUN_COUNT: Final = 300
 CANNOT_MEET: Final = {
     "reach + residency": "no node without a copy may read the regional namespace",
     "link + coordinate": "an orderer orders only keys, and a link has none",

@@ -16,7 +16,6 @@ from .deployment_shapes import Deployment, draw_deployment
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
 from .script import (
-    BACKED_UP,
     CHOICES,
     COMMON,
     DAY_S,
@@ -80,8 +79,8 @@ WEIGHTS: Final = {
     "replace": 2,
     "rotate": 3,
     "sync": 10,
-    "order": 6,
-    "erase-order": 9,
+    "order": 8,
+    "erase-order": 5,
     "token": 2,
     "residency": 3,
     "token-revoke": 4,
@@ -96,6 +95,7 @@ FEATURE_OF: Final = {
     "answer-requests": "erase-subject",
     "reject": "approve",
     "restart": "crash",
+    "cut-and-crash": "crash",
     "snapshot": "revert",
     "restore": "revoke",
     "drop": "revoke",
@@ -123,7 +123,7 @@ OPTION_PERCENT: Final = {
     "queue": 15,
     "via": 15,
     "size": 2,
-    "strike": 4,
+    "strike": 6,
     "after": 70,
     "route": 30,
     "change": 75,
@@ -158,6 +158,15 @@ AFTER: Final = {
     "state-end": "state-add",
 }
 """Verbs that are drawn only after a step with another verb or option."""
+SELECTS_BY: Final = {
+    "forget-key": "key",
+    "forget-tag": "tag",
+    "forget-scope": "scope",
+    "erase-subject": "about",
+    "retire": "scope",
+    "claim": "key",
+}
+"""These verbs return to a memory that has the option, because they would miss any other."""
 SETTLING_VERBS: Final = (
     *("settle", "skew", "jump", "away", "coordinate", "replace"),
     *("disrupt", "hand-over", "rotate-issuer", "roll-setting"),
@@ -236,16 +245,16 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
         return draw_sharing_script(seed, settings.length, settings.without)
     deployment = draw_deployment(Stream(seed, "deployment"), settings.without)
     stream = Stream(seed, "script")
-    unused = {*_draw_unused(stream), *settings.without}
+    unused = set(_draw_unused(stream))
+    if deployment.shape == "remote":  # otherwise it would equal `standby`
+        unused.discard("residency")
+    unused.update(settings.without)
     if "replace" in settings.without:
         unused.add("hand-over")
     generator = _Generator(stream, deployment, unused)
     steps = [generator.step(number) for number in range(1, settings.length + 1)]
-    laptop = deployment.own_nodes[-1]
-    has_outbox = laptop not in (FOUNDER, *deployment.pool)
-    if set(settings.without) <= {SHARING} and has_outbox:
-        namespaces = [name for name in generator.namespaces if deployment.may_write(laptop, name)]
-        ending = draw_ending(Stream(seed, "ending"), steps, laptop, namespaces)
+    if set(settings.without) <= {SHARING}:
+        ending = draw_ending(Stream(seed, "ending"), steps, deployment, generator.namespaces)
         steps[len(steps) - len(ending) :] = ending
     if "move-org" not in settings.without:
         _add_move(Stream(seed, "move"), steps, deployment.own_nodes[:2])
@@ -285,7 +294,8 @@ class _Generator:
         self._stream = stream
         self._deployment = deployment
         self._nodes = deployment.nodes
-        self._unused = unused if BACKED_UP in self._nodes else {*unused, "backup"}
+        self._unused = unused
+        self._backed_up = self._choose(deployment.own_nodes)
         self.namespaces = [COMMON, GRANTED, *[REGIONAL] * 2 * self._uses("residency")]
         self._verbs = [x for x, weight in WEIGHTS.items() if self._uses(x) for _ in range(weight)]
         self._slow_cost = 0
@@ -325,6 +335,8 @@ class _Generator:
         written = self._written
         if number <= self._offline_until:
             written = [x for x in written if self._offline.startswith(x[0].org)] or written
+        if option := SELECTS_BY.get(verb):
+            written = [(step, options) for step, options in written if option in options] or written
         if written and ("of" in VERBS[verb][0] or self._chance(80)):
             earlier, known = self._choose(written[-4 if self._chance(75) else 0 :])
             known = {**known, "of": str(earlier.number)}
@@ -411,7 +423,9 @@ class _Generator:
         is_laptop = verb == "offline" and (drawn == FOUNDER or self._chance(40))
         if is_laptop:
             return self._deployment.own_nodes[-1]
-        return BACKED_UP if verb in ("backup", "restore-backup", "replace") else drawn
+        if verb == "replace":  # `hand-over` replaces a lost first node
+            return self._choose(self._deployment.own_nodes[1:] or (FOUNDER,))
+        return self._backed_up if verb in ("backup", "restore-backup") else drawn
 
     def _options(self, verb: str, node: str, known: dict[str, str]) -> dict[str, str]:
         required, optional = (each.split() for each in VERBS[verb])
@@ -450,7 +464,7 @@ class _Generator:
         if option == "in":
             return self._choose(self.namespaces)
         if option in ("strike", "outage"):
-            return self._choose([*filter(self._uses, CHOICES[option])])
+            return self._choose([*filter(self._uses, (*CHOICES[option], "full-disk"))])
         if option == "victim" and self._chance(25):
             return "primary"
         return self._choose(CHOICES.get(option) or NUMBERS[option])
@@ -480,6 +494,8 @@ class _Generator:
             self._planned = {at: x for at, x in later if x not in ("settle", "restart")}
         elif step.verb == "backup" and "backup" not in self._drawn:
             self._plan("restore-backup", step.number + 5 + self._stream.below(15))
+        elif step.verb == "order" and "strike" in step.options:
+            self._plan("erase-order", step.number + 1 + self._stream.below(4))
         elif step.verb == "join":
             self._plan("retire-node", step.number + 3 + self._stream.below(15))
         elif "audit" in step.options:

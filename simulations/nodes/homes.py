@@ -52,9 +52,14 @@ async def restore_in_place(machine: Machine) -> None:
 async def restore_original(machine: Machine) -> None:
     """`restore_in_place`, but the restore knows that the replaced store was not itself a copy."""
     await machine.stop()
+    mark_as_original(machine)
+    await restore_in_place(machine)
+
+
+def mark_as_original(machine: Machine) -> None:
+    """Gives a stopped node's store the marks of its real folder, which `hive restore` reads."""
     with machine.home.open_store(NodeConfig()) as store:
         store.apply(Home(machine.home.path).marks())
-    await restore_in_place(machine)
 
 
 async def lose_disk(machine: Machine) -> None:

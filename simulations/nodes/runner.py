@@ -40,7 +40,6 @@ from .life_cycle.sources import Sources
 from .reference.model import Write
 from .reference.policies import Policy
 from .script import (
-    BACKED_UP,
     DEPLOYMENT_VERBS,
     FOUNDER,
     GRANTED,
@@ -64,8 +63,6 @@ ORDERER_RETRY_S: Final = 8
 SHORT_TAIL_ROWS: Final = 4
 """With an odd seed, the search index puts even a script's few memories into segments."""
 FEATURE_OF_FAULT: Final = {"offline": "partition", "restore-backup": "backup"}
-ENDS_INVITES: Final = ("jump", "away", "skew", "rotate", "rotate-issuer")
-"""After these verbs, an invite or a task token may rightly have ended."""
 
 
 def run_script(
@@ -183,6 +180,7 @@ class Runner:
         self._shared = SharedState(session, self._settler.settle)
         self._sources = Sources(session, self._clients)
         self._settler.on_settled.append(self._deployment.guarantees.check_settled)
+        self._settler.on_settled += [self._shared.note_settled, self._sources.note_settled]
         session.observer.follows = is_modelled
         self._at_risk: set[Write] = set()
         """Writes of which a revert, a restore or a replacement destroyed the only copy."""
@@ -222,13 +220,17 @@ class Runner:
 
     def _note_losses(self, step: Step) -> None:
         """Tells the checks what a step is about to destroy."""
-        if step.verb in ENDS_INVITES:
-            self._shared.doubt_additions()
-        is_restore = step.verb == "restore-backup"
-        if is_restore or step.verb == "revert" or (step.verb, step.node) == ("replace", BACKED_UP):
+        if step.node not in self._world.running:
+            return  # the step is skipped
+        is_restore = step.verb == "restore-backup" and self._backups.has_backup(step.node)
+        is_replaced = step.verb == "replace" and step.node in self._session.deployment.own_nodes[1:]
+        if is_restore or is_replaced or step.verb == "revert":
             self._deployment.guarantees.note_lost_disk(step.node, is_restored_in_place=is_restore)
-            self._shared.note_lost_disk(step.node)
-            self._sources.note_lost_disk(step.node)
+            if is_restore:
+                self._shared.note_restore(step.node)
+            else:
+                self._shared.note_lost_disk(step.node)
+                self._sources.note_lost_disk(step.node)
 
     async def _step(self, step: Step) -> str:
         session = self._session
@@ -300,7 +302,7 @@ class Runner:
             await self._session.call(node, "cut_off_drop", all=True)
         if step.options["kill"] in ("disk", "stopped"):
             self._claims.doubt_all()
-            self._deployment.guarantees.note_lost_cases(node)
+        self._deployment.guarantees.note_hand_over(node, step.options["kill"])
         self._backups.discard(node)
         await self._deployment.run(Step(step.number, node, "token"))  # to be revoked later
         await self._hand_overs.run(step, node, lambda: _issue_agents(self._world, node))

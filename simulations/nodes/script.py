@@ -22,7 +22,7 @@ NODES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
 ALL_NODES: Final = (*NODES, "acme-3", "acme-4")
 FOUNDER: Final = NODES[0]
 BACKED_UP: Final = NODES[1]
-"""The node that is restored from backups, or replaced."""
+"""acme's second node, which is the writer of a script without a `deploy` step."""
 COMMON: Final = "commons/notes"
 """All three organisations own and hold it. It starts without a policy."""
 GRANTED: Final = "acme/shared"
@@ -67,7 +67,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "id": ("first", "middle", "last"),
     "proof": ("yes",),
     "outage": ("crash", "partition", "cut", "stop", "full-disk", "hung-disk"),
-    "strike": ("crash", "partition", "full-disk", "hung-disk"),
+    "strike": ("crash", "partition", "cut-and-crash", "full-disk", "hung-disk"),
     "files": ("sqlite", "store"),
     "shape": ("lone", "standby", "remote", "pool"),
     "writer": ("yes",),

@@ -75,6 +75,8 @@ class Session:
         """The policy of `RESTRICTED` is in force."""
         self.retired: list[str] = []
         """The retired machines that nobody has turned off for good."""
+        self.key_changes = Counter[str]()
+        """How often each node has changed its key, by a rotation or a restore."""
         self.meter = Meter(world)
         self.ids: dict[int, str] = {}
         """What each step wrote, by its number."""

@@ -124,7 +124,7 @@ class Application:
         if step.node in self._deployment.pool:
             return order.namespace == PRIVATE_APP or not self._deployment.has_partners
         needs_peers = order.namespace == REGIONAL_APP or "durability" in step.options
-        return not (needs_peers and step.options["strike"] == "partition")
+        return not (needs_peers and step.options["strike"] in ("partition", "cut-and-crash"))
 
     async def erase_customer(self, step: Step) -> None:
         """Erases the customer of the newest order, and asks for the certificate."""
@@ -148,7 +148,7 @@ class Application:
             order.copies = copies
         elif not done["problems"]:
             order.erasure_copies = 1
-            order.case = step.node, done["case"]
+            self._guarantees.note_case(order, step.node, done["case"])
             await self.certify(order)
 
     async def certify(self, order: Order) -> None:

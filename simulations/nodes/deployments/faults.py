@@ -18,6 +18,8 @@ FILES: Final = {"": ALL_FILES, "sqlite": "*.sqlite", "store": "store"}
 LEASE_S: Final = 10.5
 """After this time without the voters, a node cannot write under a policy."""
 STRIKE_S: Final = 3
+CUT_S: Final = 0.05
+"""How long a node outlives its network in `cut-and-crash`, so that it dies with unsent writes."""
 
 
 def victim_of(session: Session, node: str, role: str) -> str:
@@ -34,6 +36,10 @@ def victim_of(session: Session, node: str, role: str) -> str:
 async def strike(session: Session, node: str, outage: str, files: str = "") -> None:
     """Starts a fault. `World.settle` ends it."""
     world = session.world
+    if outage == "cut-and-crash":
+        await strike(session, node, "partition")
+        await trio.sleep(CUT_S)
+        outage = "crash"
     session.is_calm = False
     session.note_fault("restart" if outage == "stop" else outage)
     if outage in ("crash", "partition", "full-disk"):

@@ -50,6 +50,8 @@ class Order:
     """0 unless it must stay erased."""
     case: tuple[str, str] | None = None
     """The node and the id of the subject case that erased it."""
+    case_holders: set[str] = field(default_factory=set)
+    """The nodes that must have the case."""
     confirmed_by: set[str] = field(default_factory=set)
     """The nodes that have signed a receipt for its erasure."""
 
@@ -94,21 +96,35 @@ class Guarantees:
         self.orders: dict[int, Order] = {}
         self.tokens: dict[int, Token] = {}
 
-    def note_lost_cases(self, node: str) -> None:
-        """The node's replacement is not asked for the certificates of its cases."""
-        for order in self.orders.values():
-            if order.case and order.case[0] == node:
-                order.case = None
+    def note_hand_over(self, node: str, kill: str) -> None:
+        """A writer shares no cases. The first node takes them from a stopped writer's home."""
+        for order in self.orders.values() if node in self._deployment.writers else ():
+            if order.case and order.case[0] == node and kill in ("disk", "stopped"):
+                order.case = (FOUNDER, order.case[1]) if kill == "stopped" else None
+                order.case_holders = {FOUNDER}
+
+    def _note_shared_case(self, order: Order) -> None:
+        issuers = {*self._deployment.issuers}
+        if order.case and order.case[0] in issuers:
+            order.case_holders = issuers.intersection(self._deployment.owners(order.namespace))
+
+    def note_case(self, order: Order, node: str, id: str) -> None:
+        order.case = node, id
+        order.case_holders = {node}
+        if self._session.is_calm:
+            self._note_shared_case(order)
 
     def note_lost_disk(self, node: str, *, is_restored_in_place: bool = False) -> None:
-        """A restore in place loses writes, but keeps erasures and revocations."""
-        self.note_lost_cases(node)
+        """A restore in place loses writes, but keeps erasures, their cases and revocations."""
         for order in self.orders.values():
             order.confirmed_by.discard(node)
             if self._deployment.may_hold(node, order.namespace):
                 order.copies = max(0, order.copies - 1)
                 if not is_restored_in_place:
                     order.erasure_copies = max(0, order.erasure_copies - 1)
+                    order.case_holders.discard(node)
+                    if not order.case_holders:
+                        order.case = None
         for token in self.tokens.values():
             if node in token.nodes and not is_restored_in_place:
                 token.revocation_copies = max(0, token.revocation_copies - 1)
@@ -124,6 +140,7 @@ class Guarantees:
             for order in orders:
                 order.copies = len(holders) if order.copies else 0
                 order.erasure_copies = len(holders) if order.erasure_copies else 0
+                self._note_shared_case(order)
         for token in self.tokens.values():
             if token.revocation_copies:
                 await self.check_refused(token, (*token.nodes, *self._session.retired), HEARD_S_MAX)

@@ -5,22 +5,28 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
+from typing import Final
 
+from hive.node.concurrency.waiting import until
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.wire.ids import DeltaId
 
+from .. import homes
 from ..reference.model import Write
-from ..script import Step
+from ..script import RESTRICTED, Step
 from ..session import Session
 from .clients import Answer, answer_of
 from .properties import logged_target
 from .reads import Reader
+
+CATCH_UP_S_MAX: Final = 120
 
 
 class Backups:
     def __init__(self, session: Session) -> None:
         self._session, self._world, self._observer = session, session.world, session.observer
         self._bundle = ""
+        self._saved_policies: set[str] = set()
         self.reverted_forgets: set[Write] = set()
         """Forgets that a revert destroyed. Nobody withdrew them, so a backup may return them."""
 
@@ -47,7 +53,13 @@ class Backups:
         return self._world.machines[node].home.path.with_name(f"{node}-backup")
 
     def has_backup(self, node: str) -> bool:
-        return self._folder(node).exists()
+        """A node without peers could not get back the policies that the script relies on."""
+        is_alone = len(self._session.deployment.nodes) == 1
+        is_outdated = is_alone and self._saved_policies != self._lasting_policies()
+        return self._folder(node).exists() and not is_outdated
+
+    def _lasting_policies(self) -> set[str]:
+        return {*self._session.keys.prefixes, *[RESTRICTED] * self._session.has_residency}
 
     def discard(self, node: str) -> None:
         shutil.rmtree(self._folder(node), ignore_errors=True)
@@ -55,6 +67,7 @@ class Backups:
     async def back_up(self, node: str) -> None:
         """Replaces the node's last backup."""
         self.discard(node)
+        self._saved_policies = self._lasting_policies()
         await self._session.call(node, "backup", path=str(self._folder(node)))
 
     async def restore(self, node: str) -> None:
@@ -63,12 +76,15 @@ class Backups:
         world, home = self._world, self._world.machines[node].home.path
         before = self._observer.model(node).seen_by(None)
         known = set(self._observer.writes.values())
-        self._session.note_lost(node)
+        voters = [voter.node.hex() for voter in world.node(node).governance.status().voters]
+        identity = self._session.note_lost(node)
+        self._session.key_changes[node] += 1
         self._observer.expired_before_restore[node] = self._expired_and_removed(node)
         await world.stop(node)
         world.heal()
         for other in (each for each in world.names if each != node):
             await world.restart(other)
+        homes.mark_as_original(world.machines[node])
         stage_backup(home, self._folder(node), lambda message: None)
         if previous := swap_in_staged(home):
             shutil.rmtree(previous)  # no forget reaches it
@@ -82,7 +98,22 @@ class Backups:
         again = after.holdings.outbox & known - before.holdings.outbox - self.reverted_forgets
         returned = sorted(each.id for each in again if each.id not in sent)
         self._session.expect("P11", node, "erased queued writes after a restore", returned, [])
+        if voters == [identity]:
+            await self._recover_quorum(node)
+        owners = self._session.deployment.owners
+        self._session.keys.doubt(write for write in known if owners(write.namespace) == [node])
         await Reader(self._session, node).check_listing()
+
+    async def _recover_quorum(self, node: str) -> None:
+        """`hive governance reset`, once the restored node has caught up."""
+        session = self._session
+        catch_up = self._world.node(node).networking.first_catch_up
+        has_caught_up = await until(lambda: not catch_up.is_pending(), 0.25, CATCH_UP_S_MAX)
+        session.expect("P9", node, "a restored node catches up", has_caught_up, True)
+        if self._world.node(node).governance.status().voters:  # the backup may predate the log
+            drafted = await session.call(node, "governance_draft", action="reset")
+            await session.call(node, "governance_apply", charter=drafted["charter"])
+            await self._world.snapshot(node)
 
     def _expired_and_removed(self, node: str) -> set[Write]:
         """The expired writes whose bodies the node has removed. A restore keeps these erased."""

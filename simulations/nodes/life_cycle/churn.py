@@ -11,7 +11,7 @@ from hive.errors import HiveError
 
 from ..deployments.setup import enrol
 from ..reference.model import Write
-from ..script import BACKED_UP, FOUNDER, Step
+from ..script import FOUNDER, Step
 from ..session import Session
 from ..world import World
 from .backups import Backups
@@ -44,6 +44,7 @@ class Churn:
         added = [node for node in self._world.names if node not in session.deployment.nodes]
         affected = self._observer.model(step.node).seen_by(None).readable
         if step.verb == "rotate":
+            session.key_changes[step.node] += 1
             try:
                 await session.call(step.node, "rotate", name="node")
             except HiveError:
@@ -56,7 +57,7 @@ class Churn:
             await self._join(f"{step.org}-n{step.number}")
         elif step.verb == "retire-node" and added:
             await self._destroy(added[0])
-        elif step.verb == "replace" and step.node == BACKED_UP:
+        elif step.verb == "replace" and step.node in session.deployment.own_nodes[1:]:
             await self._replace(step.node, f"{step.org}-n{step.number}")
         else:
             return "skipped"

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from ..script import RESTRICTED, Step
+from ..script import Step
 from ..session import Session
 from . import properties
 from .clients import FORBIDDEN, answer_of
@@ -73,10 +73,20 @@ class Claims:
             return ("done", "Conflict", *refusals)
         if step.options.get("as") == "outsider" or policy.approval == "write" or is_retired:
             return refusals
-        if not policy.is_coordinated:
-            # A lone holder or a pool orders claims without a policy.
-            is_shared = session.deployment.has_partners and not name[0].startswith(RESTRICTED)
-            return ("StateError",) if is_shared else ("StateError", "done", "Conflict")
+        ordered = self._ordered_outcomes(name, began_ms)
+        if policy.is_coordinated:
+            return ordered
+        # Without a policy, only a lone holder or a pool orders claims.
+        deployment = session.deployment
+        holders = [node for node in self._world.names if deployment.may_hold(node, name[0])]
+        if any(self._world.org_of(node) != step.org for node in holders):
+            return ("StateError",)
+        has_changes = bool(session.lost) or not set(holders) <= set(deployment.nodes)
+        if has_changes and not session.is_calm:  # the node may not know who has joined or left
+            return ("StateError", *ordered)
+        return ordered if step.node in deployment.pool or len(holders) == 1 else ("StateError",)
+
+    def _ordered_outcomes(self, name: tuple[str, str], began_ms: int) -> tuple[str, ...]:
         if self._world.now_ms + MARGIN_MS < self._held_until_ms.get(name, 0):
             return ("Conflict",)
         may_be_held = began_ms - MARGIN_MS < self._possible_until_ms.get(name, 0)

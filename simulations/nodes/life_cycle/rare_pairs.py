@@ -1,7 +1,8 @@
-"""Draws an ending for a script in which rare features meet the outbox and coordination.
+"""Draws an ending for a script in which rare features meet the required rows of the table of pairs.
 
-Random steps bring some of these pairs together only once in hundreds of seeds. The ending queues a
-put, makes its namespace coordinated, applies some of the features to that key, and erases it.
+Random steps bring some of these pairs together only once in hundreds of seeds. The ending puts a
+key, through the outbox if the node has one, and makes its namespace coordinated. It then applies
+some of the features to that key, and erases it.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from typing import Final
 
 from hive.wire.randomness import Stream
 
-from ..script import Step, parse_step
+from ..deployment_shapes import Deployment
+from ..script import FOUNDER, Step, parse_step
 
 _SCOPE: Final = "in={namespace} scope=bo"
 _KEY: Final = f"{_SCOPE} key=gate"
@@ -19,8 +21,11 @@ CALLS: Final = (
     f"claim {_KEY} then=release",
     "snoop of={put}",
     f"put {_KEY} size=over-quota",
+    f"sync {_SCOPE}",
     "remove of={put}",
+    "order strike=full-disk",
 )
+CALL_PERCENT: Final = 65
 FAULTS: Final = (
     ("revoke",),
     ("skew clock=+2",),
@@ -37,22 +42,23 @@ ERASURES: Final = (
 
 
 def draw_ending(
-    stream: Stream, script: Sequence[Step], node: str, namespaces: Sequence[str]
+    stream: Stream, script: Sequence[Step], deployment: Deployment, namespaces: Sequence[str]
 ) -> list[Step]:
     """Steps that replace the script's last ones. Most scripts get none."""
     if any(step.verb in ("coordinate", "retire") for step in script):
         return []  # the put might be refused instead of queued
     (namespace,) = stream.sample(namespaces, 1)
+    node = [name for name in deployment.own_nodes if deployment.may_write(name, namespace)][-1]
+    has_outbox = node not in (FOUNDER, *deployment.pool)
     (fault,) = stream.sample(FAULTS, 1)
     put = f"put {_KEY} tag=red about=Ivor queue=yes" + (" by=temp" if "revoke" in fault else "")
     lines = [
         "settle",
         "policy in={namespace} audit=reads",
-        "offline at=start",
-        put,
-        "settle",
+        *(("offline at=start", put, "settle") if has_outbox else (put,)),
         "coordinate in={namespace}",
-        *(call for call in CALLS if stream.below(2)),
+        "token",
+        *(call for call in CALLS if stream.below(100) < CALL_PERCENT),
         *fault,
         "settle",
         *stream.sample(ERASURES, 1),

@@ -23,6 +23,7 @@ from ..deployments.setup import APP_AGENT
 from ..reference.model import Model
 from ..script import Step
 from ..session import Session
+from ..standbys.copies import Copies
 from .clients import Clients
 from .properties import WorldLink
 from .reads import Reader
@@ -30,13 +31,15 @@ from .reads import Reader
 
 @dataclass(slots=True)
 class _Source:
+    history: Copies
     rows: dict[int, str] = field(default_factory=dict)
     """The texts in the file, by id."""
     ids: dict[str, int] = field(default_factory=dict)
     """The id of every text that the file has had."""
-    is_exact: bool = True
-    """False once a sync has run under a fault, or without some of its history."""
-    has_history: bool = True
+    has_lost_history: bool = False
+    """A sync has run without a part of the history, because of a lost or reverted disk."""
+    reverted: set[str] = field(default_factory=set)
+    """The nodes that have lost their disks since the nodes last settled."""
 
 
 class Sources:
@@ -53,12 +56,14 @@ class Sources:
         return [node for node in deployment.issuers if deployment.may_write(node, namespace)]
 
     def note_lost_disk(self, node: str) -> None:
-        """A history is lost with its only disk (docs/reference/import.md)."""
-        for namespace, source in self._sources.items():
-            importers = self._importers(namespace)
-            if node in importers and (len(importers) == 1 or not self._session.is_calm):
-                source.has_history = False
-                source.is_exact = False
+        for source in self._sources.values():
+            source.history.note_lost_disk(node)
+            source.reverted.add(node)
+
+    async def note_settled(self) -> None:
+        for source in self._sources.values():
+            await source.history.note_settled()
+            source.reverted.clear()
 
     async def run(self, step: Step) -> str:
         """Adds a row. `change` instead edits one, also drops one, or erases the new one in hive."""
@@ -66,7 +71,8 @@ class Sources:
         nodes = [node for node in self._importers(step.namespace) if session.is_serving(node)]
         if not nodes:
             return "skipped"
-        source = self._sources.setdefault(step.namespace, _Source())
+        history = Copies(session, self._importers(step.namespace))
+        source = self._sources.setdefault(step.namespace, _Source(history))
         node = step.node if step.node in nodes else nodes[0]
         change = step.options.get("change")
         id = max(source.rows) if change == "edit" and source.rows else step.number
@@ -93,8 +99,14 @@ class Sources:
         before = self._observer.model(node)
         policy = session.policies.of(namespace)
         is_allowed = policy is not None and not (policy.approval or policy.denies_supersede)
-        must_succeed = session.is_calm and is_allowed and not before.is_retired(namespace)
-        source.is_exact &= must_succeed
+        is_allowed &= not before.is_retired(namespace)
+        must_succeed = session.is_calm and is_allowed
+        source.has_lost_history |= source.history.has_losses or (
+            node in source.reverted and not source.history.reaches_all(node)
+        )
+        # Standbys that import while apart can list a row twice, until their next sync.
+        is_exact = is_allowed and source.history.has_all(node) and not source.has_lost_history
+        source.history.note_change(session.report.call_count, node)
         known = set(self._observer.writes)
         try:
             await trio.to_thread.run_sync(self._import, node, namespace)
@@ -105,6 +117,8 @@ class Sources:
             return "unavailable"
         session.touch((write for write in before.readable if write.is_under(namespace)), "sync")
         self._check(node, source, before, known)
+        if is_exact:
+            self._check_rows(node, source)
         await Reader(session, node).check_listing()
         return "done"
 
@@ -135,7 +149,7 @@ class Sources:
         own = [write for write in writes.values() if write.author == author]
         made = [write for write in own if write.id not in known and not write.origins]
         self._session.touch(made, "sync")
-        if source.has_history:
+        if not source.has_lost_history:
             erased = {write.text for write in before.forgotten} - before.kept_texts()
             revived = sorted(write.text for write in made if write.text in erased & {*source.ids})
             expect("P11", node, "erased rows that a sync brought back", revived, [])
@@ -143,12 +157,11 @@ class Sources:
         firsts = [writes.get(target.first, target) for target in targets]
         strangers = [write.id for write in firsts if write.kind == "version" and write not in own]
         expect("P17", node, "other memories that a sync changed", strangers, [])
-        if source.is_exact:
-            self._check_rows(node, source, author)
 
-    def _check_rows(self, node: str, source: _Source, author: str) -> None:
+    def _check_rows(self, node: str, source: _Source) -> None:
         """The rows that nobody else has changed are current exactly as the file has them."""
         writes = self._observer.writes
+        author = self._observer.author(node, APP_AGENT)
         named = (id for write in writes.values() if write.author != author for id in write.targets)
         changed = {source.ids.get(writes[id].text) for id in named if id in writes}
         untouched = {text for text, id in source.ids.items() if id not in changed}

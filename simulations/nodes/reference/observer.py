@@ -123,7 +123,8 @@ class Observer:
                 if store.cut_off(id):
                     (held_back if _is_unapplied(store, write) else cut_off).add(write)
             elif held.state is State.VOID:
-                held_back.add(write)
+                is_applied = write.kind == "forget" and not _is_unapplied(store, write)
+                (cut_off if is_applied else held_back).add(write)
             else:
                 logged.add(write)
                 if held.state is State.LIVE and not (

@@ -48,6 +48,7 @@ WEIGHTS: Final = {
     "residency": 1,
     "disrupt": 1,
     "rotate-issuer": 1,
+    "roll-setting": 1,
     "hand-over": 1,
 }
 ALWAYS_USED: Final = ("host-store", "project-offer", "project-undo", "backup", "settle")
@@ -64,6 +65,7 @@ FEATURE_OF: Final = {
     "hand-over": "replace",
     "rotate-issuer": "rotate",
     "token-revoke": "token",
+    "cut-and-crash": "crash",
 }
 """The name under which `clients.without` leaves out a verb or an option, where that differs."""
 OPTION_PERCENT: Final = {"project": 85, "key": 30, "ttl": 25, "id": 60, "at": 0, "strike": 20}
@@ -97,7 +99,7 @@ SEQUELS: Final = {
 }
 """The percentage of each sequel. It runs on the same machine, or on the invitee's."""
 RESTORES: Final = ("restore-backup", "new-disk", "new-machine")
-COSTLY: Final = (*RESTORES, "hand-over", "disrupt", "rotate-issuer")
+COSTLY: Final = (*RESTORES, "hand-over", "disrupt", "rotate-issuer", "roll-setting")
 COSTLY_COUNT_MAX: Final = 3
 """The recovery from each costs as much as many other steps."""
 ENDINGS: Final = (
@@ -110,7 +112,7 @@ ENDINGS: Final = (
     ),
     ((BACKED_UP, "project-publish"), ("bell-1", "project-publish"), ("bell-1", "person-cut-off")),
 )
-"""Steps whose conditions random ones would seldom meet."""
+"""Steps whose conditions random ones would seldom meet. `BACKED_UP` is the second machine."""
 ENDING_PERCENT: Final = 40
 
 
@@ -156,9 +158,11 @@ class _Generator:
             verb = self._choose(verbs)
             self._add(verb, self._node(verb), main_project if self._chance(85) else other_project)
         del self._steps[self._length :]
-        has_second = BACKED_UP in self._deployment.nodes and not self._deployment.pool
-        if has_second and self._chance(ENDING_PERCENT):
-            self._end_with(self._choose(ENDINGS), main_project)
+        second = self._deployment.second_machine or self._deployment.own_nodes[-1]
+        if second != FOUNDER and self._chance(ENDING_PERCENT):
+            drawn = self._choose(ENDINGS)
+            ending = [(second if node == BACKED_UP else node, verb) for node, verb in drawn]
+            self._end_with(ending, main_project)
         elif self._chance(ENDING_PERCENT):
             self._end_with([(self._main_node, "project-withdraw")], main_project)
         return tuple(self._steps)
@@ -240,4 +244,6 @@ class _Generator:
             invitees = (*CHOICES["to"], "bell", "bell", "bell")
             return self._choose([person for person in invitees if person != step.org])
         values = CHOICES.get(option) or NUMBERS[option]
-        return self._choose([value for value in values if value not in self._without])
+        return self._choose(
+            [value for value in values if FEATURE_OF.get(value, value) not in self._without]
+        )

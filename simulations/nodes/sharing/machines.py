@@ -226,8 +226,7 @@ class Machines:
         if node is None or self._world.org_of(node) in self._model.former_members:
             return False
         await self.settle()
-        if step.options["kill"] in ("disk", "stopped"):
-            self.deployment.guarantees.note_lost_cases(node)
+        self.deployment.guarantees.note_hand_over(node, step.options["kill"])
         await self._hand_overs.run(step, node, partial(install_host, self._world, node))
         replica = self._model.replicas[node]
         replica.backup = None

@@ -6,7 +6,8 @@ from typing import Final
 
 from hive.trust.roles import SERVER_PREFIX
 
-from ..script import BACKED_UP, FOUNDER, Step
+from ..pools.templates import await_ready
+from ..script import FOUNDER, Step
 from ..session import Session
 from .checks import Checks
 from .hosts import Host
@@ -38,33 +39,32 @@ class TeamSteps:
         """The first machine stops or resumes. The second must obey, although they never meet."""
         world = self._world
         model = self._model
-        if step.node != FOUNDER or not self._has_independent_machine():
+        deployment = self._session.deployment
+        node = deployment.second_machine
+        if step.node != FOUNDER or node is None:
             return False
         await self._machines.settle()
         decisions = model.decisions[step.org, host.project]
         namespace = next(filter(None, reversed(decisions)), PRIVATE)
-        second = model.replicas[BACKED_UP]
+        second = model.replicas[node]
         is_carried = world.org_of(SERVER) in model.audiences[namespace] - model.former_members
         if not is_carried or host.project in second.without_rights:
             return False
         await self._appoint_server()
-        await self._checks.host(BACKED_UP, host.project).find_project()
-        await world.stop(BACKED_UP)
+        await self._checks.host(node, host.project).find_project()
+        await world.stop(node)
         decide = self._projects.undo if step.verb == "server-undo" else self._projects.resume
         await decide(step, host)
         await world.advance(DELIVERY_S)
         self._session.is_calm = False
-        world.cut(FOUNDER, BACKED_UP)
-        await world.restart(BACKED_UP)
+        for other in deployment.own_nodes:
+            if other != node:
+                world.cut(other, node)
+        await world.restart(node)
         await world.advance(2 * DELIVERY_S)
         second.decision_index[host.project] = len(decisions) - 1
-        await self._checks.check_destination(self._checks.host(BACKED_UP, host.project))
+        await self._checks.check_destination(self._checks.host(node, host.project))
         return True
-
-    def _has_independent_machine(self) -> bool:
-        """Whether acme has a second machine that decides without the first, unlike a pool's."""
-        deployment = self._session.deployment
-        return BACKED_UP in deployment.nodes and not deployment.pool
 
     async def _appoint_server(self) -> None:
         world = self._world
@@ -79,22 +79,25 @@ class TeamSteps:
         world = self._world
         model = self._model
         founder = world.org_of(FOUNDER)
-        if step.org in (founder, *model.former_members) or not self._has_independent_machine():
+        deployment = self._session.deployment
+        node = deployment.second_machine or deployment.own_nodes[-1]
+        if step.org in (founder, *model.former_members) or node == FOUNDER:
             return False
         await self._machines.settle()
         author = model.replicas[step.node]
-        holder = model.replicas[BACKED_UP]
+        holder = model.replicas[node]
         namespace = model.certain_share(author, host.project)
         is_shared = namespace and namespace == model.certain_share(holder, host.project)
         if not is_shared or host.project in holder.without_rights:
             return False
-        world.partition(FOUNDER)
+        world.partition(FOUNDER, *(member for member in deployment.pool if member != node))
         await host.call("remember", text=step.text, namespace=namespace, queue=False)
         await world.advance(1)
         await self._machines.expel(step)
         await self._machines.converge()
-        done = await self._session.call(BACKED_UP, "cut_off_restore", author=step.org)
-        self._session.expect("P8", BACKED_UP, "restored entries", done["restored_count"], 1)
+        await await_ready(world, deployment.pool)
+        done = await self._session.call(node, "cut_off_restore", author=step.org)
+        self._session.expect("P8", node, "restored entries", done["restored_count"], 1)
         for replica in (holder, author):
             memory = Memory(person=replica.person, project=host.project, subject="nobody")
             model.write(replica, memory, step.text)

@@ -20,6 +20,7 @@ from hive.node.standbys.remote import PULL_INTERVAL_S
 from .. import homes
 from ..script import FOUNDER, Step
 from ..session import Session
+from .copies import Copies
 from .topics import TOPICS, WITHOUT_TOPIC, Invites
 
 QUIET_S: Final = PULL_INTERVAL_S + 5
@@ -43,6 +44,8 @@ class SharedState:
         self._live: list[tuple[str, str]] = []
         """The topic and the name of each addition that has not been ended."""
         self._ended: list[tuple[str, str]] = []
+        self._copies = Copies(session, self._issuers)
+        """Of each name's last change."""
         self._makers: dict[str, str] = {}
         self._unsettled: set[str] = set()
         """What was added since the last quiet period, and may be on one disk only."""
@@ -65,16 +68,25 @@ class SharedState:
         for node in self._issuers:
             await homes.back_up(self._world.machines[node])
 
-    def doubt_additions(self) -> None:
-        """Invites and task tokens expire, and end with the key that made them."""
-        self._live.clear()
-
     def note_lost_disk(self, node: str) -> None:
-        """A change that has reached no standby is lost with its disk."""
-        if node in self._issuers:
-            self._live.clear()
-            if len(self._issuers) == 1 or not self._session.is_calm:
-                self._ended.clear()
+        self._copies.note_lost_disk(node)
+        self._live = [pair for pair in self._live if not self._copies.is_lost(pair[1])]
+        self._ended = [pair for pair in self._ended if not self._copies.is_lost(pair[1])]
+
+    def note_restore(self, node: str) -> None:
+        """A restore in place keeps the state, but not invites or the memories that no peer has."""
+        for topic, name in self._live:
+            if self._topics[topic].is_reverted_by_restore and self._copies.is_only_at(name, node):
+                self._may_be_lost.add(name)
+
+    async def note_settled(self) -> None:
+        await self._copies.note_settled()
+
+    def _end_expired(self) -> None:
+        for topic, name in list(self._live):
+            if self._topics[topic].has_expired(name):
+                self._live.remove((topic, name))
+                self._ended.append((topic, name))
 
     async def conclude(self) -> None:
         """Call it on settled nodes. After a step `destroy`, that node stays down."""
@@ -87,6 +99,7 @@ class SharedState:
         await self._quiesce()
         if self._victim and others:
             await self._destroy(self._victim, survivor)
+        self._end_expired()
         kept = [pair for pair in self._live if pair[1] not in self._may_be_lost]
         for topic, name in (*kept, *self._ended):
             is_live = await self._topics[topic].is_live(survivor, name)
@@ -97,6 +110,7 @@ class SharedState:
         running = [node for node in (step.node, *self._issuers) if self._session.is_serving(node)]
         node = next(iter(running), step.node)
         await self._world.restart(node)
+        self._end_expired()
         topic = step.options["topic"]
         try:
             if step.verb == "state-add":
@@ -113,6 +127,7 @@ class SharedState:
         await self._topics[topic].add(node, name)
         self._live.append((topic, name))
         self._makers[name] = node
+        self._copies.note_change(name, node)
         self._unsettled.add(name)
         self._session.report.counts[f"added {topic}"] += 1
 
@@ -126,6 +141,7 @@ class SharedState:
                 raise
         else:
             self._ended.append((topic, name))
+            self._copies.note_change(name, node)
             self._session.report.counts[f"ended {topic}"] += 1
 
     async def _disturb(self, node: str, how: str) -> None:

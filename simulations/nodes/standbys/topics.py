@@ -22,6 +22,7 @@ from .. import operators
 from ..life_cycle.properties import WorldLink
 from ..session import Session
 
+DAY_MS: Final = 86_400_000
 RIGHTS: Final = [{"prefix": "acme", "actions": ["remember", "recall"]}]
 
 
@@ -30,6 +31,7 @@ class Topic(ABC):
 
     kinds: tuple[str, ...]
     """The kinds of the inventory that it checks."""
+    is_reverted_by_restore = False
 
     def __init__(self, session: Session) -> None:
         self.world = session.world
@@ -52,6 +54,9 @@ class Topic(ABC):
     async def listing(self, node: str) -> object:
         """What must be equal on every issuer node."""
         return None
+
+    def has_expired(self, name: str) -> bool:
+        return False
 
     async def accepts(self, node: str, token: str) -> bool:
         try:
@@ -107,7 +112,12 @@ class Tokens(Topic):
         task = await self.call(
             node, "task_token", bearer=token["token"], task=name, expires_in_s=86_400
         )
-        self.made[name] = token | {"task": task["token"]}
+        self.made[name] = token | {
+            "task": task["token"],
+            "task_expires_at_ms": task["expires_at_ms"],
+            "machine": node,
+            "key_changes": self.session.key_changes[node],
+        }
 
     async def end(self, node: str, name: str) -> None:
         await self.call(node, "token_revoke", id=self.made[name]["id"])
@@ -115,8 +125,15 @@ class Tokens(Topic):
     async def is_live(self, node: str, name: str) -> bool:
         works = await self.accepts(node, self.made[name]["token"])
         task_works = await self.accepts(node, self.made[name]["task"])
-        self.session.expect("S1", node, f"task token works: {name}", task_works, works)
+        is_valid = works and self.world.now_ms < self.made[name]["task_expires_at_ms"]
+        if not (is_valid and self._has_new_key(name)):
+            self.session.expect("S1", node, f"task token works: {name}", task_works, is_valid)
         return works
+
+    def _has_new_key(self, name: str) -> bool:
+        """A rotation of a node's key ends its task tokens, but there only at its next start."""
+        made = self.made[name]
+        return bool(self.session.key_changes[made["machine"]] > made["key_changes"])
 
     async def listing(self, node: str) -> object:
         return (await self.call(node, "token_list"))["tokens"]
@@ -148,9 +165,15 @@ class Rules(Topic):
 
 class Invites(Topic):
     kinds: tuple[str, ...] = ("invites",)
+    is_reverted_by_restore = True
+    lifetime_ms = DAY_MS
 
     async def add(self, node: str, name: str) -> None:
         await self.call(node, "invite", name=name, uses=2)
+        self.made[name] = self.world.now_ms
+
+    def has_expired(self, name: str) -> bool:
+        return bool(self.world.now_ms > self.made[name] + self.lifetime_ms)
 
     async def end(self, node: str, name: str) -> None:
         await self.call(node, "invite_cancel", name=name)
@@ -164,6 +187,7 @@ class Invites(Topic):
 
 class JoinRequests(Invites):
     kinds = ("org-requests",)
+    lifetime_ms = 7 * DAY_MS
 
     async def add(self, node: str, name: str) -> None:
         invited = await self.call(node, "org_invite", name=name)
@@ -172,6 +196,7 @@ class JoinRequests(Invites):
         self.world.put_beside(machine.name, node)
         with machine.command():
             await operators.org_join(machine, invited["invite"]).ask()
+        self.made[name] = self.world.now_ms
 
     async def end(self, node: str, name: str) -> None:
         await self.call(node, "org_reject", name=name)
@@ -185,6 +210,7 @@ class JoinRequests(Invites):
 
 class Subjects(Topic):
     kinds = ("subject-cases", "erasure-receipts")
+    is_reverted_by_restore = True
 
     async def add(self, node: str, name: str) -> None:
         await self.call(node, "remember", text=f"Call {name}", namespace="acme/people")
@@ -208,6 +234,7 @@ class Subjects(Topic):
 
 class Captures(Topic):
     kinds: tuple[str, ...] = ("captures",)
+    is_reverted_by_restore = True
 
     async def add(self, node: str, name: str) -> None:
         await self.call(node, "capture", items=[{"text": f"We spoke of {name}"}])
