@@ -166,11 +166,22 @@ class RequestLedger:
                 if entry.request and entry.is_open:
                     entry.request = self._updated(entry.request)
             yield entries
+            entries = [
+                before.get(entry.id, entry) if self._has_unconfirmed_expiry(entry) else entry
+                for entry in entries
+            ]
             changed = [entry for entry in entries if entry != before.get(entry.id)]
             for entry in changed:
                 entry.changed_ms = max(clocks.now_ms(), entry.changed_ms + 1)
             if changed:
                 await self._save(entries)
+
+    def _has_unconfirmed_expiry(self, entry: Entry) -> bool:
+        """Such an expiry is not stored, so that the request returns if the clock is corrected."""
+        request = entry.request
+        if request is None or request.state != EXPIRED:
+            return False
+        return self._core.clock.confirmed_ms(clocks.read()) <= request.expires_ms < clocks.now_ms()
 
     def stored(self) -> list[Entry]:
         """Unlike `entries`, it does not notice that a request has expired or taken effect."""
