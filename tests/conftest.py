@@ -59,7 +59,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 
 LONGEST_FILES = (
     "tests/server/dashboard/test_browser.py",
-    "tests/client/adapters/test_frameworks.py",
+    "tests/client/adapters/test_adapters.py",
     "tests/simulations/nodes/life_cycle/test_clients.py",
     "tests/protocol/consensus/test_load.py",
     "tests/simulations/sweeps/test_mutants.py",

@@ -3,7 +3,7 @@
 import json
 from contextlib import closing, contextmanager
 from functools import partial
-from unittest.mock import AsyncMock, Mock, patch
+from unittest.mock import AsyncMock, patch
 
 import pytest
 import trio
@@ -313,13 +313,3 @@ def test_a_followers_keys_from_an_earlier_release_work_at_every_node(in_pool):
         with pytest.raises(StateError, match="interrupted"):
             await post(world, follower, "interrupted", "remember", text="x")
         assert path.exists()
-
-
-def test_the_released_class_still_runs_a_function_once(tmp_path):
-    async def main():
-        run = AsyncMock(return_value={"id": "a"})
-        with closing(idempotency.IdempotencyKeys(tmp_path, Mock())) as keys:
-            bodies = [(await keys.run_once(b"agent", "key", [], run)).body for _ in range(2)]
-        assert (bodies, run.call_count) == ([b'{"id":"a"}'] * 2, 1)
-
-    trio.run(main)

@@ -6,7 +6,7 @@ import pytest
 
 from hive.api.roster_gaps import NO_LOG, UNCONFIRMED_LOG
 from simulations.nodes.operators import enrol_node
-from tests.api.erasure.test_certificates import erase, write
+from tests.api.erasure.helpers import erase, write
 
 
 async def review(world, node="bell-1"):

@@ -13,7 +13,6 @@ from hive import AsyncClient, ConfigError, TransportError, Unauthenticated, conn
 from hive.api import change_stream
 from hive.api.errors import from_plain
 from hive.client import watching
-from hive.client.event_stream import PageParser, stream_path
 from hive.errors import ResourceError, StoreError
 from hive.node.concurrency import connections
 from tests.support.node.node_world import address, eventually
@@ -208,16 +207,3 @@ def test_clients_return_at_different_times_and_give_up_after_a_long_outage(monke
     monkeypatch.setattr(watching, "OUTAGE_S_MAX", 0)
     with pytest.raises(TransportError):
         Script(lost, lost, "back").take(1)
-
-
-def test_changes_are_delivered_only_with_their_checkpoint():
-    change = b'event: change\ndata: {"id": "a"}\n\n'
-    data = change + b'id: c\nevent: checkpoint\ndata: {"cursor": "c"}\n\n' + change
-    parser = PageParser()
-    pages = [page for byte in data for page in parser.feed(bytes([byte]))]
-    assert pages == [{"cursor": "c", "changes": [{"id": "a"}]}]
-
-
-@pytest.mark.parametrize("arguments", [{"scope_id": "ann"}, {"query": "long " * 1_000}])
-def test_arguments_that_do_not_fit_the_stream_are_polled(arguments):
-    assert stream_path(arguments) is None

@@ -1,10 +1,18 @@
 """Fixtures for key stores. Tests that use one are slow."""
 
+from __future__ import annotations
+
+from pathlib import Path
+
 import pytest
 import trio
 
 from hive.custody import device
+from hive.custody.file import FileKeyring
+from hive.custody.pkcs11 import TokenConnection
 from simulations.benchmarks.fixtures.softhsm import temporary_token
+from tests.custody.custody_rings import make_file_ring
+from tests.custody.helpers import NEXT, SEED
 from tests.support.custody import key_stores
 
 
@@ -51,3 +59,22 @@ def vault_server(pytestconfig, tmp_path_factory):
 @pytest.fixture
 def vault(vault_server):
     return vault_server.uri
+
+
+@pytest.fixture
+def logins(monkeypatch):
+    sent, login = [], TokenConnection.login
+    monkeypatch.setattr(TokenConnection, "login", lambda c, pin: sent.append(pin) or login(c, pin))
+    return sent
+
+
+@pytest.fixture
+def directory(tmp_path: Path) -> Path:
+    return tmp_path / "keys"
+
+
+@pytest.fixture
+def ring(directory: Path) -> FileKeyring:
+    made = make_file_ring(directory)
+    made.create("node", SEED, NEXT)
+    return made

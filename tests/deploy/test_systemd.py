@@ -1,11 +1,9 @@
 """The shipped unit, readiness notifications, credentials and the log format."""
 
-import io
 import json
 import os
 import re
 import shlex
-import socket
 import subprocess
 from datetime import datetime
 
@@ -15,8 +13,6 @@ from hive import connect
 from hive.custody.passphrase import Passphrase, from_environment
 from hive.errors import ConfigError
 from hive.node.home import initialise
-from hive.node.reporting.logs import Log
-from hive.node.reporting.systemd import notify
 from tests.compatibility.release import eventually
 from tests.support.deploy.deploy_world import DEPLOY, HIVE, PATIENCE_S, output, service, tool
 
@@ -59,17 +55,6 @@ def test_the_service_serves_once_ready_and_reports_its_stop(environment, tmp_pat
     for line in lines:
         assert line["node"] == "acme-1"
         assert int(datetime.fromisoformat(line["time"]).timestamp()) == line["at"]
-
-
-def test_an_abstract_socket_is_notified_and_a_closed_one_is_logged():
-    lines, name = io.StringIO(), f"hive-test-{os.getpid()}"
-    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
-        manager.bind(f"\0{name}")
-        manager.settimeout(PATIENCE_S)
-        notify(f"@{name}", Log(lines), "READY=1")
-        assert manager.recv(64) == b"READY=1"
-    notify(f"@{name}", Log(lines), "STOPPING=1")
-    assert json.loads(lines.getvalue())["event"] == "notify_failed"
 
 
 def test_a_descriptor_overrides_the_credential(environment, tmp_path):

@@ -14,7 +14,7 @@ from hive.importers.marks import Marks
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
 from hive.wire.randomness import Stream
-from tests.moving.test_following_nodes import LAPTOP, OFFICE, follow, move
+from tests.moving.test_moving import LAPTOP, OFFICE, follow, move
 
 pytestmark = pytest.mark.integration
 WRITER = "acme-1"

@@ -11,7 +11,6 @@ import pytest
 from hive.errors import ConfigError
 from hive.node import config
 from hive.node.config import NodeConfig
-from hive.node.network.presets import peer_config
 from hive.protocol.refusals import REASONS
 from hive.store import errors
 
@@ -29,20 +28,6 @@ def test_flags_win_over_the_environment_which_wins_over_the_file(tmp_path: Path)
     config.write(file, NodeConfig(name="a", udp_port=1, tls_port=2, map_mib_max=64))
     found = config.load(file, {"HIVE_UDP_PORT": "3", "HIVE_TLS_PORT": "4"}, {"tls_port": 5})
     assert (found.map_mib_max, found.udp_port, found.tls_port) == (64, 3, 5)
-
-
-@pytest.mark.parametrize("network", config.PRESETS)
-def test_the_interest_setting_reaches_the_peer(network: str) -> None:
-    assert peer_config(NodeConfig(network=network)).interest == ("",)
-    narrow = NodeConfig(network=network, interest=("acme/research", "commons"))
-    assert peer_config(narrow).interest == ("acme/research", "commons")
-
-
-def test_the_internet_preset_replaces_every_lan_setting() -> None:
-    made = peer_config(NodeConfig(network="internet"))
-    parts = [getattr(made, name) for name in made.__slots__]
-    for part in (*parts, made.hierarchy.cluster, made.hierarchy.region):
-        assert not hasattr(part, "for_lan") or part == part.for_internet()
 
 
 def test_written_settings_are_read_back_unchanged(tmp_path: Path) -> None:
@@ -88,26 +73,3 @@ def test_an_invalid_setting_is_refused_with_a_hint(tmp_path: Path, text: str) ->
     with pytest.raises(ConfigError) as caught:
         config.load(file, {})
     assert caught.value.hint
-
-
-def test_a_change_keeps_the_comments_and_the_mode(tmp_path: Path) -> None:
-    text = "# mine\nname = 'a'\nudp_port = 1  # firewall\noutbox = true # trains\n# end"
-    (file := tmp_path / "config.toml").write_text(text, "utf-8-sig")
-    file.chmod(0o600)
-    config.amend(file, udp_port=2, outbox=False, bootstrap=("127.0.0.1:1",))
-    assert file.read_text().startswith(text.replace("1", "2").replace("true", "false"))
-    assert config.load(file, {}).bootstrap == ("127.0.0.1:1",)
-    config.write(moved := tmp_path / "moved.toml", config.load(file, {}), layout=file)
-    assert (moved.read_text(), moved.stat().st_mode & 0o777) == (file.read_text(), 0o600)
-
-
-@pytest.mark.parametrize("last_comma", ["", ","])
-@pytest.mark.parametrize("hosts", ["", "a", "b", "c", "abc", "cab", "acb", "ac", "cb", "cde"])
-def test_a_changed_list_keeps_the_comments_inside_it(tmp_path, hosts, last_comma) -> None:
-    file = tmp_path / "config.toml"
-    file.write_text(f'bootstrap = [\n  # seeds\n  "a:1", # a\n  "b:1"{last_comma} # b\n] # end\n')
-    seeds = tuple(f"{host}:1" for host in hosts)
-    config.amend(file, bootstrap=seeds)
-    assert config.load(file, {}).bootstrap == seeds
-    for comment in ("seeds", "end", *set(hosts) & set("ab")):
-        assert f"# {comment}" in file.read_text()

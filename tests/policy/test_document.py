@@ -4,22 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from hive.policy import cedar, document
-from hive.policy.model import PolicyError, Request
-from hive.policy.regions import NOWHERE, admits, intersect
-from hive.policy.table import STALE_AFTER_MS, PolicyTable, Version
-from hive.trust.records import DAY_MS
+from hive.policy import document
+from hive.policy.model import PolicyError
+from tests.policy.helpers import HEAD, forbid, rules
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples/policies").glob("*.toml"))
-HEAD = 'namespace = "org/a"\n'
-
-
-def forbid(condition):
-    return f'@id("r") forbid (principal, action, resource)\nwhen {{ {condition} }};'
-
-
-def rules(text):
-    return f"rules = '''\n{text}\n'''\n"
 
 
 @pytest.mark.parametrize("path", EXAMPLES, ids=lambda path: path.stem)
@@ -72,69 +61,6 @@ def test_a_mistake_is_refused_with_line_and_hint(text, line, said):
         document.check(HEAD + text)
     assert caught.value.hint
     assert said in f"{caught.value} {caught.value.hint}"
-
-
-@pytest.mark.parametrize(
-    "condition",
-    [
-        "(" * 9 + "+".join("1" * 105) + ")" * 9 + "> 0",
-        "if false then false else " * 46 + "true",
-        "if " * 46 + "true" + " then true else true" * 46,
-        "!!!!(" * 9 + "true" + ")" * 9,
-        "[" * 9 + "1" + "]" * 9 + "==" + "[" * 9 + "1" + "]" * 9,
-    ],
-    ids=range(5),
-)
-def test_the_engine_survives_rules_at_the_limits(condition):
-    policy = document.check(HEAD + rules(forbid(condition)))
-    assert cedar.denial(policy.rules, Request("recall", "org/a")) == "forbidden by rule r"
-
-
-@pytest.mark.parametrize("condition", ["9223372036854775807 + 1 < 0", "(" * 1000, "principal.x"])
-def test_a_rule_that_fails_denies(condition):
-    assert "cannot be evaluated" in cedar.denial(forbid(condition), Request("recall", "org/a"))
-
-
-def test_a_bare_cedar_file_covers_namespaces_that_did_not_exist_yet():
-    policy = document.check(document.from_cedar(forbid('resource in Hive::Namespace::"org/a"')))
-    assert policy.namespace == "org/a"
-    assert cedar.denial(policy.rules, Request("recall", "org/a/new/deeper"))
-    assert not cedar.denial(policy.rules, Request("recall", "org/ab"))
-
-
-def test_a_permit_makes_deny_the_default():
-    text = 'permit (principal in Hive::Org::"org", action in Hive::Action::"write", resource);'
-    assert not cedar.denial(text, Request("link", "org/a", "org"))
-    assert cedar.denial(text, Request("forget", "org/a", "org")) == "no rule permits it"
-    assert cedar.denial(text, Request("link", "org/a", 'x" || true')) == "no rule permits it"
-
-
-def test_intersection_admits_exactly_what_both_admit():
-    bounds = [(), ("*",), ("eu-*",), ("eu-w*", "us"), ("eu-west", "eu-north"), ("us",), NOWHERE]
-    for one in bounds:
-        for other in bounds:
-            for region in ("eu-west", "eu-north", "eu", "us"):
-                both = admits(one, region) and admits(other, region)
-                assert admits(intersect((one, other)), region) == both
-
-
-def test_policies_are_inherited_and_history_keeps_its_epoch():
-    outer, inner = document.from_settings(
-        {"org": ("eu-*", "us"), "org/a": ("eu-west", "ap")}, {"org": 7, "org/a": 30}
-    )
-    table = PolicyTable([Version(2, document.check(outer), 5), Version(4, document.check(inner))])
-    policy, request = table.of("org/a/b"), Request("remember", "org/a/b", region="us")
-    assert (policy.epochs, table.of("org/b").epochs, table.of("orga").epochs) == (
-        (2, 4),
-        (2,),
-        (1,),
-    )
-    assert (policy.regions, policy.at(4).retention_ms) == (("eu-west",), 7 * DAY_MS)
-    assert (policy.decide(request).effect, policy.decide(request, (2,)).effect) == ("deny", "allow")
-    assert [each for each in [(), (1, 2), (1, 4), (3,), (4, 2)] if policy.had(each)] == [(1, 2)]
-    assert policy.is_stale(1, 6 + STALE_AFTER_MS)
-    assert not policy.is_stale(1, 5 + STALE_AFTER_MS)
-    assert not policy.is_stale(2, 2**40)
 
 
 @pytest.mark.parametrize(

@@ -18,8 +18,8 @@ from hive.protocol.audit import GATHER_US, RecordReads
 from hive.protocol.commands import Author, ReadsRecorded
 from hive.store.errors import full
 from hive.wire.version import RECOVERY
-from tests.protocol.policy.test_enforcement import FROZEN, revoke
-from tests.protocol.reach.test_asker_and_holder import Reaching, outcomes
+from tests.protocol.policy.helpers import FROZEN, revoke
+from tests.protocol.reach.helpers import Reaching, outcomes
 from tests.support.policy.policy_world import Governed
 from tests.support.privacy.privacy_world import Private, grant
 

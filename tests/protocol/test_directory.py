@@ -25,7 +25,7 @@ from tests.protocol.connections.test_providers import (
     read_of,
     wanting,
 )
-from tests.protocol.limits.test_overload import Busy
+from tests.protocol.limits.test_backoff import Busy
 from tests.protocol.test_peer_residency import alone, said_in
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import Node, World

@@ -4,7 +4,7 @@ import pytest
 
 from hive import Client, NotPermitted, Refused, TransportError
 from hive.client.signing.links import SigningLink
-from tests.client.signing.test_signer import MockNode, enrol
+from tests.client.signing.test_signing import MockNode, enrol
 from tests.support.node.guarded import forbid
 from tests.support.node.server_world import serving
 

@@ -10,7 +10,7 @@ from cli.main import main as cli
 from hive.api.registry import operations
 from hive.errors import ConfigError
 from hive.node import clocks
-from tests.server.mcp.test_server import error_of, over_stdio, use
+from tests.server.mcp.test_mcp import error_of, over_stdio, use
 from tests.support.node.server_world import HIVE
 
 SECONDS = 1_766_000_000

@@ -12,7 +12,7 @@ from hive.protocol.policy.watermark_review import WatermarkReview
 from hive.protocol.recovery.branches import BranchFetcher
 from simulations.nodes import homes
 from simulations.nodes.operators import enrol_node
-from tests.api.cut_off.test_recovering import (
+from tests.api.cut_off.helpers import (
     PAIR,
     POLICY,
     TRADES,
@@ -22,7 +22,7 @@ from tests.api.cut_off.test_recovering import (
     texts,
     write,
 )
-from tests.api.erasure.test_scope_gaps import erase_and_certify
+from tests.api.erasure.helpers import erase_and_certify
 
 pytestmark = pytest.mark.integration
 

@@ -5,72 +5,23 @@ import shutil
 import pytest
 import trio
 
-from hive.api.charters import find_voter
 from hive.errors import Refused
-from hive.node import config
 from hive.node.identity.rebuild import Rebuilder
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from simulations.nodes import homes
+from tests.api.cut_off.helpers import (
+    PAIR,
+    POLICY,
+    TRADES,
+    propose,
+    reset,
+    reset_alone,
+    restore_all,
+    texts,
+    write,
+)
 
 pytestmark = pytest.mark.integration
-
-POLICY = 'namespace = "acme/trades"\ndurability = "quorum:2"'
-
-
-async def texts(world, node):
-    return sorted(memory["text"] for memory in (await world.call(node, "list"))["memories"])
-
-
-async def write(world, node, text, **options):
-    return (await world.call(node, "remember", text=text, **options))["id"]
-
-
-async def reset(world):
-    drafted = await world.call("acme-1", "governance_draft", action="reset")
-    await world.call("acme-1", "governance_apply", charter=drafted["charter"])
-    return drafted
-
-
-@pytest.mark.parametrize("is_retired_first", [True, False])
-def test_a_repair_takes_a_lost_nodes_writes_but_nothing_erased(in_world, is_retired_first):
-    @in_world
-    async def scenario(world):
-        secret = await write(world, "acme-2", "erased since", durability="quorum:2")
-        world.partition("acme-2")
-        await world.call("acme-2", "agent_issue", name="unheard")
-        await write(world, "acme-2", "only in the backup", agent="unheard")
-        await write(world, "acme-2", "expired since", ttl_s=2)
-        await world.call("acme-2", "forget", ids=[await write(world, "acme-2", "a mistake")])
-        await homes.back_up(world.machines["acme-2"])
-        await world.remove("acme-2")
-        await world.call("acme-1", "forget", ids=[secret])
-        await world.advance(3)
-        if is_retired_first:
-            await world.call("acme-1", "revoke", name="acme-2", reason="retired", wait_s=1)
-        backup = str(homes.backup_folder(world.machines["acme-2"]) / "data")
-        await world.call("acme-1", "repair", backup=backup, dry_run=True)
-        assert await texts(world, "acme-1") == []
-        for _ in range(2):
-            repaired = await world.call("acme-1", "repair", backup=backup)
-            assert "not admitted" not in str(repaired)
-            await world.call("acme-1", "cut_off_restore", all=True)
-            assert await texts(world, "acme-1") == ["only in the backup"]
-
-
-def test_a_repair_takes_nothing_outside_a_strict_interest(in_world):
-    @in_world
-    async def scenario(world):
-        await world.stop("acme-2")
-        config.amend(
-            world.machines["acme-2"].home.config_file, interest=("commons",), strict_interest=True
-        )
-        for namespace in ("acme", "commons"):
-            await write(world, "acme-1", namespace, namespace=namespace)
-        await write(world, "bell-1", "a partner's", namespace="commons", durability="quorum:3")
-        await homes.back_up(world.machines["acme-1"])
-        backup = str(homes.backup_folder(world.machines["acme-1"]) / "data")
-        repaired = await world.machines["acme-2"].call_stopped("repair", None, {"backup": backup})
-        assert repaired["recovered"] == 1
 
 
 def test_the_writes_that_a_late_restore_reverts_return_from_the_previous_store(in_world):
@@ -107,33 +58,6 @@ def test_a_reset_right_after_the_start_keeps_the_policies_that_peers_have(in_wor
         await reset(world)
         await world.advance(15)
         assert await texts(world, "acme-1") == ["Sold 40 lots"]
-
-
-TRADES = {"namespace": "acme/trades"}
-PAIR = ("acme-1", "acme-2")
-
-
-async def propose(world, source):
-    await world.call("acme-1", "policy_propose", source=source, approve=True)
-    await world.advance(5)
-
-
-async def reset_alone(world):
-    """The voter is restored from its last backup, and resets the log while acme-2 is away."""
-    former = world.node("acme-1").own.inception.hex()
-    await world.stop("acme-2")
-    await homes.lose_disk(world.machines["acme-1"])
-    await world.restart("acme-1")
-    assert "acme-2" in str((await reset(world))["warnings"])
-    await world.call("acme-1", "revoke", name=former, reason="retired", wait_s=1)
-    await world.call("acme-1", "confirm_revocations")
-
-
-async def restore_all(world, expected):
-    for node in PAIR:
-        await world.call(node, "cut_off_restore", all=True)
-        await world.settle()
-        assert [await texts(world, holder) for holder in PAIR] == [expected, expected]
 
 
 @pytest.mark.parametrize(
@@ -191,43 +115,6 @@ def test_a_write_whose_approval_a_reset_dropped_can_be_approved_again(in_world):
         await world.settle()
         await world.call("acme-2", "cut_off_restore", all=True)
         await approve(world)
-
-    in_world(scenario, names=PAIR)
-
-
-def test_a_repair_takes_writes_under_a_policy_that_a_reset_dropped(in_world):
-    async def scenario(world):
-        await homes.back_up(world.machines["acme-1"])
-        await propose(world, POLICY)
-        await write(world, "acme-2", "Sold 40 lots", **TRADES)
-        await reset_alone(world)
-        for _ in range(2):
-            store = str(world.machines["acme-2"].home.store)
-            assert "not admitted" not in str(await world.call("acme-1", "repair", backup=store))
-            await world.call("acme-1", "cut_off_restore", all=True)
-            assert await texts(world, "acme-1") == ["Sold 40 lots"]
-
-    in_world(scenario, names=PAIR)
-
-
-@pytest.mark.parametrize("writes_first", [False, True])
-def test_a_repair_takes_the_writes_that_a_revert_destroyed(in_world, writes_first):
-    async def scenario(world):
-        machine = world.machines["acme-2"]
-        await world.snapshot("acme-2")
-        await world.stop("acme-1")
-        expected = ["before the revert"]
-        await write(world, "acme-2", expected[0])
-        await homes.back_up(machine)
-        await world.revert("acme-2")
-        await world.revert("acme-2")
-        await world.settle()
-        if writes_first:
-            expected.append("since the revert")
-            await write(world, "acme-2", expected[1], durability="quorum:2")
-        await world.call("acme-2", "repair", backup=str(homes.backup_folder(machine) / "data"))
-        await world.advance(20)
-        await restore_all(world, expected)
 
     in_world(scenario, names=PAIR)
 
@@ -317,16 +204,3 @@ def test_a_rebuild_that_was_killed_between_its_renames_keeps_the_last_copy(in_wo
         assert await texts(world, "acme-1") == ["on no peer"]
 
     in_world(scenario, names=PAIR)
-
-
-def test_a_voters_name_means_its_replacement_once_it_is_retired(in_world):
-    @in_world
-    async def scenario(world):
-        former = world.node("acme-1").own.inception.hex()
-        await homes.back_up(world.machines["acme-1"])
-        await homes.lose_disk(world.machines["acme-1"])
-        await world.restart("acme-1")
-        await world.call("acme-1", "revoke", name=former, reason="retired", wait_s=1)
-        node = world.node("acme-1")
-        voter = find_voter(node, "acme/acme-1", node.governance.status().voters)
-        assert voter.node == node.own.inception

@@ -6,26 +6,12 @@ import pytest
 import trio
 
 from hive.api.erasure import certificates
-from hive.api.erasure.certificates import verify_certificate
-from hive.api.erasure.late_entries import DOUBT_S
 from hive.api.erasure.scope_gaps import Cause, Gap
 from hive.memory.erasure.terms import Term
 from hive.node import config
 from hive.node.issuer.enrolment import join
-from simulations.nodes import homes
 from simulations.nodes.operators import first_start
-
-
-async def erase_and_certify(world, node, term, **scope):
-    erased = await world.call(node, "subject_erase", term=term, **scope)
-    await world.advance(3)
-    for name in world.running:
-        await world.call(name, "compact")
-    issued = await world.call(node, "subject_certificate", case=erased["case"])
-    report = verify_certificate(issued["certificate"], None, world.now_ms)
-    assert report["is_valid"]
-    assert report["is_complete"] == (not report["outstanding"])
-    return erased, report["outstanding"]
+from tests.api.erasure.helpers import erase_and_certify
 
 
 @pytest.mark.integration
@@ -135,76 +121,3 @@ def test_a_node_names_a_namespace_for_which_it_had_no_room(in_world):
         assert found["warnings"] == [Gap("acme/bulk", Cause.OVER_QUOTA).warning]
 
     in_world(scenario)
-
-
-async def outstanding_of(world, erased):
-    return (await world.call("acme-1", "subject_certificate", case=erased["case"]))["outstanding"]
-
-
-@pytest.mark.integration
-@pytest.mark.parametrize("wait_s", [0, DOUBT_S + 1])
-def test_a_late_entry_stays_a_gap_after_a_restart_and_a_narrower_request(in_world, wait_s):
-    @partial(in_world, names=("acme-1", "acme-2"))
-    async def _(world):
-        await world.call("acme-1", "remember", text="Bruno ordered", namespace="acme")
-        await world.advance(10)
-        world.partition("acme-2")
-        await world.call("acme-2", "remember", text="Bruno paid", namespace="acme/orders")
-        first = await world.call("acme-1", "subject_erase", term="Bruno", prefix="acme")
-        assert not first.get("warnings")  # the partition is not detected yet
-        await world.advance(wait_s)
-        await world.stop("acme-1")
-        await world.settle()
-        assert "not searched: acme, arrived_later" in await outstanding_of(world, first)
-        await world.call("acme-1", "subject_erase", term="Bruno", prefix="acme/bruno")
-        assert "not searched: acme, arrived_later" in await outstanding_of(world, first)
-        again, outstanding = await erase_and_certify(world, "acme-1", "Bruno", prefix="acme")
-        assert (again["case"], outstanding) == (first["case"], [])
-
-
-@pytest.mark.integration
-def test_the_hash_of_a_term_leaves_the_store_if_no_doubt_arises(in_world):
-    @partial(in_world, names=("acme-1", "acme-2"))
-    async def _(world):
-        await world.call("acme-1", "remember", text="Bruno ordered")
-        await world.advance(10)
-        await world.call("acme-1", "subject_erase", term="Bruno")
-        await world.advance(DOUBT_S + 1)
-        assert world.node("acme-1").store.meta("subject-case/marks/0") == b"{}"
-
-
-@pytest.mark.integration
-@pytest.mark.parametrize(
-    ("laptop", "expected"), [("acme-2", ["not searched: the store, holder_absent"]), ("bell-1", [])]
-)
-def test_an_expired_node_may_return_with_entries_that_were_not_searched(in_world, laptop, expected):
-    @partial(in_world, names=("acme-1", laptop))
-    async def _(world):
-        world.partition(laptop)
-        await world.call(laptop, "remember", text="Bruno paid", namespace="commons")
-        await world.stop(laptop)
-        with world.without(laptop):
-            await world.jump(days=2)
-            await world.settle()
-            await world.call("acme-1", "remember", text="Bruno ordered", namespace="acme")
-            first, outstanding = await erase_and_certify(world, "acme-1", "Bruno")
-        assert outstanding == expected
-        await world.settle()
-        assert "not searched: the store, arrived_later" in await outstanding_of(world, first)
-
-
-@pytest.mark.integration
-def test_a_restored_node_repeats_a_doubted_search(in_world):
-    @partial(in_world, names=("acme-1", "acme-2"))
-    async def _(world):
-        await world.call("acme-2", "remember", text="Bruno ordered")
-        first = await world.call("acme-2", "subject_erase", term="Bruno")
-        await homes.back_up(world.machines["acme-2"])
-        await world.stop("acme-2")
-        await homes.lose_disk(world.machines["acme-2"])
-        await world.settle()
-        issued = await world.call("acme-2", "subject_certificate", case=first["case"])
-        assert "not searched: the store, arrived_later" in issued["outstanding"]
-        again, outstanding = await erase_and_certify(world, "acme-2", "Bruno")
-        assert again["case"] == first["case"]
-        assert "arrived_later" not in str(outstanding)

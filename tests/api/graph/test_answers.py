@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.api.graph.test_queries import run  # noqa: F401
+from tests.api.graph.test_graph import run  # noqa: F401
 from tests.server.mcp.test_arguments import Host
 
 pytestmark = pytest.mark.integration

@@ -9,7 +9,7 @@ from click.testing import CliRunner
 
 from cli.main import main as cli
 from hive import AsyncClient, Conflict
-from tests.server.mcp.test_server import error_of, over_stdio, use
+from tests.server.mcp.test_mcp import error_of, over_stdio, use
 
 
 def test_a_keyed_memory_is_the_same_through_every_interface(served):

@@ -3,7 +3,7 @@
 import anyio
 
 from hive import connect
-from tests.server.mcp.test_server import over_http, use
+from tests.server.mcp.test_mcp import over_http, use
 from tests.support.cli.shell import done
 from tests.support.node.node_world import eventually, found
 from tests.support.node.server_world import serving

@@ -56,15 +56,6 @@ def test_a_node_that_recorded_no_build_is_replaced_in_a_home_of_hive_mcp(tmp_pat
         laptop.type("down")
 
 
-def test_a_node_without_a_recorded_build_is_outdated(tmp_path):
-    assert builds.outdated(tmp_path) is None
-    (tmp_path / "config.toml").touch()
-    (tmp_path / builds.PID_FILE).write_text(f"{os.getpid()}\n")
-    assert builds.outdated(tmp_path) == (os.getpid(), 0, 0, False)
-    builds.record(tmp_path, builds.installed())
-    assert builds.outdated(tmp_path) is None
-
-
 @pytest.mark.integration
 def test_the_node_that_a_move_started_is_replaced_even_if_it_cannot_answer(tmp_path, monkeypatch):
     laptop = Laptop(tmp_path / "home")

@@ -1,19 +1,15 @@
 """What `hive mcp install` does to a host's files."""
 
 import json
-import os
 import shlex
-import sys
 import tomllib
 
 import pytest
-from hypothesis import given, settings
-from hypothesis import strategies as st
 
-from cli.mcp import jsonc, proof
+from cli.mcp import proof
 from cli.mcp.hosts import INSTALLABLE
-from cli.mcp.installing import Setup, edit
 from hive.errors import StateError
+from tests.cli.mcp.helpers import install, read, write
 from tests.support.cli.shell import Laptop
 
 HOOK = '{"hooks": [{"type": "command", "command": "say hello"}]}'
@@ -35,24 +31,6 @@ FILES = {
     },
     "opencode": {".config/opencode/opencode.jsonc": '{\n  "model": "a/b", // mine\n}\n'},
 }
-
-
-def write(user, files):
-    for name, text in files.items():
-        (user / name).parent.mkdir(parents=True, exist_ok=True)
-        (user / name).write_bytes(text if isinstance(text, bytes) else text.encode())
-
-
-def read(user):
-    files = (each for each in user.rglob("*") if each.is_file())
-    return {str(each.relative_to(user)): each.read_bytes().decode() for each in files}
-
-
-def install(user, host, undo=False, **options):
-    files = edit(Setup(host, user / "my hive", host, **options), undo=undo)
-    for each in files:
-        each.save(each.after())
-    return files
 
 
 @pytest.mark.parametrize("is_new", [True, False])
@@ -123,15 +101,6 @@ def test_a_read_only_file_stops_the_install_and_the_hint_names_the_agent(user):
     assert read(user) == before
 
 
-def test_the_check_explains_a_program_whose_interpreter_has_moved(user, monkeypatch):
-    write(user, {"bin/hive": f"#!{user}/old/python\n"})
-    (user / "bin/hive").chmod(0o755)
-    monkeypatch.setattr(sys, "executable", str(user / "bin/python"))
-    with pytest.raises(StateError, match="cannot run") as caught:
-        proof.prove(Setup("codex", user, "codex"))
-    assert "moved" in caught.value.hint
-
-
 def test_the_undo_brings_back_the_entry_that_was_replaced_and_keeps_later_comments(user):
     config = "[mcp_servers.hive]\ncommand = 'old'\nenv.A = 'b'\n\n# mine\n[tui]\nx = 1\n"
     write(user, {".codex/config.toml": config})
@@ -145,82 +114,11 @@ def test_the_undo_brings_back_the_entry_that_was_replaced_and_keeps_later_commen
     assert (tomllib.loads(text), "# mine" in text) == (tomllib.loads(config), True)
 
 
-@pytest.mark.parametrize(
-    "config",
-    [
-        "mcp_servers = {other = {command = 'x'}}\n",
-        "mcp_servers.other.command = 'x'\nmodel = 'o'",
-        "[mcp_servers.a]\ncommand = 'x'\n[tui]\n[mcp_servers.b]\ncommand = 'y'\n",
-        "[[hooks.Stop]]\n[[hooks.Stop.hooks]]\ncommand = 'x'\n",
-        "notes = '''\n[mcp_servers.hive]\n# text\n'''\n",
-    ],
-)
-def test_every_layout_of_toml_is_edited(user, config):
-    write(user, {".codex/config.toml": config})
-    install(user, "codex", approves=True)
-    assert tomllib.loads(read(user)[".codex/config.toml"])["mcp_servers"]["hive"]["required"]
-    install(user, "codex", undo=True)
-    assert tomllib.loads(read(user)[".codex/config.toml"]) == tomllib.loads(config)
-
-
-@pytest.mark.parametrize(
-    ("host", "name", "content", "expected"),
-    [
-        ("gemini", ".gemini/settings.json", '{\n"a": 1\n"b": 2}', "line 3"),
-        ("gemini", ".gemini/settings.json", '{\n"a": [1, /* open', "line 2"),
-        ("gemini", ".gemini/settings.json", b'{\n"a": "\xe9"}', "line 2"),
-        ("gemini", ".gemini/settings.json", '{"hooks": []}', "`hooks` is not an object"),
-        ("cursor", ".cursor/hooks.json", "[]", "line 1"),
-        ("codex", ".codex/config.toml", "a = 1\nb = \n", "line 2"),
-        ("codex", ".codex/config.toml", "a = 1\nb = [", "line 2"),
-        ("codex", ".codex/hooks.json", "{} x", "line 1"),
-        ("opencode", ".config/opencode/plugins/hive.js", "// mine", "another plugin"),
-    ],
-)
-def test_a_file_that_does_not_parse_stops_the_install_before_any_change(
-    user, host, name, content, expected
-):
-    write(user, {name: content})
-    before = (user / name).read_bytes()
-    done = Laptop(user / "hive").type("mcp", "install", host)
-    assert (done.exit_code, name in done.stderr, expected in done.stderr) == (2, True, True)
-    assert [each.read_bytes() for each in user.rglob("*") if each.is_file()] == [before]
-
-
 def test_a_dry_run_shows_the_changes_and_makes_none(user):
     done = Laptop(user / "hive").type("mcp", "install", "gemini", "--dry-run", "--approve")
     assert all(each in done.stdout for each in ("BeforeAgent", '"trust": true', "commons"))
     assert ("No file was changed" in done.stdout, "restart" in done.stdout) == (True, False)
     assert not list(user.iterdir())
-
-
-def test_a_write_keeps_the_link_and_mode_and_a_failed_one_keeps_the_content(user, monkeypatch):
-    write(user, {"dotfiles/mcp.json": '{"a": 1}', ".cursor/hooks.json": "{}"})
-    (target := user / "dotfiles/mcp.json").chmod(0o640)
-    (user / ".cursor/mcp.json").symlink_to(target)
-    install(user, "cursor")
-    assert ("hive" in target.read_text(), target.stat().st_mode & 0o777) == (True, 0o640)
-    before = read(user)
-    monkeypatch.setattr(os, "fsync", lambda _: os.close(-1))
-    with pytest.raises(OSError, match="descriptor"):
-        install(user, "cursor", undo=True)
-    assert read(user) == before
-
-
-VALUES = st.recursive(
-    st.sampled_from([0, 1, True, None, "// a", '"/*']),
-    lambda inner: st.lists(inner, max_size=3) | st.dictionaries(st.sampled_from("abc"), inner),
-    max_leaves=6,
-)
-
-
-@settings(max_examples=80)
-@given(VALUES, VALUES, st.sampled_from([" // note\n", " /* note */ "]))
-def test_an_edit_gives_the_value_and_keeps_every_comment(old, new, comment):
-    text = json.dumps({"a": [old], "b": 1}, indent=0).replace("\n", comment)
-    changed = jsonc.edited(text, wanted := {"a": [new, old], "c": new})
-    assert jsonc.loads(changed) == wanted
-    assert changed.count("note") == text.count("note")
 
 
 def test_an_install_creates_the_agent_and_proves_what_it_wrote(served, user, monkeypatch):

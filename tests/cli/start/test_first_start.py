@@ -6,13 +6,10 @@ import threading
 from pathlib import Path
 
 import pytest
-import trio
 
-from cli.common.waiting_home import WaitingHome
 from cli.start import first_start, up
 from hive import system
 from hive.node.home import Home, initialise
-from hive.store.lock import StoreInUse
 from tests.support.node.node_world import HOUR_MS
 
 TEMPLATE = b"\xef\xbb\xbf# from the playbook\r\nudp_port = 0\r\ntls_port = 0 # no final newline"
@@ -143,18 +140,6 @@ def test_init_if_missing_changes_nothing_in_a_complete_home(world):
     assert (made["created"], again["created"]) == (True, False)
     assert (again["federation"], files_of("a")) == (made["federation"], before)
     world.fails("a", "init", 1, "already a hive home")
-
-
-def test_a_start_waits_for_a_command_that_has_the_store(tmp_path, monkeypatch):
-    outcomes = [StoreInUse("in use by `hive status`")] * 3
-
-    def open_store(*_):
-        if outcomes:
-            raise outcomes.pop()
-        return "opened"
-
-    monkeypatch.setattr(Home, "open_store", open_store)
-    assert trio.run(trio.to_thread.run_sync, WaitingHome(tmp_path).open_store, None) == "opened"
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,6 @@ from hive import (
 )
 from hive.client.adapters import batches
 from hive.client.adapters.collection import Collection
-from hive.client.adapters.lost_edits import lost_lines
 from hive.node import config
 from hive.node.home import Home
 
@@ -116,16 +115,3 @@ def test_prefixes_and_offsets_fetch_no_other_items(link, items):
     assert list(items.key_prefixes("", "..", 2)) == ["0.x..", "1.x..", "2.x.."]
     assert [each["key"][-1] for each in items.list(offset=25, count=2)] == list("43210")
     assert link.memory_count == 5
-
-
-def test_a_displaced_edit_is_reported_until_it_is_made_again():
-    versions = []
-
-    def lost_after(id, supersedes, lines):
-        versions.insert(0, {"id": id, "supersedes": supersedes, "text": "\n".join(lines)})
-        return lost_lines(versions, lambda each: each["text"])
-
-    assert lost_after("base", None, "ab") == lost_after("left", "base", "bc") == []
-    assert lost_after("right", "base", "abd") == ["- a", "+ c"]
-    assert lost_after("added", "right", "abcd") == ["- a"]
-    assert lost_after("rewritten", "added", "x") == []

@@ -8,15 +8,14 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.api.calls.mistakes import where_warnings
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.queries import where as module
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import CONDITION_COUNT_MAX, VALUE_COUNT_MAX, compile_where, flatten
 from hive.protocol.reach.kinds import RECALL_KINDS, WhereQuestion
+from tests.memory.queries.helpers import EITHER
 
 MANY = {f"f{n}": n for n in range(5_000)}
-EITHER = {"$or": [{"a": 1, "$or": [{"b": {"$gt": 2}}, {"c": None}]}, {"d": {"$nin": [3]}}], "e": 4}
 
 
 @pytest.mark.parametrize(
@@ -69,25 +68,3 @@ def test_a_remote_filter_uses_the_oldest_query_format_that_can_express_it(where,
 def test_steps_that_do_not_fit_the_conditions_are_malformed(steps):
     with pytest.raises(MalformedFrame):
         replace(question(EITHER), postfix=steps).filter(frozenset())
-
-
-@pytest.mark.parametrize(
-    ("where", "advice"),
-    [
-        ({"OR": [{"user": "ann"}]}, "$or"),
-        ({"must": [{"key": "user", "match": {"value": "ann"}}]}, "$and"),
-        ({"$or": [{"price": {"gte": 10}}]}, "$gte"),
-        ({"price": {"<": 10}}, "$lt"),
-        ({"price__in": [10]}, "$in"),
-        ({"metadata.user": "ann"}, "leave `metadata` out"),
-        ({"user": "*"}, "$ne"),
-        ({"field": "price", "operator": ">", "value": 10}, "comparison"),
-    ],
-)
-def test_the_syntax_of_other_products_gets_a_warning(where, advice):
-    (warning,) = where_warnings(where)
-    assert advice in warning
-
-
-def test_explicit_filters_get_no_warning():
-    assert not list(where_warnings({**EITHER, "in": 1, "price.gte": 1, "user": {"$eq": "*"}}))

@@ -11,7 +11,7 @@ from hive.node.coordination.table import KeyTable
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.table_storage import table_name
 from simulations.nodes.coordination.templates import NAMESPACE
-from tests.node.coordination.test_key_order import JOBS, coordinate_both, states, value
+from tests.node.coordination.test_coordination import JOBS, coordinate_both, states, value
 
 OPEN = "job: repair the pump in hall two"
 KEYS = [f"done/{number}" for number in range(12)]

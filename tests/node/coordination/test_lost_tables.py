@@ -9,7 +9,7 @@ import pytest
 from hive.protocol.coordination.service import Coordination
 from simulations.nodes import homes
 from simulations.nodes.coordination.templates import NAMESPACE
-from tests.node.coordination.test_key_order import (
+from tests.node.coordination.test_coordination import (
     ALL,
     exported,
     issue,

@@ -2,31 +2,25 @@
 
 from __future__ import annotations
 
-import base64
 import re
 import sys
 from pathlib import Path
 
 import pytest
 
-from hive.custody.file import FileKeyring
-from hive.custody.passphrase import from_unlock_file
 from hive.errors import NotPermitted
-from hive.federation.file import founded_of
-from hive.federation.renewal import renewed_issuer
 from hive.node import clocks, listener
 from hive.node.home import Home, initialise
-from hive.node.identity.records import agent_renewal
 from hive.node.monitoring.prometheus import exposition
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord
 from hive.trust.verification.state import TrustConfig
-from hive.wire.ids import Digest, FederationId, RecordId
+from hive.wire.ids import Digest, RecordId
+from tests.node.identity.helpers import DAY_MS, renew
 from tests.support.node.node_world import (
     HOUR_MS,
     Living,
-    Realm,
     Skew,
     federation,
     found,
@@ -38,59 +32,8 @@ from tests.support.node.node_world import (
 )
 
 pytestmark = pytest.mark.virtual_time
-
-DAY_MS = 24 * HOUR_MS
 LATE_S = 20
 """The remaining life of the certificates in real time."""
-
-
-async def endings(node: Living) -> list[str]:
-    findings = (await node.call("doctor"))["findings"]
-    return [each["code"] for each in findings if each["code"].endswith("_ending")]
-
-
-async def renew(node: Living, realm: Realm) -> None:
-    known = await node.call("org_records")
-    envelopes = [base64.b64decode(record) for record in known["records"]]
-    now_ms = clocks.read().wall_us // 1_000
-    founded = founded_of(FederationId(bytes.fromhex(known["federation"])), envelopes, now_ms)
-    unlocked = from_unlock_file(realm.founder("acme"))
-    assert unlocked is not None
-    keyring = FileKeyring(realm.founder("acme"), unlocked, clocks.entropy)
-    issuer = renewed_issuer(founded, keyring, now_ms)
-    made = base64.b64encode(issuer.to_bytes()).decode()
-    answer = await node.call("admit_records", records=[made])
-    assert answer == {"outcomes": ["admitted"], "new": 1, "warnings": []}
-
-
-def test_doctor_warns_of_an_expiring_issuer_and_renewing_it_takes_effect_at_once(
-    tmp_path: Path, skew: Skew
-) -> None:
-    realm = found(tmp_path, ("acme",))
-    home = realm.member("acme")
-
-    async def warned() -> None:
-        async with living(home, is_online=False) as node:
-            assert await endings(node) == ["issuer_ending"]
-
-    async def renewed() -> None:
-        async with living(home, is_online=False) as node:
-            assert not node.node.identity.issuer_service.is_open
-            first = (await node.call("doctor"))["findings"][0]
-            assert (first["code"], first["severity"]) == ("issuer_ending", "error")
-            await renew(node, realm)
-            assert await endings(node) == []
-            assert (await node.call("status"))["node"]["issues"]
-
-    async def written() -> None:
-        async with living(home, is_online=False) as node:
-            assert (await node.call("remember", text="on", namespace="acme"))["sequence"] == 1
-
-    skew.ms = 23 * DAY_MS
-    run(warned)
-    skew.ms = 31 * DAY_MS
-    run(renewed)
-    run(written)
 
 
 def test_a_running_node_logs_and_exports_the_records_that_need_manual_renewal(
@@ -168,32 +111,6 @@ def test_renewing_an_expiring_issuer_also_extends_the_validity_of_its_node(
 
     skew.ms = 30 * DAY_MS - HOUR_MS
     run(last_hour)
-
-
-def test_doctor_reports_an_expiring_org_and_root(tmp_path: Path, skew: Skew) -> None:
-    realm = found(tmp_path, ("acme",))
-    home = realm.member("acme")
-
-    async def late() -> None:
-        async with living(home, is_online=False) as node:
-            assert await endings(node) == ["org_ending", "issuer_ending", "root_ending"]
-
-    skew.ms = 301 * DAY_MS
-    run(late)
-
-
-def test_a_laptop_that_cannot_renew_its_root_says_why(tmp_path: Path, skew: Skew) -> None:
-    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
-    home = Home(tmp_path / "home")
-    (home.keys / ".root.key.new").mkdir()  # where the next key would be written
-
-    async def late() -> None:
-        async with living(home, is_online=False) as node:
-            (line,) = node.logged("household_not_renewed")
-            assert "root.key cannot be written" in line["reason"]
-
-    skew.ms = 201 * DAY_MS
-    run(late)
 
 
 def newest_issuer(node: Living, of: Living) -> RecordId:
@@ -362,27 +279,5 @@ def test_provenance_is_shown_after_its_record_was_evicted_from_memory(
             shown = (await node.call("show", id=told["id"]))["chain"]
             assert trust.signed(RecordId(bytes.fromhex(shown[-1]["id"]))) is None
             assert [link["kind"] for link in shown] == ["root", "org", "issuer", "agent"]
-
-    run(main)
-
-
-def test_a_client_with_an_evicted_record_is_given_the_newest_one(
-    tmp_path: Path, skew: Skew
-) -> None:
-    """The answer to its last request was lost, and it has been offline since."""
-    home = found(tmp_path, ("acme",)).member("acme")
-
-    async def main() -> None:
-        async with living(home, is_online=False) as node:
-            trust, renewal = node.node.peer.core.trust, node.node.identity.renewal
-            trust._config = TrustConfig(leaf_count_max=4)
-            first = renewal.agents()["me"].id
-            for day in range(1, 5):
-                skew.ms = day * DAY_MS
-                await node.node.renewer.renew_what_is_due()
-            assert trust.signed(first) is None
-            letter = agent_renewal(node.node.signers.named("agent-me"), first)
-            reply, _ = node.node.identity.issuer_service.renew(letter)
-            assert parse_untrusted(reply.records[-1]).id == renewal.agents()["me"].id
 
     run(main)

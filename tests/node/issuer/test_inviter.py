@@ -1,26 +1,12 @@
 """An invite admits up to its number of nodes, and the issuer keeps to the node quota."""
 
-from functools import partial
-
 import pytest
 import trio
 
-from hive.errors import ConfigError, NotFound, NotPermitted, StateError, TransportError
+from hive.errors import ConfigError, NotPermitted, StateError, TransportError
 from hive.node.issuer import enrolment
 from simulations.nodes import operators
-
-ALONE = {"names": ("acme-1",)}
-
-
-async def invite(world, uses, issuer="acme-1"):
-    return (await world.call(issuer, "invite", name="pod", writer=True, uses=uses))["invite"]
-
-
-async def join(world, text, folder, **options):
-    path = world.machines["acme-1"].home.path.with_name(folder)
-    return await trio.to_thread.run_sync(
-        partial(enrolment.join, path, text, run=trio.from_thread.run, **options)
-    )
+from tests.node.issuer.helpers import ALONE, invite, join, restart
 
 
 async def race(world, text, count):
@@ -37,11 +23,6 @@ async def race(world, text, count):
         for number in range(count):
             nursery.start_soon(attempt, f"racer-{number}")
     return made, refused
-
-
-async def restart(world):
-    await world.crash("acme-1")
-    await world.restart("acme-1")
 
 
 def test_concurrent_joins_and_a_crash_do_not_exceed_the_uses(in_world):
@@ -89,26 +70,6 @@ def test_a_reverted_issuer_learns_the_lost_uses_from_the_newest_node(in_world):
         await world.settle()
         with pytest.raises(NotPermitted, match="used up"):
             await join(world, text, "third")
-
-    in_world(scenario, **ALONE)
-
-
-def test_open_invites_are_listed_and_stay_cancelled(in_world):
-    async def scenario(world):
-        text = await invite(world, 3)
-        await world.call("acme-1", "org_invite", name="bell", hours=1)
-        await join(world, text, "first")
-        listed = (await world.call("acme-1", "invite_list"))["invites"]
-        shown = [(x["name"], x["kind"], x["used"], x["uses"]) for x in listed]
-        assert shown == [("bell", "org", 0, 1), ("pod", "node", 1, 3)]
-        with pytest.raises(NotFound):
-            await world.call("acme-1", "invite_cancel", name="pod", kind="agent")
-        for name in ("pod", "bell"):
-            await world.call("acme-1", "invite_cancel", name=name)
-        await restart(world)
-        assert await world.call("acme-1", "invite_list") == {"invites": []}
-        with pytest.raises(NotPermitted, match="cancelled"):
-            await join(world, text, "second")
 
     in_world(scenario, **ALONE)
 

@@ -6,7 +6,7 @@ from hive.errors import QuorumNotMet, StoreError
 from hive.node.monitoring import health
 from simulations.nodes.pools.templates import POOL, await_ready, primary_of
 from tests.node.pool.steady_calls import steady_calls
-from tests.node.pool.test_membership import outage
+from tests.node.pool.test_pool import outage
 
 pytestmark = pytest.mark.integration
 

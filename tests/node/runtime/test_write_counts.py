@@ -2,18 +2,13 @@
 
 import json
 from collections import Counter
-from functools import partial
-from unittest.mock import Mock
 
 import pytest
 import trio
 
 from hive.memory.proofs.storage_receipts import verify_acknowledgement
 from hive.node.network.links import Links
-from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
 from hive.node.runtime.scheduling import (
-    HOLD_US_LONGEST,
-    QUIET_US_MAX,
     RECEIPTS_PER_WRITE,
     Scheduler,
 )
@@ -123,33 +118,8 @@ def test_a_reply_does_not_grow_with_revocations_or_renewals(in_world):
     in_world(scenario, names=NAMES)
 
 
-def test_a_group_is_bounded_in_time_and_size():
-    store = Mock()
-    commits = GroupCommit(store, Mock())
-    submit = partial(commits.submit, (), Mock())
-    submit(0)
-    assert commits.release_if_due(0, has_backlog=False, quiet_us=5) == 5
-    assert commits.release_if_due(0, has_backlog=False, quiet_us=0) is None
-    submit(0)
-    submit(HOLD_US_MAX)
-    assert commits.release_if_due(HOLD_US_MAX, has_backlog=True, quiet_us=5) is None
-    for _ in range(GROUP_SIZE_MAX):
-        submit(0)
-    assert store.hold.call_count == store.release.call_count == 3
-
-
 def test_a_flood_of_receipts_is_paused_like_other_frames():
     scheduler = Scheduler()
     assert not scheduler.take_receipt()
     scheduler.release()
     assert sum(scheduler.take_receipt() for _ in range(100)) == RECEIPTS_PER_WRITE
-
-
-def test_a_commit_waits_longer_for_more_writers_but_not_without_bound():
-    scheduler = Scheduler()
-    scheduler.count_writes(1, 0)
-    assert (scheduler.quiet_us(0), scheduler.hold_us) == (0, HOLD_US_MAX)
-    scheduler.count_writes(15, 0)
-    assert HOLD_US_MAX < scheduler.hold_us < HOLD_US_LONGEST
-    scheduler.count_writes(1_000, 0)
-    assert (scheduler.quiet_us(0), scheduler.hold_us) == (QUIET_US_MAX, HOLD_US_LONGEST)

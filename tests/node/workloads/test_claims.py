@@ -1,7 +1,6 @@
 """Claim conditions, scopes and key sources, against loopback issuers and key files."""
 
 import json
-from types import SimpleNamespace
 
 import jwt
 import pytest
@@ -9,12 +8,10 @@ import pytest
 from hive import ConfigError
 from hive.node.workloads.claims import unmet_claim
 from hive.node.workloads.messages import AgentCapReached, WorkloadReply
-from hive.node.workloads.rules import ALGORITHMS, Rule, with_options
-from hive.node.workloads.shared_issuers import open_rule_warnings
+from hive.node.workloads.rules import ALGORITHMS, Rule
+from tests.node.workloads.helpers import GOOGLE, rule
 from tests.node.workloads.oidc_issuer import running_issuer
 from tests.support.node.server_world import bearer, serving
-
-GOOGLE, GITHUB = "https://accounts.google.com", "https://token.actions.githubusercontent.com"
 
 
 @pytest.fixture
@@ -25,11 +22,6 @@ def issuer():
 
 def status(served, token):
     return served.http.post("/v1/destination", headers=bearer(token)).status_code
-
-
-def rule(issuer=GOOGLE, subject="*", claims=(), subject_claim="sub"):
-    plain = Rule("r", issuer, ("hive",), subject, "r-*", (), 1, "", "", ALGORITHMS, False)
-    return with_options(plain, claims, subject_claim, ())
 
 
 @pytest.mark.parametrize(
@@ -46,13 +38,6 @@ def rule(issuer=GOOGLE, subject="*", claims=(), subject_claim="sub"):
 )
 def test_claim_conditions(conditions, claims, unmet):
     assert unmet_claim(conditions, claims) == unmet
-
-
-def test_only_rules_that_admit_other_customers_get_a_warning():
-    for each in (rule(), rule(claims=["email_verified=true", "hd=*"]), rule(GITHUB, "repo:acme*")):
-        assert open_rule_warnings(each)
-    for each in (rule(claims=["hd=a"]), rule(GITHUB, "repo:acme/*"), rule("https://a.example")):
-        assert not open_rule_warnings(each)
 
 
 def test_a_node_that_ignores_conditions_has_no_algorithm_to_verify_with():
@@ -117,40 +102,3 @@ def test_hosts_are_sent_to_the_issuer_with_a_login_page(issuer, tmp_path):
         assert found["scopes_supported"] == ["a", "b"]
         refused = served.http.post("/mcp", json={}, headers={"Authorization": ""})
         assert 'scope="a b"' in refused.headers["www-authenticate"]
-
-
-GITHUB = "https://token.actions.githubusercontent.com"
-ENTRA = "https://login.microsoftonline.com/{}/v2.0"
-
-
-@pytest.mark.parametrize(
-    ("url", "subject", "claims", "is_open"),
-    [
-        (GITHUB, "environment=production", [], True),
-        (GITHUB, "ref=refs/heads/*", [], True),
-        (GITHUB, "job_workflow_ref=acme/*", [], True),
-        (GITHUB, "sub=*@acme", [], True),
-        (GITHUB, "sub=repo:acme/*", [], False),
-        (GITHUB, "repository=acme/*", [], False),
-        (GITHUB, "environment=production", ["repository_owner_id=11"], False),
-        ("https://gitlab.com", "ref=main", [], True),
-        (GOOGLE, "email=*@developer.gserviceaccount.com", [], True),
-        (GOOGLE, "email=*@gcp-sa-pubsub.iam.gserviceaccount.com", [], True),
-        (GOOGLE, "sub=*", ["email=*@acme.example", "email=*@GMail.com"], True),
-        (GOOGLE, "sub=*", ["azp=12-ab.apps.googleusercontent.com"], True),
-        (GOOGLE, "name=Ann", [], True),
-        (GOOGLE, "email=ann@gmail.com", [], False),
-        (GOOGLE, "email=*@acme-prod.iam.gserviceaccount.com", [], False),
-        (ENTRA.format("1234"), "preferred_username=*@acme.example", [], True),
-        (ENTRA.format("1234"), "sub=*", ["scp=use"], False),
-        (ENTRA.format("9188040d-6c67-4c5b-b112-36a304b66dad"), "sub=*", ["scp=use"], True),
-    ],
-)
-def test_a_rule_warns_unless_a_claim_that_the_issuer_controls_names_one_owner(
-    url, subject, claims, is_open
-):
-    claim, _, pattern = subject.partition("=")
-    rule = SimpleNamespace(
-        name="r", issuer=url, subject_claim=claim, subject=pattern, claims=claims
-    )
-    assert bool(open_rule_warnings(rule)) == is_open

@@ -11,7 +11,7 @@ from hive.wire.schema import label_of_untrusted
 from simulations.peers.years.renewals import renewed
 from simulations.peers.years.settings import STEPS_PER_YEAR
 from tests.protocol.peer_history import PEERS, log, observer, pen, revoked
-from tests.protocol.test_peer_scenarios import AT_MS, SPACE
+from tests.protocol.test_protocol import AT_MS, SPACE
 from tests.support.protocol.peer_federation import EU, found
 from tests.support.protocol.peer_world import World
 

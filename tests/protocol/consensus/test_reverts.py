@@ -1,29 +1,8 @@
 """The governance log when a store is reverted to a snapshot."""
 
-from hive.node.facades.diagnostics.holders import findings
-from hive.protocol.consensus.charter import RESET
 from hive.protocol.consensus.service import RequestClose
 from tests.protocol.consensus.consensus_world import Governed
-
-
-def reverted_while_cut_off():
-    hive = Governed(nodes=2, voters=1, orgs=["acme"])
-    voter, other = hive.nodes
-    snapshot = list(voter.disk.history)
-    assert hive.increment(other).ok
-    hive.write(voter, "before")
-    hive.run(4)
-    hive.world.stop(voter)
-    voter.disk.put(snapshot)
-    hive.trial.promises.truth.lost(voter.number)
-    hive.isolate(voter)
-    hive.start(voter)
-    hive.run(1)
-    return hive, voter, other
-
-
-def is_level(hive):
-    return len({hive.log(node).ledger.head for node in hive.nodes}) == 1
+from tests.protocol.consensus.helpers import is_level, reverted_while_cut_off
 
 
 def test_a_reverted_voter_refetches_its_entries_and_answers_become_final_again():
@@ -61,19 +40,3 @@ def test_the_anchor_of_a_withdrawn_branch_does_not_prevent_finality():
     hive.run(6)
     hive.ask(voter, RequestClose(at_ms))
     hive.until(lambda: all(hive.past(node, at_ms).final for node in hive.nodes))
-
-
-def test_doctor_reports_a_forked_log_and_the_reset_in_its_hint_repairs_it():
-    def warnings():
-        return [each["code"] for each in findings(hive.cluster.peers[other.number])]
-
-    hive, voter, other = reverted_while_cut_off()
-    hive.run = lambda s: hive.world.run(hive.world.now_us + int(s * 1e6))  # no invariant checks
-    while hive.log(voter).index <= hive.log(other).index:
-        assert hive.increment(voter).ok
-    hive.heal()
-    hive.until(lambda: "governance_forked" in warnings())
-    assert hive.submit(voter, RESET, [voter]).ok
-    hive.until(lambda: is_level(hive))
-    assert hive.increment(other).ok
-    assert not warnings()

@@ -7,7 +7,6 @@ from dataclasses import replace
 import pytest
 
 from hive.errors import MalformedFrame, StateError
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.events import PublishRequested, RecordRequested
 from hive.protocol.discovery.records import (
     SIGNED_BYTES_MAX,
@@ -18,13 +17,10 @@ from hive.protocol.discovery.records import (
     provider_key,
     record_key,
 )
-from hive.protocol.discovery.storage import RecordStore, StoredRecord, StoreVerdict
+from hive.protocol.discovery.storage import StoreVerdict
 from hive.protocol.machine import Token
-from hive.wire.clock import HOUR_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, RecordId, digest, peer_id
 from tests.protocol.discovery.discovery_world import (
-    WALL_START_US,
-    Book,
     Resident,
     World,
     identity,
@@ -110,45 +106,12 @@ def test_an_expired_provider_record_is_refused_and_not_served() -> None:
     assert holder.machine._service.live(provider_key(NAMESPACE), world.clock()) == []
 
 
-def test_a_record_from_an_unknown_signer_is_read_as_unattested_and_not_cached() -> None:
-    world, people = small(12)
-    author, reader = people[1], people[2]
-    world.publish(author, peer_record(author))
-    reader.machine._service.store.__init__(reader.peer, world.config)
-    strangers = Book({i: o for i, o in world.book.orgs.items() if i != author.inception})
-    for part in (reader.machine, reader.machine._service, reader.machine._queries):
-        part._key_book = strangers
-    found, _ = world.read(reader, author.peer)
-    assert [f.is_attested for f in found.records] == [False]
-    assert len(reader.machine._service.store) == 0
-
-
-def test_reading_an_attested_record_does_not_cache_it() -> None:
-    world, people = small(40)
-    author = people[1]
-    world.publish(author, peer_record(author))
-    for reader in people:
-        before = len(reader.machine._service.store)
-        found, _ = world.read(reader, author.peer)
-        assert [f.is_attested for f in found.records] == [True]
-        assert len(reader.machine._service.store) == before
-
-
 def test_a_revoked_signers_record_is_no_longer_served() -> None:
     world, people = small(12)
     author, reader = people[1], people[2]
     world.publish(author, peer_record(author))
     del world.book.orgs[author.inception]
     assert world.read(reader, author.peer)[0].records == ()
-
-
-def test_newest_sequence_wins_a_read() -> None:
-    world, people = small(12)
-    author, reader = people[1], people[2]
-    for index, holder in enumerate(people[3:]):
-        store_at(world, holder, author, signed(peer_record(author, sequence=1 + index % 4)))
-    found, _ = world.read(reader, author.peer)
-    assert [f.record.sequence for f in found.records] == [4]
 
 
 def test_all_holders_resolve_a_sequence_tie_the_same_way() -> None:
@@ -162,87 +125,6 @@ def test_all_holders_resolve_a_sequence_tie_the_same_way() -> None:
             store_at(world, holder, author, twin)
         held = holder.machine._service.store[author.peer]
         assert [kept.opened.signed for kept in held] == [winner]
-
-
-def test_only_a_peer_itself_extends_the_lifetime_of_its_record() -> None:
-    world = World(32)
-    holder, author, other = world.add(0), world.add(1), world.add(2)
-    record = signed(peer_record(author))
-    store_at(world, holder, author, record)
-    (first,) = holder.machine._service.store[author.peer]
-    world.now_us += HOUR_US
-    assert store_at(world, holder, other, record) is StoreVerdict.STORED
-    assert holder.machine._service.store[author.peer] == (first,)
-    store_at(world, holder, author, record)
-    assert holder.machine._service.store[author.peer][0].kept_at == world.now_us
-
-
-def test_copies_expire_with_jitter() -> None:
-    world, people = small(30)
-    author = people[1]
-    world.publish(author, peer_record(author))
-    ends = [
-        kept.expires_at for r in people for kept in r.machine._service.store.get(author.peer) or ()
-    ]
-    assert len(set(ends)) > 15
-    config = world.config
-    spread = max(ends) - min(ends)
-    assert 0 < spread <= config.record_lifetime_jitter_us + 1_000_000
-
-
-def kept(number: int, org: int = 0, key_of: bytes | None = None) -> StoredRecord:
-    inception, org_inception, _ = identity(f"s{number}", f"o{org}")
-    namespace = digest("test/ns", key_of if key_of is not None else b"%d" % number)
-    record = ProviderRecord(namespace, inception, org_inception, 1, WALL_START_US * 2)
-    return StoredRecord(open_untrusted(signed(record)), org_inception, 0, 10**12)
-
-
-def fill(store: RecordStore, items: list[StoredRecord]) -> None:
-    for item in items:
-        store[item.opened.key] = item
-
-
-def test_the_store_is_bounded_per_key_per_org_and_in_total() -> None:
-    own = identity("own", "own")[2]
-    config = DiscoveryConfig(records_max=50, records_per_key_max=5, records_per_org_max=10)
-    crowded = RecordStore(own, config)
-    fill(crowded, [kept(n, org=n, key_of=b"one") for n in range(20)])
-    assert len(crowded) == 5
-    of_one_org = RecordStore(own, config)
-    fill(of_one_org, [kept(n, org=1) for n in range(40)])
-    assert len(of_one_org) == 10
-    whole = RecordStore(own, config)
-    items = [kept(n, org=n) for n in range(300)]
-    fill(whole, items)
-    assert len(whole) == 50
-    position = int.from_bytes(own, "big")
-    items.sort(key=lambda item: int.from_bytes(item.opened.key, "big") ^ position)
-    assert sorted(key for key, _ in whole) == sorted(item.opened.key for item in items[:50])
-
-
-def test_a_full_store_is_not_scanned_for_each_request(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The capacity check precedes the signature check, so it must be cheap."""
-    store = RecordStore(identity("own", "own")[2], DiscoveryConfig(records_max=50))
-    fill(store, [kept(n, org=n) for n in range(90)])
-    items, looked_at = [kept(n, org=n) for n in range(100, 140)], list[bytes]()
-    seen = RecordStore._distance
-    monkeypatch.setattr(
-        RecordStore, "_distance", lambda self, key: (looked_at.append(key), seen(self, key))[1]
-    )
-    for item in items:
-        store.verdict_on(item.opened, item.org)
-    assert len(looked_at) <= 50 + 2 * len(items)
-
-
-def test_expired_records_are_dropped_and_no_longer_counted() -> None:
-    store = RecordStore(identity("own", "own")[2], DiscoveryConfig())
-    fill(store, [kept(n) for n in range(10)])
-    assert store.get(b"nothing here") is None
-    assert len(store.iter_older_than(0)) == 10
-    store.advance(Now(MonotonicUs(10**12), WallUs(WALL_START_US)))
-    assert len(store) == 0
-    assert list(store) == []
-    assert store._of_org == {}
 
 
 def test_stores_waiting_for_verification_are_bounded_per_peer() -> None:

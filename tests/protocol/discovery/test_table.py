@@ -7,33 +7,13 @@ from dataclasses import replace
 import pytest
 from kademlia.node import Node
 
-from hive.errors import ConfigError
-from hive.protocol.discovery.bucket import Bucket
 from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address, Contact, subnet_of
-from hive.protocol.discovery.shortlist import Candidate, Shortlist
+from hive.protocol.discovery.contact import Address, Contact
 from hive.protocol.discovery.table import Table
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 from tests.protocol.discovery.discovery_world import make_contact
-
-CONFIG = DiscoveryConfig()
-OWN = PeerId(bytes(20))
-
-
-def contact(number: int, org: int | None = None, subnet: int | None = None) -> Contact:
-    """A contact at position `number`, by default with its own organisation and subnet."""
-    org = number if org is None else org
-    subnet = number if subnet is None else subnet
-    host = f"fd00:{subnet >> 16 & 0xFFFF:x}:{subnet & 0xFFFF:x}::1"
-    address = Address(host, 7000, 7001)
-    return Contact(
-        PeerId(number.to_bytes(20, "big")), Inception(org.to_bytes(32, "big")), (address,)
-    )
-
-
-def bucket(lower: int, upper: int, k: int) -> Bucket:
-    return Bucket(lower, upper, replace(CONFIG, k=k, beta=1, alpha=1))
+from tests.protocol.discovery.helpers import CONFIG, OWN, bucket, contact
 
 
 def random_table(count: int, config: DiscoveryConfig = CONFIG) -> tuple[Table, list[Contact]]:
@@ -44,83 +24,9 @@ def random_table(count: int, config: DiscoveryConfig = CONFIG) -> tuple[Table, l
     return table, contacts
 
 
-# Behaviour that the `kademlia` package tests too (test_routing.py, test_node.py).
-
-
-def test_split_puts_each_node_into_its_half() -> None:
-    whole = bucket(0, 10, 5)
-    whole.add_node(contact(5))
-    whole.add_node(contact(6))
-    one, two = whole.split()
-    assert (len(one), one.range) == (1, (0, 5))
-    assert (len(two), two.range) == (1, (6, 10))
-
-
-def test_split_halves_do_not_overlap() -> None:
-    left, right = bucket(0, 2**160 - 1, 20).split()
-    assert right.range[0] - left.range[1] == 1
-    assert isinstance(left, Bucket)
-
-
-def test_a_full_bucket_refuses_a_new_contact() -> None:
-    small = bucket(0, 10, 2)
-    assert small.add_node(contact(1)) is True
-    assert small.add_node(contact(2)) is True
-    assert small.add_node(contact(3)) is False
-    assert len(small) == 2
-
-
-def test_the_newest_replacement_takes_the_place_of_a_removed_contact() -> None:
-    small = bucket(0, 100, 3)
-    contacts = [contact(number) for number in range(1, 6)]
-    for one in contacts:
-        small.add_node(one)
-    assert small.get_nodes() == contacts[:3]
-    assert list(small.replacement_nodes.values()) == contacts[3:]
-    small.remove_node(contacts[0])
-    assert small.get_nodes() == [*contacts[1:3], contacts[4]]
-    assert list(small.replacement_nodes.values()) == [contacts[3]]
-    for one in contacts:
-        small.remove_node(one)
-    assert not small
-    assert not small.replacement_nodes
-
-
-def test_range_includes_both_ends() -> None:
-    small = bucket(0, 10, 10)
-    assert [small.has_in_range(contact(n)) for n in (5, 11, 10, 0)] == [True, False, True, True]
-
-
 def test_distance_is_exclusive_or() -> None:
     one, two = make_contact(1), make_contact(2)
     assert one.distance_to(two) == int(one.peer.hex(), 16) ^ int(two.peer.hex(), 16)
-
-
-def candidates(count: int) -> list[Candidate]:
-    return [Candidate(contact(number).peer, b"", None) for number in range(count)]
-
-
-def test_shortlist_shows_at_most_k_in_order_of_distance() -> None:
-    heap = Shortlist(Node(OWN), 5, 40)
-    for one in reversed(candidates(10)):
-        heap.push(one)
-    assert len(heap) == 5
-    assert [one.long_id for one in heap] == [0, 1, 2, 3, 4]
-
-
-def test_a_removed_candidate_is_replaced_by_the_next_and_never_added_again() -> None:
-    heap = Shortlist(Node(OWN), 5, 40)
-    nodes = candidates(10)
-    heap.push(nodes)
-    heap.remove([nodes[0].id, nodes[1].id])
-    heap.push(nodes)
-    assert [one.long_id for one in heap] == [2, 3, 4, 5, 6]
-
-
-def test_shortlist_is_bounded_and_drops_the_farthest() -> None:
-    heap = Shortlist(Node(OWN), 5, 12)
-    heap.push(candidates(100))
-    assert [one.long_id for one in heap.walk()] == list(range(12))
 
 
 # Rules that hive adds.
@@ -243,14 +149,6 @@ def test_only_consecutive_failures_evict_a_contact() -> None:
     assert table.contact(peer) is None
 
 
-def test_depth_is_computed_from_the_range_and_not_the_members() -> None:
-    whole = bucket(0, 2**160 - 1, 20)
-    whole.add_node(contact(1))
-    whole.add_node(contact(2))
-    assert whole.depth() == 0
-    assert whole.split()[0].depth() == 1
-
-
 def test_a_full_bucket_offers_its_oldest_contact_for_a_ping_only_when_idle() -> None:
     config = replace(CONFIG, k=3, beta=1, alpha=1)
     table = Table(OWN, config)
@@ -263,41 +161,3 @@ def test_a_full_bucket_offers_its_oldest_contact_for_a_ping_only_when_idle() -> 
     silent = table.add_contact(contact(far + 8).heard(config.probe_idle_us))
     assert silent is not None
     assert silent.peer == contact(far).peer
-
-
-@pytest.mark.parametrize(
-    ("host", "subnet"),
-    [
-        ("10.1.2.3", "4:a0102"),
-        ("::ffff:10.1.2.3", "4:a0102"),
-        ("2001:db8:1:2::3", "6:20010db80001"),
-        ("Peer.Example", "peer.example"),
-    ],
-)
-def test_subnets_are_24_and_48_bits(host: str, subnet: str) -> None:
-    assert subnet_of(host) == subnet
-
-
-@pytest.mark.parametrize(
-    "wrong",
-    [
-        {"beta": 0},
-        {"alpha": 21},
-        {"fails_max": 1},
-        {"record_paths": 0},
-        {"siblings_max": 5},
-        {"exchanges_max": 10},
-        {"rto_min_us": 0},
-        {"candidates_max": 20},
-        {"republish_interval_us": 10**12},
-    ],
-)
-def test_inconsistent_settings_are_refused(wrong: dict[str, int]) -> None:
-    with pytest.raises(ConfigError):
-        DiscoveryConfig(**wrong)
-
-
-def test_presets_are_valid() -> None:
-    for preset in (DiscoveryConfig.for_lan, DiscoveryConfig.for_internet):
-        assert preset().k == 20
-    assert DiscoveryConfig.for_simulation().passers_max < CONFIG.passers_max

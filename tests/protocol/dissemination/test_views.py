@@ -11,24 +11,14 @@ from hive.protocol.dissemination.events import (
     LinkWanted,
     MemberKnown,
     MemberLost,
-    Place,
     Say,
-    ViewEffect,
 )
 from hive.protocol.dissemination.messages import CELL, NeighbourReply
-from hive.protocol.dissemination.places import Places, Seat
 from hive.protocol.dissemination.views import PartialView
 from hive.protocol.machine import Received, Ticked
-from hive.wire.clock import SECOND_US, MonotonicUs, Now, WallUs
-from hive.wire.ids import PeerId
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.randomness import Stream
-
-NOW = Now(MonotonicUs(1), WallUs(1))
-HERE = Place(b"acme", "eu", CELL)
-
-
-def peer(number: int) -> PeerId:
-    return PeerId(bytes([number]) * 20)
+from tests.protocol.dissemination.helpers import HERE, NOW, crowded, later, peer
 
 
 def mesh() -> PartialView:
@@ -50,51 +40,6 @@ def test_a_mesh_keeps_at_most_guest_max_streams_to_non_members() -> None:
         assert list(view.handle(LinkOpened(peer(number), HERE), NOW)) == []
     beyond = peer(2 + room)
     assert list(view.handle(LinkOpened(beyond, HERE), NOW)) == [LinkUnwanted(beyond)]
-
-
-def test_other_regions_get_half_of_the_slots_plus_those_no_local_member_can_fill() -> None:
-    config = ViewConfig()
-    places, half = Places(config, "eu"), config.active_max // 2
-    far = {peer(number): Place(bytes([number]), "us", CELL) for number in range(1, 10)}
-    near = {peer(number): Place(bytes([number]), "eu", CELL) for number in range(10, 20)}
-    places.active = {peer(number): Seat(NOW.monotonic_us, True, True) for number in range(1, half)}
-    members = far | near
-    assert places.has_room(peer(half), members, is_asked=True)
-    places.active[peer(half)] = Seat(NOW.monotonic_us, False, True)
-    assert not places.has_room(peer(half + 1), members, is_asked=True)
-    assert places.evictable_for(peer(half + 1), members, is_asked=False, is_in_need=True) == [
-        peer(half)
-    ]
-    assert places.has_room(peer(10), members, is_asked=True)
-    assert places.has_room(peer(half + 1), far, is_asked=True)
-
-
-def test_remote_peers_fill_the_slots_that_a_single_local_org_may_not() -> None:
-    """With three organisations in three regions, none may hold more than a third of the slots."""
-    places = Places(ViewConfig(), "eu")
-    members = {
-        peer(number): Place(bytes([number % 3]), ("eu", "us", "ap")[number % 3], CELL)
-        for number in range(1, 31)
-    }
-    taken = (peer(3), peer(6), peer(1), peer(2))
-    places.active = {each: Seat(NOW.monotonic_us, True, True) for each in taken}
-    assert not places.has_room(peer(9), members, is_asked=True)
-    assert places.has_room(peer(4), members, is_asked=True)
-
-
-def crowded(config: ViewConfig, seed: bytes = b"seed") -> tuple[PartialView, set[PeerId]]:
-    """Returns a view with four local and five remote members, and the set of the remote ones."""
-    view = PartialView(config, CELL, peer(0), HERE, Stream(seed, "view", peer(0)))
-    for number in range(1, 10):
-        place = Place(bytes([number]), HERE.region if number < 5 else "far", CELL)
-        view.handle(MemberKnown(peer(number), place), NOW)
-        if config.mesh_max:
-            view.handle(LinkOpened(peer(number), place), NOW)
-    return view, {peer(number) for number in range(5, 10)}
-
-
-def later(view: PartialView) -> list[ViewEffect]:
-    return list(view.handle(Ticked(), Now(MonotonicUs(view.deadline or 0), NOW.wall_us)))
 
 
 def test_a_former_mesh_neighbour_is_asked_to_stay_and_may_decline() -> None:
@@ -124,13 +69,6 @@ def test_a_peer_that_declines_is_dropped_even_if_its_stream_is_open() -> None:
     assert asked in view.active
     view.handle(Received(asked, NeighbourReply(CELL, 0).to_body()), NOW)
     assert asked not in view.active
-
-
-def test_neighbour_requests_respect_the_limit_for_other_regions() -> None:
-    view, far = crowded(ViewConfig(mesh_max=0))
-    asked = {said.receiver for said in later(view) if isinstance(said, Say)}
-    assert len(asked) == ViewConfig().active_max - 1, "the first member got a Join instead"
-    assert len(asked & far) <= ViewConfig().active_max // 2
 
 
 @pytest.mark.parametrize("seed", [b"1", b"2", b"3", b"4"])

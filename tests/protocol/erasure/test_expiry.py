@@ -10,7 +10,6 @@ from dataclasses import replace
 
 import pytest
 
-from hive.errors import ConfigError
 from hive.memory.deltas.log import State
 from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords, Authored, Recalled
@@ -254,26 +253,6 @@ def test_a_sweep_that_the_disk_refused_is_repeated() -> None:
     one.store_fails = False
     world.run(5)
     assert bodies(one, ids) == 0
-
-
-def test_the_shortest_retention_of_nested_prefixes_applies() -> None:
-    law = CapabilityRules(lives_ms={"acme": 50, "acme/chat": 20, "acme/chat/kept": 90})
-    assert law.life_ms("acme/notes") == 50
-    assert law.life_ms("acme/chat") == law.life_ms("acme/chat/kept") == 20
-    assert law.life_ms("acmex") == law.life_ms("bell") == 0
-
-
-@pytest.mark.parametrize(
-    ("residency", "lives_ms"),
-    [({"acme": ("eu",), "acme/x": ("us",)}, {}), ({"acme": ()}, {}), ({}, {"acme": 0})],
-)
-def test_empty_or_contradictory_settings_are_refused(
-    residency: dict[str, tuple[str, ...]], lives_ms: dict[str, int]
-) -> None:
-    """Contradictory regions would otherwise mean that every region may hold the namespace."""
-    with pytest.raises(ConfigError) as caught:
-        CapabilityRules(residency, lives_ms)
-    assert caught.value.hint
 
 
 def test_a_body_that_is_resent_after_its_expiry_is_not_forwarded() -> None:

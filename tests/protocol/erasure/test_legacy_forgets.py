@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from itertools import permutations
 
 import pytest
@@ -10,20 +9,15 @@ import pytest
 from hive.memory.deltas.authority import has_authority
 from hive.memory.deltas.log import State
 from hive.memory.proofs.evidence import judge_deltas
-from hive.node.facades.diagnostics.holders import findings
 from hive.protocol import events as ev
 from hive.protocol.erasure.legacy_forgets import AlreadyErased
 from hive.protocol.ingress import batches
 from hive.protocol.messages import Deltas, Records
-from hive.protocol.ports import PutForget
-from hive.protocol.reconciliation.events import Changed
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
+from tests.protocol.erasure.helpers import SPACE, contested, erase_as_protocol_4
 from tests.protocol.peer_history import AT_MS, HOUR_MS, log, observer, pen, tell
 from tests.support.protocol.peer_federation import EU, found
-from tests.support.protocol.peer_world import three
-
-SPACE = "commons/notes"
 
 
 @pytest.mark.parametrize("order", list(permutations(range(3))))
@@ -59,23 +53,6 @@ def test_only_a_forget_from_the_same_organisation_erases_in_any_order(order, tmp
         assert not has_authority(trust, eve.agent.id, SPACE, kept.header)
         assert not has_authority(trust, carl.agent.id, "commons/other", kept.header)
         assert not has_authority(trust, carl.agent.id, SPACE, colleagues.header)
-
-
-def contested():
-    """A memory of acme and bell's forget of it, on three nodes."""
-    world, _, nodes, agents = three()
-    request = world.remember(nodes[0], agents[0], "the ferry leaves at nine")
-    world.run(1)
-    (target,) = nodes[0].answers[request].ids
-    world.forget(nodes[1], agents[1], target)
-    world.run(1)
-    return world, nodes, agents, target
-
-
-def erase_as_protocol_4(world, node, target):
-    (forget,) = node.store.forgets_of(target)
-    node.store.apply([PutForget(replace(forget, org=b""))])
-    node.peer.replication.reconcile(Changed(SPACE, None), world.now(node))
 
 
 def test_an_erasure_by_the_owner_under_protocol_4_reaches_other_replicas_and_late_joiners():
@@ -118,17 +95,3 @@ def test_a_forget_that_an_older_node_could_not_parse_is_applied_later(monkeypatc
     assert bell.store.delta(target).state is State.LIVE
     world.run(60)
     assert {each.store.delta(target).state for each in (acme, bell, corp)} == {State.FORGOTTEN}
-
-
-def test_doctor_reports_a_memory_erased_only_by_other_orgs_until_its_owner_forgets_it():
-    world, (acme, bell, corp), agents, target = contested()
-    assert not findings(acme.peer)
-    erase_as_protocol_4(world, bell, target)
-    world.run_until(lambda: findings(acme.peer), 90)
-    (finding,) = findings(acme.peer)
-    assert (finding["code"], finding["detail"]) == ("disputed_forget", target.hex()[:16])
-    assert not findings(corp.peer)
-    world.forget(acme, agents[0], target)
-    world.run(1)
-    assert not findings(acme.peer)
-    assert len(set(world.digests())) == 1

@@ -13,10 +13,6 @@ from hive.protocol import refusals
 from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import Verified, Verify
 from hive.protocol.messages import REVOCATION_COUNT_MAX, Records, RevocationList, WantRevocations
-from hive.protocol.state.freshness import _Received
-from hive.wire import merkle
-from hive.wire.clock import MonotonicUs
-from hive.wire.ids import Inception
 from tests.protocol.peer_history import (
     AT_MS,
     HOUR_MS,
@@ -59,22 +55,6 @@ def test_a_peer_with_the_same_revocations_gets_no_list() -> None:
     assert trust.revocation_index
     assert not same
     assert other == [RevocationList(trust.revocation_ids()).to_body()]
-
-
-def test_revocation_lists_from_peers_do_not_evict_a_root_that_an_issuer_signed() -> None:
-    told = history()
-    world, node = observer(told.federation)
-    tell(world, node, told.messages)
-    freshness, trust = node.peer.core.freshness, node.peer.core.trust
-    ids = trust.revocation_ids()
-    assert len(ids) > 1
-    stated = merkle.root(ids[:1])
-    freshness._latest[Inception(bytes(32))] = _Received(1, 0, stated, MonotonicUs(0), 0, False)
-    assert not freshness.cover(ids[:1])
-    assert not freshness.lacks(stated)
-    others = merkle.root(ids[1:])
-    assert not freshness.cover(ids[1:])
-    assert freshness.lacks(others)
 
 
 def test_forged_peer_records_cost_their_sender_its_budget() -> None:

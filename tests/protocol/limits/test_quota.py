@@ -6,21 +6,15 @@ from dataclasses import replace
 
 import pytest
 
-from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import State
-from hive.memory.deltas.run import alone as run_alone
 from hive.protocol.commands import Authored, Declined
 from hive.protocol.config import PeerConfig
 from hive.protocol.events import RefusedNews
 from hive.protocol.limits.quota import QuotaConfig, StorageQuotas, size_of
-from hive.protocol.limits.space import IndexUsage, Resource, Space
 from hive.protocol.messages import Deltas, Records
-from hive.protocol.ports import Usage
-from hive.store.memory_store import MemoryStore, MemoryStoreConfig
-from hive.trust.envelope import Signed
-from hive.trust.records import AgentRecord
 from hive.wire.clock import HLC_MAX, Hlc
-from hive.wire.ids import DeltaId, Inception
+from hive.wire.ids import DeltaId
+from tests.protocol.limits.helpers import alone, written
 from tests.protocol.peer_history import (
     AT_MS,
     COMMONS,
@@ -33,32 +27,7 @@ from tests.protocol.peer_history import (
     tell,
 )
 from tests.support.protocol.peer_federation import EU, found
-from tests.support.protocol.peer_world import Node, World
-
-
-def alone(quota: QuotaConfig, bytes_max: int = 1 << 30) -> tuple[World, Node, Signed[AgentRecord]]:
-    """A node of acme, in a federation with bell, that may write."""
-    federation = found("acme", "bell", threshold=1)
-    world = World(federation)
-    agent = federation.orgs["acme"].agent("ann")
-    store = MemoryStore(MemoryStoreConfig(bytes_max=bytes_max))
-    config = PeerConfig(quota=quota)
-    node = world.add("acme", "one", agents=(agent,), is_issuer=True, config=config, store=store)
-    world.run(2)
-    return world, node, agent
-
-
-def written(world: World, node: Node, agent: Signed[AgentRecord], count: int) -> list[str]:
-    """The outcomes of writing `count` memories of 1,000 characters, one after the other."""
-    outcomes = []
-    for number in range(count):
-        request = world.remember(node, agent, f"{number:04}".ljust(1_000, "x"))
-        world.run(2)
-        answer = node.answers[request]
-        is_written = isinstance(answer, Authored)
-        assert is_written or isinstance(answer, Declined)
-        outcomes.append("" if isinstance(answer, Authored) else answer.refusal.reason.code)
-    return outcomes
+from tests.support.protocol.peer_world import World
 
 
 def test_a_namespace_limits_the_bytes_of_one_organisation() -> None:
@@ -66,95 +35,6 @@ def test_a_namespace_limits_the_bytes_of_one_organisation() -> None:
     outcomes = written(world, node, agent, 12)
     assert outcomes[:5] == [""] * 5
     assert outcomes[-1] == "over_quota"
-
-
-def test_a_filling_store_refuses_only_the_organisation_above_its_share() -> None:
-    """Threat (hostile organisation): Filling the store.
-    Defence: Quotas cover deltas, forgets and records; each organisation has a reserved share.
-    """
-    shares = StorageQuotas(QuotaConfig(reserved_permille=250), lambda leaf: None)
-    world, node, agent = alone(QuotaConfig())
-    written(world, node, agent, 1)
-    (head,) = node.store.heads("commons/notes")
-    held = node.store.delta(head.delta)
-    assert held is not None
-    acme, bell = Inception(b"a" * 32), Inception(b"b" * 32)
-    run = run_alone(held.delta)
-    shares.observe(Usage(0, 100_000), 2)
-    while not shares.exceeded_limit(acme, run):
-        shares.charge(acme, run)
-    assert 75_000 <= shares.totals()[0][1].bytes_count <= 77_000
-    while not shares.exceeded_limit(bell, run):
-        shares.charge(bell, run)
-    assert shares.totals()[1][1].bytes_count >= shares.guaranteed_bytes - 1_000
-    assert shares.guaranteed_bytes == 6_250, "forgets have a share of the same size"
-
-
-def test_the_own_organisation_may_use_what_the_others_are_not_guaranteed() -> None:
-    own = Inception(b"a" * 32)
-    partner = Inception(b"b" * 32)
-    quotas = StorageQuotas(QuotaConfig(), lambda leaf: None, own)
-    quotas.observe(Usage(76_000, 100_000), 2)
-    assert quotas.short_resource(partner, [Kind.MEMORY], 10_000) is Resource.STORE
-    assert quotas.short_resource(own, [Kind.MEMORY], 10_000) is None
-    assert quotas.short_resource(own, [Kind.MEMORY], 12_000) is Resource.STORE
-    quotas.observe(Usage(76_000, 10**9), 2, Space(disk_capacity_bytes=100_000))
-    assert quotas.short_resource(partner, [Kind.MEMORY], 10_000) is Resource.DISK
-    assert quotas.short_resource(own, [Kind.MEMORY], 50_000) is None
-
-
-def test_a_full_search_index_still_admits_forgets() -> None:
-    partner = Inception(b"b" * 32)
-    quotas = StorageQuotas(QuotaConfig(), lambda leaf: None, b"a" * 32)
-    quotas.observe(Usage(0, 10**9), 2, Space(index=IndexUsage(100_000, {partner: 100_000}, 0)))
-    assert quotas.short_resource(partner, [Kind.MEMORY], 1_000) is Resource.INDEX
-    assert quotas.short_resource(partner, [Kind.FORGET, Kind.MEMORY], 1_000) is Resource.INDEX
-    assert quotas.short_resource(partner, [Kind.FORGET], 1_000) is None
-
-
-@pytest.mark.parametrize("fault", [None, "signature", "epochs", "revoked", "organisation"])
-def test_only_a_valid_forget_applies_from_a_log_that_is_held_back(fault: str | None) -> None:
-    federation = found("acme", "bell", "corp", threshold=1)
-    world, node = observer(federation)
-    node.peer.write_queue._measure_space = lambda: Space(disk_capacity_bytes=100_000)
-    world.run(2)
-    writers = []
-    for name in ("acme", "corp"):
-        org = federation.orgs[name]
-        agent = org.agent("ann", not_before_ms=AT_MS - HOUR_MS)
-        writer = org.node(f"{name}-1", EU, AT_MS - HOUR_MS)
-        tell(world, node, [Records((agent.to_bytes(), writer.to_bytes()))])
-        author = pen(federation, agent, writer)
-        texts = (f"{number:04}".ljust(8_000, "x") for number in range(14))
-        deltas = log(author, *texts, namespace=COMMONS)
-        tell(world, node, [Deltas((delta.to_bytes(),)) for delta in deltas])
-        assert not node.store.has(deltas[-1].id)
-        writers.append((agent, author, deltas))
-
-    target = writers[0][2][0]
-    agent, author, deltas = writers[fault == "organisation"]
-    changes = {"epochs": (1, 2)} if fault == "epochs" else {}
-    forget = author.forget(
-        target.id,
-        after=deltas[-1],
-        admitted_at_ms=AT_MS,
-        namespace=COMMONS,
-        receipt_changes=changes,
-    )
-    if fault == "signature":
-        forget = replace(forget, proof=replace(forget.proof, signature=bytes(64)))
-    if fault == "revoked":
-        sealed = log(author, "one", "two", after=deltas[-1], namespace=COMMONS)[-1]
-        tell(world, node, [Records((revoked(federation.orgs["acme"], agent, sealed).to_bytes(),))])
-    tell(world, node, [Deltas((forget.to_bytes(),))])
-    assert node.store.delta(target.id).state is (State.LIVE if fault else State.FORGOTTEN)
-    assert len(node.store.forgets_of(target.id)) == (0 if fault else 1)
-
-
-def test_an_organisation_alone_has_the_whole_store() -> None:
-    shares = StorageQuotas(QuotaConfig(), lambda leaf: None)
-    shares.observe(Usage(90_000, 100_000), 1)
-    assert shares.guaranteed_bytes == 100_000
 
 
 def test_a_forget_is_accepted_over_quota_and_frees_space() -> None:

@@ -1,7 +1,11 @@
 """The token bucket that every rate limit uses."""
 
+from __future__ import annotations
+
 from hive.protocol.limits.token_bucket import Rate, TokenBucket, TokenBuckets
 from hive.wire.clock import SECOND_US
+from hive.wire.ids import PeerId
+from tests.protocol.membership.helpers import PEERS
 
 
 def test_frequent_refills_lose_no_fraction_of_a_token():
@@ -27,3 +31,11 @@ def test_new_names_evict_the_fullest_bucket():
     assert buckets.take("heavy", 0, 2)
     assert all(buckets.take(name, 0) for name in "abc")
     assert (buckets.take("heavy", 0), buckets.ready_at("heavy")) == (False, 10)
+
+
+def test_a_token_bucket_allows_its_burst_and_then_its_refill_rate() -> None:
+    budget: TokenBuckets[PeerId] = TokenBuckets(burst=3, refill_us=10, names_max=2)
+    assert [budget.take(PEERS[1], 0) for _ in range(4)] == [True, True, True, False]
+    assert [budget.take(PEERS[1], 10) for _ in range(2)] == [True, False]
+    assert budget.take(PEERS[2], 10)
+    assert budget.take(PEERS[3], 10), "a third peer makes room, it is not refused"

@@ -8,7 +8,6 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hive.protocol.membership.election import elect, rank
-from hive.protocol.membership.place import Place
 from hive.wire.ids import Inception, PeerId
 
 ORGS = [Inception(bytes([number]) * 32) for number in range(5)]
@@ -66,14 +65,3 @@ def test_an_organisation_that_generates_top_ranking_ids_wins_only_one_seat() -> 
 def test_different_cells_rank_the_same_members_differently() -> None:
     members = candidates(200, 5)
     assert elect("cell/eu/a/1", members, 3) != elect("cell/eu/a/2", members, 3)
-
-
-def test_a_records_cell_field_is_parsed_as_cluster_and_cell() -> None:
-    assert Place.of("eu", "c3/7") == Place("eu", "c3", "7")
-    assert Place.of("eu", "cell-1") == Place("eu", "cell-1", "")
-    assert Place.of("eu", "c3/7").shares_cluster(Place.of("eu", "c3/8"))
-
-
-def test_different_places_have_different_scopes() -> None:
-    assert Place("eu/a", "b", "c").cell_scope != Place("eu", "a/b", "c").cell_scope
-    assert Place("eu", "a", "").cell_scope != Place("eu", "a", "").cluster_scope

@@ -19,37 +19,15 @@ from hive.protocol.membership.ring_messages import (
     SpeakersWanted,
     ring_message_from_untrusted,
 )
-from hive.protocol.membership.settling import WAITS_MAX
 from hive.wire.ids import Digest, PeerId
+from tests.protocol.membership.helpers import CELLS, MEMBERS, speakers, world
 from tests.protocol.membership.hierarchy_network import HierarchyNetwork
 from tests.protocol.membership.membership_network import SECOND, now_at
-
-CELLS = [Place("eu", "c1", "a"), Place("eu", "c1", "b"), Place("us", "c2", "a")]
-MEMBERS = 5
-
-
-def world(seed: bytes = b"seed", loss_per_mille: int = 0) -> HierarchyNetwork:
-    """Three cells of five nodes, two of them in one cluster, run until they have converged."""
-    network = HierarchyNetwork(seed, loss_per_mille)
-    for cell, place in enumerate(CELLS):
-        for number in range(MEMBERS):
-            network.add(f"{cell}.{number}", place, f"org{number % 4}")
-            network.introduce(f"{cell}.{number}", f"{cell}.0")
-        network.introduce(f"{cell}.0", "0.0")
-    for number in range(MEMBERS):
-        network.introduce(f"0.{number}", f"1.{number}")
-        network.introduce(f"0.{number}", f"2.{number}")
-    network.run(60 * SECOND)
-    return network
 
 
 @pytest.fixture(scope="module")
 def settled() -> HierarchyNetwork:
     return world()
-
-
-def speakers(network: HierarchyNetwork, cell: int) -> set[str]:
-    return network.named(network.nodes[f"{cell}.0"].hierarchy.super_peers())
 
 
 def test_a_cell_contains_exactly_the_nodes_whose_records_name_it(settled: HierarchyNetwork) -> None:
@@ -109,17 +87,6 @@ def test_an_ordinary_member_sends_no_ring_traffic(settled: HierarchyNetwork) -> 
             assert not {Level.CLUSTER, Level.REGION} & {*node.bytes_sent}, name
 
 
-def test_a_newcomer_joins_no_ring_before_it_knows_its_cell() -> None:
-    network = world(b"newcomers")
-    for number in range(MEMBERS, 4 * MEMBERS):
-        name = f"0.{number}"
-        node = network.add(name, CELLS[0], f"org{number % 4}")
-        network.introduce(name, "0.0")
-        network.introduce(name, "1.0")
-        network.run(10 * SECOND)
-        assert node.hierarchy.is_super_peer or Level.CLUSTER not in node.bytes_sent, name
-
-
 def test_a_new_super_peer_joins_the_region_ring_only_if_elected() -> None:
     network = world(b"new cells")
     passed_over = []
@@ -133,20 +100,6 @@ def test_a_new_super_peer_joins_the_region_ring_only_if_elected() -> None:
         assert (Level.REGION in node.bytes_sent) == node.hierarchy.is_region_peer, name
         passed_over.append(not node.hierarchy.is_region_peer)
     assert any(passed_over)
-
-
-def test_new_cell_members_delay_joining_a_ring_only_up_to_a_limit() -> None:
-    network = world(b"slowly")
-    place = Place("eu", "c1", "slow")
-    node = network.add("slow", place, "org0")
-    network.introduce("slow", "0.0")
-    entered = []
-    for number in range(2 * WAITS_MAX):
-        network.add(f"mate {number}", place, "org1")
-        network.introduce("slow", f"mate {number}")
-        network.run(SECOND // 2)
-        entered.append(node.hierarchy.is_in_ring(Level.CLUSTER))
-    assert entered == [False] * (2 * WAITS_MAX - 1) + [True]
 
 
 def test_a_dead_super_peer_is_replaced_in_its_ring() -> None:
@@ -232,54 +185,6 @@ def test_a_cluster_ring_does_not_admit_a_peer_of_another_cluster(settled: Hierar
     ring.received(Level.CLUSTER, stranger.peer, said, now_at(settled.now_us))
     seen = ring._rings.swims[Level.CLUSTER].view
     assert stranger.peer not in seen
-
-
-def test_a_summary_is_accepted_only_from_a_representative() -> None:
-    network = world(b"outline")
-    listener = network.nodes[sorted(speakers(network, 0))[0]].hierarchy
-    ordinary = next(
-        node.identity.peer
-        for name, node in network.nodes.items()
-        if name[0] == "1" and name not in speakers(network, 1)
-    )
-    lie = Outline(int(Level.CLUSTER), 99, 1, Digest(bytes(32)), 1, ()).to_body()
-    listener.received_ring_message(ordinary, lie, now_at(network.now_us))
-    told = listener.outlines.of(Level.CLUSTER, CELLS[1])
-    assert told is not None
-    assert told.outline.live_count == MEMBERS
-
-
-def test_a_cells_interests_reach_other_cells_in_its_summary() -> None:
-    network = world(b"interest")
-    token = b"t" * 16
-    for name, node in network.nodes.items():
-        node.hierarchy.wants(wants_all=False, tokens=(token,) if name == "1.3" else ())
-    network.run(90 * SECOND)
-    for name in speakers(network, 0):
-        hierarchy = network.nodes[name].hierarchy
-        told = hierarchy.outlines.of(Level.CLUSTER, CELLS[1])
-        assert told is not None
-        assert (told.outline.wants_all, told.outline.tokens) == (0, (token,))
-        assert not hierarchy.shares_interest(CELLS[1])
-        hierarchy.wants(wants_all=False, tokens=(b"s" * 16, token))
-        assert hierarchy.shares_interest(CELLS[1])
-
-
-def test_a_restarted_super_peer_receives_its_cells_interests_again() -> None:
-    network = world(b"interest")
-    token = b"t" * 16
-    quiet = min({name for name in network.nodes if name[0] == "1"} - speakers(network, 1))
-    network.nodes[quiet].hierarchy.wants(wants_all=False, tokens=(token,))
-    network.run(10 * SECOND)
-    first = min(speakers(network, 1))
-    network.kill(first)
-    network.revive(first, *(name for name in network.nodes if name != first))
-    assert quiet not in speakers(network, 1)
-    network.run(90 * SECOND)
-    peer = network.nodes[quiet].identity.peer
-    told = network.nodes[first].hierarchy.outlines._interests.get(peer)
-    assert told is not None
-    assert told.tokens == (token,)
 
 
 def test_replies_about_representatives_are_rate_limited_per_peer() -> None:

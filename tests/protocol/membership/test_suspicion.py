@@ -6,8 +6,6 @@ import math
 
 import pytest
 
-from hive.errors import ConfigError
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.suspicion import (
     Suspicions,
     confirmations_wanted,
@@ -103,17 +101,3 @@ def test_a_cancelled_suspicion_never_expires() -> None:
     timers.begin(B, 0, SECOND, 6, 0)
     timers.cancel(A)
     assert timers.take_due(9 * SECOND) == [B]
-
-
-@pytest.mark.parametrize("preset", ["for_lan", "for_internet", "for_simulation"])
-def test_presets_leave_time_for_a_nack_within_the_probe_interval(preset: str) -> None:
-    config: SwimConfig = getattr(SwimConfig, preset)()
-    assert config.ping_timeout_us + config.nack_timeout_us < config.probe_interval_us
-
-
-@pytest.mark.parametrize(
-    "wrong", [{"probe_interval_us": 800_000}, {"ping_attempts": 5}, {"queue_max": 0}]
-)
-def test_inconsistent_settings_are_refused(wrong: dict[str, int]) -> None:
-    with pytest.raises(ConfigError):
-        SwimConfig(**wrong)

@@ -5,19 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 
-import pytest
-
-from hive.memory.proofs.fork import ForkProof, fork_proof
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Authored, Declined, Recalled, RecordsTaken
-from hive.protocol.state.quarantine import PROOFS_OF_AUTHOR_MAX, Quarantine
 from hive.trust.envelope import Signed
 from hive.trust.identity.issuing import renew_issuer
 from hive.trust.records import AgentRecord
 from hive.wire.ids import DeltaId
 from simulations.peers.world.federation import FOUNDED_MS
-from tests.protocol.peer_history import AT_MS, log, pen
-from tests.support.protocol.peer_federation import EU, found
+from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import Node, World
 
 
@@ -147,40 +142,6 @@ def test_one_event_causes_at_most_one_disk_write() -> None:
         world.remember(nodes[0], agents[0], f"text {number}", f"more {number}")
         world.run(0.5)
     assert world.stores_max == 1
-
-
-ACME = b"a" * 32
-
-
-@pytest.fixture
-def proofs() -> list[ForkProof]:
-    """Forks of one log at positions 1 to 4, later ones first."""
-    federation = found("acme")
-    acme = federation.orgs["acme"]
-    writer = pen(federation, acme.agent("eve"), acme.node("acme-1", EU))
-    stem = log(writer, "1", "2", "3", "4", at_ms=AT_MS)
-    before = [None, *stem[:-1]]
-    rivals = [
-        writer.write(f"rival {n}", after=after, admitted_at_ms=AT_MS, lease=0)
-        for n, after in enumerate(before)
-    ]
-    return [fork_proof(a, b) for a, b in zip(stem, rivals, strict=True)][::-1]
-
-
-def test_only_a_proof_of_an_earlier_fork_is_kept(proofs: list[ForkProof]) -> None:
-    quarantine = Quarantine()
-    assert [quarantine.add(proof, 0, ACME) for proof in proofs] == [True] * 4
-    assert not any(quarantine.add(proof, 0, ACME) for proof in proofs)
-    assert quarantine.excludes(proofs[0].chain, 1, 0)
-    assert not quarantine.excludes(proofs[0].chain, 1, 1)
-    assert quarantine.add(proofs[0], 1, ACME)
-
-
-def test_a_hostile_author_cannot_fill_memory_with_forks(proofs: list[ForkProof]) -> None:
-    quarantine = Quarantine()
-    for generation in range(2 * PROOFS_OF_AUTHOR_MAX):
-        quarantine.add(proofs[0], generation, ACME)
-    assert quarantine.version == PROOFS_OF_AUTHOR_MAX
 
 
 def test_a_corrupted_body_is_reported_and_not_recalled() -> None:

@@ -5,11 +5,10 @@ from dataclasses import replace
 import pytest
 
 from hive.memory.proofs.bundle import cited_records, needed_records, verify_bundle, write_bundle
-from hive.policy.actions import PROPOSE, Action, Party, Proposal
+from hive.policy.actions import PROPOSE
 from hive.policy.approvals import RETIREMENT_VOTES_KEPT_MS, Approvals
 from hive.policy.document import parse
 from hive.policy.model import PolicyError
-from hive.policy.retirements import pack, unpack, without_votes
 from hive.policy.table import PolicyTable
 from hive.protocol import events as ev
 from hive.protocol.consensus.final_past.anchors import tag_of
@@ -120,21 +119,3 @@ def test_an_old_retirement_drops_its_votes_and_stays_in_force(world):
     assert restored.table.is_retired(OLD)
     assert restored.snapshot() == approvals.snapshot()
     assert list(restored.actions.items()) == list(approvals.actions.items())
-
-
-def test_old_retirements_are_packed_without_loss_and_in_order():
-    def retirement(number, text='namespace = "{}"\nretired = true\n'):
-        name, node = f"acme/chat/{number}", bytes([number % 2]) * 32
-        origin = {"node": node, "proposer": Party(node, "acme"), "record": node, "at_ms": number}
-        proposal = Proposal(**origin, namespace=name, source=text.format(name))
-        return without_votes(Action(proposal.id, proposal, (), number + 1, "active", epoch=number))
-
-    actions = [retirement(number) for number in range(40)]
-    actions[3] = retirement(3, 'namespace = "acme/chat/\\u0033"\nretired = true\n')
-    actions[7] = replace(actions[7], state="pending")
-    actions[9] = retirement(9, '# Ends {0}.\nnamespace = "{0}"\nretired = true\n')
-    rest, groups = pack(actions)
-    assert rest == (actions[3], actions[7])
-    assert unpack(rest, groups) == actions
-    packed, whole = ([x.to_plain() for x in some] for some in ((*rest, *groups), actions))
-    assert len(encode(packed)) < len(encode(whole)) / 2

@@ -7,9 +7,7 @@ from collections.abc import Callable
 import numpy as np
 import pytest
 
-from hive.memory.deltas.delta import Delta
 from hive.protocol.machine import Received, Send
-from hive.protocol.reconciliation import elements
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.digests import TOP, bucket_of
 from hive.protocol.reconciliation.events import PeerConnected, ReconcileRequested
@@ -32,27 +30,20 @@ from hive.protocol.reconciliation.messages import (
 )
 from hive.protocol.reconciliation.reconciler import INBOX_MAX, Reconciler
 from hive.protocol.reconciliation.replica import NO_SLOTS
-from hive.protocol.reconciliation.short_ids import Numbers, rows_of, session_ids
 from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
+from tests.protocol.reconciliation.helpers import chain
 from tests.support.protocol.reconciliation_world import (
     Replica,
     World,
-    chain_of,
-    memory,
     peer,
-    pen_of,
 )
 
 NOTES = "acme/notes"
 LIAR = peer(9)
 SESSION = b"s" * 8
-
-
-def chain(number: int = 1, length: int = 20) -> list[Delta]:
-    return chain_of(pen_of(number), [memory(f"{number}/{place}") for place in range(length)])
 
 
 class Victim:
@@ -173,41 +164,6 @@ def test_an_overflowing_inbox_ends_the_session(count: int) -> None:
     victim.world.run(SECOND_US)
     answers += [parse_untrusted(send.payload) for _, send in victim.world.sent]
     assert any(not isinstance(reply, Probe) for reply in answers) == (count <= INBOX_MAX)
-
-
-def test_a_session_id_collision_is_repaired_in_the_next_session(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    """The ids collide in the first session. The next has a new key and finds everything."""
-    config = ReconciliationConfig(slots_from_heads=1, heads_listed_max=1)
-    one, two = Replica(peer(1), config=config), Replica(peer(2), config=config)
-    world = World(one, two)
-    for number in range(6):
-        deltas = chain(number)
-        world.give(one, deltas[: 20 - number])
-        world.give(two, deltas[: 14 + number])
-    clashing: list[bytes] = []
-
-    def clash(key: bytes, rows: Numbers) -> Numbers:
-        clashing[:] = clashing or [key]
-        honest = session_ids(key, rows)
-        return honest & np.uint64(1) if key == clashing[0] else honest
-
-    monkeypatch.setattr(elements, "session_ids", clash)
-    world.connect()
-    world.run(60 * SECOND_US)
-    assert clashing
-    assert one.digest() == two.digest()
-
-
-def test_ids_chosen_for_one_session_key_are_random_under_another() -> None:
-    """Knowing one session's key does not help to attack the next."""
-    lines = np.random.default_rng(1).bytes(41 * 5_000)
-    first, second = (session_ids(bytes([key]) * 16, rows_of(lines)) for key in (1, 2))
-    chosen = np.argsort(first)[:50]
-    low = np.sort(second[chosen])
-    assert low[0] < np.uint64(1 << 61)
-    assert low[-1] > np.uint64(3 << 62)
 
 
 LIES: tuple[tuple[str, Callable[[Victim], Message]], ...] = (

@@ -1,30 +1,14 @@
 """Bad requests, slow clients, limits and TLS."""
 
-import json
-import os
-import signal
-import socket
-import subprocess
 from contextlib import ExitStack
-from dataclasses import replace
-from datetime import datetime
-from ipaddress import ip_address
-from types import SimpleNamespace
 
 import pytest
-from cryptography import x509
-from cryptography.hazmat.primitives import hashes, serialization
-from cryptography.hazmat.primitives.asymmetric import ec
 
-from hive import ConfigError, DeltaTooLarge, TransportError, connect, initialise
-from hive.node import config
+from hive import DeltaTooLarge, connect
 from hive.node.concurrency import connections
-from hive.node.home import Home
-from hive.node.monitoring import health
-from hive.node.monitoring.resources import http_certificate
 from hive.server.http import connection, guard, listener
 from tests.support.node.node_world import eventually
-from tests.support.node.server_world import HIVE, bearer, serving, status_on
+from tests.support.node.server_world import bearer, serving, status_on
 
 GOOD = b'{"text": "x"}'
 BAD = {
@@ -167,110 +151,3 @@ def test_invalid_tokens_are_limited_without_locking_out_valid_ones(tmp_path, mon
         assert responses[-1].json()["code"] == "Unauthenticated"
         assert served.http.post("/v1/destination").is_success
         assert served.http.get("/healthz").is_success
-
-
-def test_plain_http_off_loopback_needs_the_proxy_setting(tmp_path, monkeypatch):
-    """The socket is bound to loopback whatever the server asks for."""
-    create = socket.create_server
-    monkeypatch.setattr(socket, "create_server", lambda *_, **__: create(("127.0.0.1", 0)))
-    refused = pytest.RaisesExc(ConfigError, match="needs TLS")
-    with pytest.RaisesGroup(refused, flatten_subgroups=True), serving(tmp_path, "0.0.0.0:0"):
-        pass
-    with serving(tmp_path, "0.0.0.0:0", http_behind_proxy=True) as served:
-        assert served.http.get("/healthz").is_success
-
-
-def test_settings_are_checked(tmp_path):
-    file = tmp_path / "config.toml"
-    config.write(file, config.NodeConfig(http_behind_proxy=True))
-    assert config.load(file, {}).http_behind_proxy is True
-    assert config.load(file, {"HIVE_HTTP_BEHIND_PROXY": "false"}).http_behind_proxy is False
-    for name, value in {
-        "": "80",
-        "_HOSTS": "a:1",
-        "_BEHIND_PROXY": "x",
-        "_REQUESTS_PER_S": "0",
-    }.items():
-        with pytest.raises(ConfigError):
-            config.load(file, {f"HIVE_HTTP{name}": value})
-    with pytest.raises(ConfigError, match="connections_max"):
-        config.load(file, {"HIVE_CONNECTIONS_MAX": "3"})
-    settings = config.NodeConfig(http_cert_file=file.name)
-    with pytest.raises(ConfigError, match="cannot load"):
-        listener._tls_context(SimpleNamespace(settings=settings, home=Home(tmp_path)))
-
-
-def write_certificate(path, until=2120):
-    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
-    names = x509.SubjectAlternativeName([x509.IPAddress(ip_address("127.0.0.1"))])
-    builder = x509.CertificateBuilder(
-        name, name, key.public_key(), 1, datetime(2020, 1, 1), datetime(until, 1, 1)
-    )
-    pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
-    path.write_bytes(
-        builder.add_extension(names, False).sign(key, hashes.SHA256()).public_bytes(pem)
-        + key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain)
-    )
-
-
-def test_hive_up_serves_https_reloads_and_stops_with_a_connection_open(tmp_path, monkeypatch):
-    def hang_up():
-        """Rotates the log, sends SIGHUP and returns the new log."""
-        log = tmp_path / "node.log"
-        assert "Traceback" not in log.read_text()
-        log.replace(tmp_path / "node.log.1")
-        os.kill(json.loads(started)["pid"], signal.SIGHUP)
-        eventually(lambda: log.exists() and "http_certificate" in log.read_text(), "a reload")
-        return log.read_text()
-
-    def is_served(certificate):
-        with connect(url, token=token, ca_file=certificate) as client:
-            return client.capabilities()["agent"] == "me"
-
-    initialise(tmp_path, listen="127.0.0.1:0", upgraded=True)
-    write_certificate(tmp_path / "http.pem")
-    monkeypatch.setenv("HIVE_HTTP_CERT_FILE", "http.pem")
-    monkeypatch.setenv("HIVE_HOME", str(tmp_path))
-    started = subprocess.check_output([*HIVE, "up", "--detach", "--json", "--http", "localhost:0"])
-    url = json.loads(started)["http"]
-    with ExitStack() as clients:
-        try:
-            token = clients.enter_context(connect(tmp_path)).token_create()["token"]
-            with pytest.raises(TransportError, match=r"(?i)certificate"):
-                clients.enter_context(connect(url, token=token)).capabilities()
-            hive = clients.enter_context(connect(url, token=token, ca_file=tmp_path / "http.pem"))
-            assert hive.capabilities()["agent"] == "me"
-
-            write_certificate(renewed := tmp_path / "renewed.pem")
-            (tmp_path / "http.pem").write_bytes(renewed.read_bytes())
-            assert "http_certificate_reloaded" in hang_up()
-            assert is_served(renewed)
-            write_certificate(tmp_path / "http.pem", until=2021)
-            assert "is not valid now" in hang_up()
-            (tmp_path / "http.pem").write_bytes(renewed.read_bytes()[:-100])
-            assert "cannot load" in hang_up()
-            clients.enter_context(connect(url, token=token, ca_file=renewed)).capabilities()
-        finally:
-            subprocess.run([*HIVE, "down"], check=True)
-    assert "Traceback" not in (tmp_path / "node.log").read_text()
-
-
-def test_the_certificate_in_use_is_reported_before_and_after_it_expires(in_world):
-    async def scenario(world):
-        node = world.node("acme-1")
-        node.settings = replace(node.settings, http_cert_file="http.pem")
-
-        def codes(findings):
-            return [finding["code"] for finding in findings if "certificate" in finding["code"]]
-
-        write_certificate(node.home.path / "http.pem", until=2021)
-        listener._tls_context(node)
-        write_certificate(node.home.path / "http.pem")
-        assert codes(health.findings(node)) == ["http_certificate_invalid"]
-        listener._tls_context(node)
-        assert codes(health.findings(node)) == []
-        end_ms = node.metrics.http_certificate_ms[1]
-        for days, expected in ((15, []), (13, ["http_certificate_expiring"])):
-            assert codes(http_certificate.findings(node, end_ms - days * 86_400_000)) == expected
-
-    in_world(scenario, names=("acme-1",))

@@ -10,7 +10,7 @@ from click.testing import CliRunner
 
 from cli.main import main as cli
 from hive.protocol import refusals
-from hive.server.mcp import catalogue, stdio
+from hive.server.mcp import stdio
 from hive.server.mcp.hints import for_model
 from hive.server.mcp.lean import lean_tools
 from hive.server.mcp.tools import PROFILES, RESULT_BYTES, tools
@@ -132,11 +132,6 @@ def test_reads_and_writes_suggest_the_full_name_for_an_abbreviated_namespace(hos
         assert "warnings" not in host.use("list", namespace=known)
 
 
-def test_every_read_by_prefix_declares_its_warnings():
-    reads = [each for each in catalogue.declarations().values() if each.place == "prefix"]
-    assert [each.name for each in reads if "warnings" not in each.result_schema["properties"]] == []
-
-
 def test_the_hint_names_only_readable_namespaces(served):
     served.operator.remember("hidden", namespace="home/board/merger")
     host = Host(served, "core", served.token_of("clerk"))
@@ -246,10 +241,6 @@ def test_oauth_discovery_returns_404_by_default(served):
     for path in ("oauth-protected-resource/mcp", "oauth-authorization-server"):
         response = served.http.get(f"/.well-known/{path}", headers={"Authorization": ""})
         assert response.status_code == 404
-
-
-def test_the_generated_tool_catalogue_is_up_to_date():
-    assert catalogue.FILE.read_text() == catalogue.render(), "run `python docs/generate.py`"
 
 
 def line(id, method, **params):

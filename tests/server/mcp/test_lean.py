@@ -10,7 +10,7 @@ import pytest
 from hive.server.mcp.lean import lean_tools
 from simulations.benchmarks.single_node.mcp import LEAN_GOALS, PARTS
 from tests.server.mcp.test_arguments import Host
-from tests.server.mcp.test_server import over_stdio
+from tests.server.mcp.test_mcp import over_stdio
 from tests.support.node.node_world import eventually, found
 from tests.support.node.server_world import serving
 

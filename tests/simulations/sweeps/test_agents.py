@@ -4,8 +4,6 @@ import pytest
 
 from hive.errors import ConfigError
 from hive.node.issuer.rate_limit import IssuanceLimitConfig
-from hive.wire.ids import digest
-from simulations.peers.invariants.substrings import Substrings
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.trial import case_of, run
 
@@ -58,15 +56,3 @@ def test_a_node_writes_and_renews_no_faster_than_a_real_one(monkeypatch):
 def test_impossible_populations_are_refused(setting):
     with pytest.raises(ConfigError, match=next(iter(setting))):
         with_settings(load("global-hive"), setting)
-
-
-def test_the_indexed_search_finds_what_a_scan_finds():
-    index = Substrings()
-    strings = [
-        b"same start" * (n % 2) + digest("test", n.to_bytes(2))[: 1 + n % 20] for n in range(400)
-    ]
-    for each in strings:
-        index.add(each, each)
-    for each in strings:
-        for message in (each, each[:-1], b"front" + each + strings[each[-1]]):
-            assert set(index.found_in(message)) == {s for s in strings if s in message}

@@ -20,9 +20,8 @@ from simulations.engine.runs.pool import Died, Pool
 from simulations.peers.invariants.guarantees import Violation
 from simulations.sweeps import sweep
 from simulations.sweeps.scenario import load, with_settings
-from simulations.sweeps.shrinking import Shrinker
 from simulations.sweeps.sweep import Sweep, SweepConfig, Task, tasks_of, work
-from simulations.sweeps.trial import Case, Outcome, Trial, case_of, parse_case, run
+from simulations.sweeps.trial import Outcome, Trial, case_of, parse_case
 from tests.support.simulations.tiny_world import TINY, Here, simulate
 
 
@@ -176,47 +175,6 @@ def test_findings_are_reported_in_seed_order(tiny: Path, monkeypatch: pytest.Mon
     assert "12 of 12 runs failed" in text
     assert "worker died: exit code -9" in text
     assert "and 2 more (use --json to list them)" in text
-
-
-def test_an_interrupt_keeps_the_smallest_case_so_far(tiny: Path) -> None:
-    case = case_of(with_settings(load(str(tiny)), {"all": "1"}), 1)
-    good, seen = run(case), [0]
-
-    def judge(given: Case) -> Outcome:
-        seen[0] += 1
-        if seen[0] > 4:
-            raise KeyboardInterrupt
-        return replace(good, violations=(Violation("P8", 1, "", "it"),))
-
-    shrunk = Shrinker(case, judge=judge).shrink()
-    assert not shrunk.is_whole
-    assert len(shrunk.case.faults) < len(case.faults)
-
-
-def test_every_case_on_the_way_to_the_smallest_can_be_replayed(tiny: Path) -> None:
-    case = case_of(with_settings(load(str(tiny)), {"all": "1", "nodes": "4"}), 1)
-    good = run(case_of(load(str(tiny)), 1))
-
-    def judge(given: Case) -> Outcome:
-        assert parse_case(given.to_json()) == given
-        is_broken = any(fault.name == "flash crowd" for fault in given.faults)
-        return replace(good, violations=(Violation("P8", 1_000_000, "", "it"),) * is_broken)
-
-    smallest = Shrinker(case, judge=judge).shrink().case
-    assert (len(smallest.faults), smallest.scenario.phases.inject_s) == (1, 1)
-
-
-def test_shrinking_leaves_revocations_the_time_that_they_are_promised(tiny: Path) -> None:
-    """One second after healing no node has the revocation yet, which is a different violation."""
-    case = case_of(load(str(tiny)), 2)
-    good = run(case)
-
-    def judge(given: Case) -> Outcome:
-        is_broken = bool(given.faults) or given.scenario.phases.converge_s < 30
-        broken = (Violation("P4", 2_000_000, "", "it"),) if is_broken else ()
-        return replace(good, violations=broken)
-
-    assert Shrinker(case, judge=judge).shrink().case.faults
 
 
 def test_a_matrix_setting_is_relative_to_the_current_directory(tiny: Path) -> None:

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from hive.errors import ConfigError
 from hive.transport.datagrams.buckets import BucketTable
-from hive.transport.datagrams.config import DatagramConfig
-from hive.transport.stream_config import StreamConfig
 from hive.wire.clock import SECOND_US
 
 
@@ -38,38 +34,3 @@ def test_slots_are_stable_and_well_distributed() -> None:
     slots = [bucket.slot_of(bytes([number])) for number in range(200)]
     assert slots == [bucket.slot_of(bytes([number])) for number in range(200)]
     assert len(set(slots)) > 150
-
-
-@pytest.mark.parametrize(
-    "choice",
-    [
-        {"hello_burst": 0},
-        {"retry_first_us": 10 * SECOND_US},
-        {"silence_us": 100 * SECOND_US},
-        {"cookie_life_us": SECOND_US},
-        {"records_bytes_max": 1 << 20},
-    ],
-)
-def test_a_contradictory_datagram_config_is_refused(choice: dict[str, int]) -> None:
-    with pytest.raises(ConfigError):
-        DatagramConfig(**choice)
-
-
-@pytest.mark.parametrize(
-    "choice",
-    [
-        {"chunk_bytes": 0},
-        {"frame_bytes_max": 2**32},
-        {"anonymous_frame_bytes_max": 2**30},
-        {"stream_per_subnet_count_max": 10**6},
-    ],
-)
-def test_a_contradictory_stream_config_is_refused(choice: dict[str, int]) -> None:
-    with pytest.raises(ConfigError):
-        StreamConfig(**choice)
-
-
-@pytest.mark.parametrize("config", [DatagramConfig, StreamConfig])
-def test_every_preset_is_consistent(config: type[DatagramConfig] | type[StreamConfig]) -> None:
-    presets = (config.for_lan(), config.for_internet(), config.for_simulation())
-    assert all(type(preset) is config for preset in presets)

@@ -8,7 +8,6 @@ from hive.errors import ConfigError
 from simulations.benchmarks.federation import fleet
 from simulations.benchmarks.federation.fleet_report import CallCost, Phase
 from simulations.benchmarks.fixtures import agent_load
-from simulations.benchmarks.single_node import scale
 
 pytestmark = pytest.mark.slow
 
@@ -81,11 +80,3 @@ def test_more_nodes_than_fit_in_memory_are_refused_before_anything_is_written(tm
     with pytest.raises(ConfigError, match="2,000,000 nodes need over"):
         fleet.measure(keep=tmp_path / "f", org_count=10**6)
     assert not (tmp_path / "f").exists()
-
-
-@pytest.mark.release
-def test_the_scale_benchmark_measures_each_call_on_both_nodes():
-    report = scale.measure(namespace_count=20, agent_count=200, call_count=50, round_count=1)
-    assert report.agent_count == 200
-    assert all(min(pair) > 0 for pair in report.call_cpu_ms.values())
-    assert "start with 200 agents" in report.text()

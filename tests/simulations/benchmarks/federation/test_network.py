@@ -10,7 +10,6 @@ from click.testing import CliRunner
 from cli.main import main
 from simulations.benchmarks.federation import network
 from simulations.benchmarks.federation.network import Figure
-from simulations.benchmarks.federation.reconciliation import Outcome, ReconciliationReport
 from simulations.peers.components.membership import CellWorldConfig
 from simulations.peers.components.membership_figures import measure_detection
 
@@ -34,15 +33,6 @@ def test_every_figure_has_a_goal_and_those_in_virtual_time_meet_it() -> None:
     assert all(row["value"] > 0 for row in rows if row["name"].endswith(TIMED))
 
 
-@pytest.mark.release
-def test_a_thousand_differences_among_a_million_cost_no_more_bytes_than_their_goals() -> None:
-    """Runs at full size, because sparser differences cost more bytes each."""
-    found = {each.name: each for each in network.reconciliation.measure().outcomes}
-    for name, bytes_max in (("spread", 55), ("newest", 14), ("heads", 14), ("nothing", 100)):
-        assert found[name].found == found[name].differences
-        assert found[name].bytes_each <= bytes_max
-
-
 def test_a_missed_goal_says_so_in_its_row() -> None:
     least = Figure("part", "share", 0.2, "x", "anchor", 0.3, is_at_least=True)
     most = Figure("part", "bytes", 301.0, "B/s", "anchor", 300.0)
@@ -63,13 +53,3 @@ def test_deaths_that_nobody_notices_miss_a_goal(monkeypatch: pytest.MonkeyPatch)
     sizes = {**network.QUICK, "members": 8, "fault_s": 1}
     missed = [row.name for row in network._membership(sizes, 1) if not row.goal_met]
     assert missed == ["deaths that a member did not notice", "deaths not noticed in the ring"]
-
-
-def test_requesting_deltas_that_do_not_differ_misses_the_goal(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    vain = Outcome("nothing", 0, 50, 90, 90.0, 0.1, 2, 353.0, 100.0, False)
-    report = ReconciliationReport(1_000, 10, 0.1, (vain,))
-    monkeypatch.setattr(network.reconciliation, "measure", lambda *_: report)
-    rows = network._reconciliation({"reconciled": 1_000, "differences": 10}, 1)
-    assert [row.value for row in rows if not row.goal_met] == [50]

@@ -2,9 +2,6 @@
 
 import json
 
-import pytest
-
-from hive.errors import ConfigError
 from simulations.benchmarks.search.quality import measure
 
 
@@ -22,18 +19,3 @@ def test_only_a_whole_chain_counts_as_an_answer(tmp_path):
     assert shares == {"PathQuestion, 2 steps": 0.5, "own": 1}
     assert "50.0%" in report.text()
     assert report.as_dict()["goal_met"] is False
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        "",
-        "[]",
-        '{"links": [], "sets": {}}',
-        '{"links": [], "sets": {"a": [{"text": "", "paths": []}]}}',
-    ],
-)
-def test_a_file_without_usable_questions_is_refused(tmp_path, text):
-    (file := tmp_path / "bad.graph.json").write_text(text)
-    with pytest.raises(ConfigError, match=file.name):
-        measure(graphs=file)

@@ -3,7 +3,6 @@
 import pytest
 
 from hive.errors import ConfigError
-from simulations.benchmarks.search import latency
 from simulations.benchmarks.search.large_store import RATIO_GOALS, LargeStoreReport, read_texts
 
 
@@ -22,13 +21,3 @@ def test_a_report_names_the_missed_goals():
     report = LargeStoreReport({"hive": own, "baseline": baseline})
     assert report.missed == ["backup_slowest_read_s", "context_cpu_ms"]
     assert (report.goal_met, report.text().count("MISSED")) == (False, 2)
-
-
-@pytest.mark.slow
-@pytest.mark.release
-def test_a_second_run_reuses_the_kept_homes(tmp_path):
-    file = tmp_path / "texts"
-    file.write_text("\n".join(f"Pump {number} was serviced" for number in range(300)))
-    for count in (200, 204):
-        figures = latency.measure(200, 2, texts=file, keep=tmp_path / "kept").systems["hive"]
-        assert (figures["memories_count"], figures["exact_overlap"] > 0.8) == (count, True)

@@ -9,15 +9,10 @@ from hive.protocol.dissemination.events import Place
 from hive.wire.clock import SECOND_US
 from simulations.engine.randomness import Draws
 from simulations.engine.topology import Topology, TopologyConfig
-from simulations.peers.components import gossip_figures
-from simulations.peers.components.gossip import CLOSE, LOSE, DeliveryRecord, GossipNode, GossipWorld
+from simulations.peers.components.gossip import CLOSE, LOSE, GossipNode, GossipWorld
 from simulations.peers.components.gossip_figures import (
-    CROSSINGS_GOAL,
-    REDUNDANCY_GOALS,
     SETTLE_S,
     add,
-    crossings,
-    measure,
     meet,
     one_region,
     one_site,
@@ -26,18 +21,10 @@ from simulations.peers.components.gossip_figures import (
 )
 from simulations.peers.components.gossip_trace import TreesWorld
 from simulations.peers.components.overlay import OverlayConfig
-from simulations.sweeps.experiments.studies import dissemination
 
 pytestmark = pytest.mark.slow
 
 SEED = bytes(8)
-
-
-@pytest.mark.release
-def test_redundancy_and_hops_stay_within_their_goals_at_100_nodes(monkeypatch) -> None:
-    monkeypatch.setattr(gossip_figures, "CHURNED_CELLS", 3)
-    figures = measure(100, 10)
-    assert figures.goal_met, figures.text()
 
 
 def test_every_neighbourhood_is_bounded_and_fills_up() -> None:
@@ -100,30 +87,6 @@ def test_no_byte_and_no_id_of_a_restricted_namespace_leaves_its_regions() -> Non
     assert world.missed(others) == 0
 
 
-def test_cells_of_three_regions_are_reached_soon_and_by_few_copies() -> None:
-    """Grafts answered from afar must neither be asked for twice nor make all others wait."""
-    found = dissemination({"nodes": 30, "deltas": 6, "loss": 0.0}, seed=3).figures
-    assert found["missed after repair"] == 0
-    assert found["copies between two regions"] <= CROSSINGS_GOAL
-    assert found["redundancy"] <= REDUNDANCY_GOALS["multi"]
-    assert found["global p99 ms"] <= 300
-
-
-def test_deliveries_by_repair_do_not_lower_the_redundancy() -> None:
-    """Nearly all deliveries are repairs. If they counted, the redundancy would be negative."""
-    found = dissemination({"nodes": 30, "deltas": 6, "loss": 0.9}, seed=3).figures
-    assert found["reached before repair"] < 0.1
-    assert found["missed after repair"] == 0
-    assert 0 <= found["redundancy"] < 0.5
-
-
-def test_redundancy_is_the_extra_payloads_per_delivery_by_push() -> None:
-    world = GossipWorld(one_site(), bytes(8))
-    arrivals = dict.fromkeys(range(1, 11), 0)
-    world.fates[b"id"] = DeliveryRecord(0, 0, "", (), copies=6, arrived_at_us=arrivals, repaired=6)
-    assert world.redundancy([b"id"]) == 0.5  # six payloads for four deliveries
-
-
 def test_a_newcomer_has_not_waited_for_what_was_written_before_it_came() -> None:
     topology = one_site()
     world = populated(topology, 12, bytes(8), is_repaired=True)
@@ -134,13 +97,6 @@ def test_a_newcomer_has_not_waited_for_what_was_written_before_it_came() -> None
     world.run(30)
     assert world.missed(ids) == 0
     assert max(world.latencies_us(ids)) < 30 * SECOND_US
-
-
-@pytest.mark.parametrize("node_count", [48, 100])
-def test_a_delta_crosses_between_two_regions_twice_at_most(node_count: int) -> None:
-    """Cells that are meshes, and cells with views; deltas one by one, and in bursts."""
-    found = crossings(node_count, 8, bytes(7) + b"\2")
-    assert found.goal_met, found
 
 
 def test_bursts_leave_a_tree_as_it_is() -> None:

@@ -2,11 +2,24 @@
 
 from __future__ import annotations
 
+import xml.etree.ElementTree as ElementTree
+
 import pytest
 
-from simulations.engine.runs.rows import Result, Results
-from simulations.sweeps.report.compare import compare
+from simulations.engine.runs.rows import Result
 from simulations.sweeps.report.components import histogram
+from simulations.sweeps.report.plots import (
+    DASHED,
+    DOTS,
+    HEIGHT,
+    LEFT,
+    WIDTH,
+    Chart,
+    Heat,
+    Series,
+    chart_svg,
+    heat_svg,
+)
 
 
 def test_a_histogram_keeps_a_bin_that_one_seed_lacks() -> None:
@@ -19,17 +32,44 @@ def test_a_histogram_keeps_a_bin_that_one_seed_lacks() -> None:
     assert sum(share for _, share in drawn.points) == pytest.approx(1)
 
 
-def test_one_more_violation_is_a_change_whatever_the_intervals() -> None:
-    def ran(*broken: int) -> Results:
-        figures: list[dict[str, float]] = [{"violations": count} for count in broken]
-        return Results(
-            [
-                Result(experiment="churn", settings={}, seed=seed, figures=held)
-                for seed, held in enumerate(figures)
-            ]
-        )
+# Plots.
 
-    assert [each.figure for each in compare(ran(0, 0, 0, 0), ran(0, 0, 1, 0)).moved] == [
-        "violations"
+
+def test_plots_are_well_formed_static_and_escaped() -> None:
+    lines = [
+        Series(name="<a> & b", points=[(1, 1), (10, 100)], band=[((1, 0.5), (1, 2))]),
+        Series(name="theory", points=[(1, 2), (10, 3)], style=DASHED, colour=1),
+        Series(name="seed", points=[(2, 0)], style=DOTS, colour=2),
     ]
-    assert compare(ran(0, 0, 1, 0), ran(0, 0, 0, 0)).moved == ()
+    chart = Chart(
+        title="t",
+        x_label="x",
+        y_label="y",
+        series=lines,
+        is_x_log=True,
+        is_y_log=True,
+        bars=[(2, 5, "cut")],
+    )
+    heat = Heat(
+        title="h", x_label="x", y_label="y", columns=["1"], rows=["a", "b"], values=[[2.0], [None]]
+    )
+    for svg in (chart_svg(chart), heat_svg(heat)):
+        tree = ElementTree.fromstring(svg)
+        names = {element.tag.rpartition("}")[2] for element in tree.iter()}
+        assert "script" not in names
+        for line in tree.iterfind(".//{*}polyline"):
+            places = [pair.split(",") for pair in line.get("points", "").split()]
+            assert all(LEFT <= float(x) <= WIDTH and 0 <= float(y) <= HEIGHT for x, y in places)
+        assert "href" not in svg
+        assert "nan" not in svg
+    assert "not run" in heat_svg(heat)
+
+
+@pytest.mark.parametrize("is_log", [False, True])
+def test_a_chart_without_points_and_one_of_equal_points_are_drawn(is_log: bool) -> None:
+    for points in ([], [(0.0, 0.0)], [(3.0, 3.0), (3.0, 3.0)]):
+        series = [Series(name="s", points=points)]
+        chart = Chart(
+            title="t", x_label="x", y_label="y", series=series, is_x_log=is_log, is_y_log=is_log
+        )
+        ElementTree.fromstring(chart_svg(chart))

@@ -1,69 +1,25 @@
 """A sweep's measurements in its text, JSON, CSV files, plots and timelines."""
 
-import csv
 import json
 from pathlib import Path
-from xml.etree import ElementTree
 
 import pytest
 
-from simulations.engine.measurements import FaultSpan, Measurements, WriteResult
+from simulations.engine.measurements import FaultSpan
 from simulations.engine.runs.rows import read
 from simulations.sweeps import capacity
-from simulations.sweeps.by_setting import SettingSummary
 from simulations.sweeps.report.compare import compare
 from simulations.sweeps.report.document import report
-from simulations.sweeps.report.plots import COLOURS
 from simulations.sweeps.sweep import SweepConfig, SweepProgress, tasks_of, work
+from tests.simulations.sweeps.report.sweeps_helpers import (
+    delivered,
+    lines_of,
+    plot,
+    reported,
+    row,
+    texts_of,
+)
 from tests.support.simulations.tiny_world import Here, simulate
-
-SECOND = 1_000_000
-
-
-def row(seed, *writes, faults=(), settings=None, **more):
-    measured = Measurements(duration_us=10 * SECOND, writes=writes, faults=faults)
-    return {
-        "scenario": "mine",
-        "settings": settings or {},
-        "seed": seed,
-        "turn": 0,
-        "digest": "d",
-        "violations": [],
-        "event_count": 1,
-        "virtual_us": 10 * SECOND,
-        "converged_us": None,
-        "cpu_s": 1,
-        "traffic": {},
-        "measurements": measured.to_plain(),
-        **more,
-    }
-
-
-def delivered(ms, at_s=0):
-    return WriteResult(at_s * SECOND, delivery_us=ms * 1_000)
-
-
-def refused(at_s=0):
-    return WriteResult(at_s * SECOND, refusal="stale")
-
-
-def reported(folder, *rows):
-    (folder / "sweep.jsonl").write_text("".join(json.dumps(each) + "\n" for each in rows))
-    made = report(folder)
-    made.write(folder)
-    return made
-
-
-def lines_of(path):
-    return list(csv.DictReader(Path(path).read_text().splitlines()))
-
-
-def plot(folder, name):
-    return ElementTree.parse(folder / "report-plots" / f"{name}.svg").getroot()
-
-
-def texts_of(svg):
-    return {each.text for each in svg.iterfind(".//{*}text")}
 
 
 def test_one_command_gives_text_json_csv_and_plots_and_resumes(tiny, monkeypatch):
@@ -105,32 +61,6 @@ def test_more_workers_than_fit_in_memory_are_refused(tiny, monkeypatch):
     assert "use --workers 2" in done.stderr
 
 
-def test_the_csv_has_intervals_over_seeds_without_repeats(tmp_path):
-    dead = {"scenario": "mine", "settings": {}, "seed": 3, "turn": 0, "died": -9}
-    rows = [row(0, delivered(10), refused()), row(1, delivered(11)), row(2, delivered(12))]
-    made = reported(tmp_path, *rows, row(0, delivered(99), turn=1), dead)
-    figures = {each["figure"]: each for each in lines_of(tmp_path / "report.csv")}
-    p99 = figures["delivery_p99_ms"]
-    bounds = [float(p99[key]) for key in ("low", "mean", "high")]
-    assert bounds == pytest.approx([8.516, 11, 13.484], abs=0.001)
-    assert (p99["seeds"], p99["failed_seeds"]) == ("3", "1")
-    assert float(figures["refused_stale"]["mean"]) == pytest.approx(1 / 3)
-    assert "11 [8.52, 13.5] (3 of 4 seeds)" in made.markdown
-    runs = lines_of(tmp_path / "report-runs.csv")
-    assert [each["refused_stale"] for each in runs] == ["1", "0", "0", ""]
-
-
-def test_what_was_not_measured_is_absent_and_one_seed_has_no_interval():
-    group = SettingSummary({})
-    group.add(row(0, refused()))
-    assert group.to_plain()["bytes_per_s"] is None
-    assert group.to_plain()["measurements"] == {
-        "writes_accepted": {"mean": 0, "seeds": 1},
-        "writes_refused": {"mean": 1, "seeds": 1},
-        "refused_stale": {"mean": 1, "seeds": 1},
-    }
-
-
 def test_a_grid_is_plotted_against_its_last_setting_in_any_order_of_rows(tmp_path):
     rows = [
         row(seed, delivered(10 * nodes + seed), settings={"fanout": fanout, "nodes": str(nodes)})
@@ -153,24 +83,6 @@ def test_runs_of_an_edited_scenario_share_no_plot_with_earlier_ones(tmp_path):
     assert texts_of(plot(tmp_path, "mine-delivery-p99-ms")) >= {"lan", "internet"}
     reported(tmp_path, one, {**other, "version": "edited"})
     assert not list(tmp_path.glob("report-plots/*p99*"))
-
-
-def test_a_timeline_draws_refusals_at_the_time_of_their_fault(tmp_path):
-    outage = [FaultSpan(4 * SECOND, 5 * SECOND, "outage of eu-west")]
-    writes = delivered(5, at_s=1), refused(at_s=4), WriteResult(8 * SECOND, is_undelivered=True)
-    made = reported(tmp_path, *(row(seed, *writes, faults=outage) for seed in range(2)))
-    assert "| seeds 0–1 | outage of eu-west (4–5 s) | 4–5 s |" in made.markdown
-    svg = plot(tmp_path, "mine-timeline")
-    assert texts_of(svg) >= {"refused: stale", "accepted, never delivered", "slowest write"}
-    fault, refusal = (svg.find(f"{{*}}rect[@fill='{fill}']") for fill in ("#555", COLOURS[1]))
-    assert (fault.get("x"), fault.get("width")) == (refusal.get("x"), refusal.get("width"))
-
-
-def test_seeds_with_different_faults_show_the_timeline_of_one_that_failed(tmp_path):
-    crash, violation = FaultSpan(0, SECOND, "crash"), {"promise": "P9", "text": ""}
-    failed = row(1, delivered(5), faults=[crash], violations=[violation])
-    made = reported(tmp_path, row(0, refused()), failed)
-    assert "| seed 1 | crash (0–1 s) | none |" in made.markdown
 
 
 def test_names_stay_text_in_every_file(tmp_path):

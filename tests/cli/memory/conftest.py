@@ -1,0 +1,8 @@
+import shlex
+
+import pytest
+
+
+@pytest.fixture
+def ask(laptop, folder):
+    return lambda line: laptop.ask(*shlex.split(line))

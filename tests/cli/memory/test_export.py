@@ -1,0 +1,71 @@
+"""Each export and subject search says when a damaged entry may be missing from it."""
+
+import json
+import shutil
+
+import pytest
+
+
+def damage(laptop):
+    data = laptop.home / "store/data.mdb"
+    data.write_bytes(data.read_bytes().replace(b"Schmidt", b"Schmidx"))
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "subject export Schmidt -o -",
+        "kg export",
+        "subject find Schmidt",
+        "subject erase Schmidt --dry-run",
+    ],
+)
+def test_an_export_warns_of_a_damaged_link(laptop, line):
+    laptop.ask("kg", "link", "Schmidt", "has", "otitis")
+    assert "damaged entries" not in laptop.type(*line.split()).stderr
+    damage(laptop)
+    shutil.rmtree(laptop.home / "graph", ignore_errors=True)
+    result = laptop.type(*line.split())
+    assert (result.exit_code, result.stderr.count("damaged entries")) == (0, 1)
+
+
+def test_an_export_by_id_reports_a_damaged_memory(laptop, tmp_path):
+    damaged = laptop.ask("remember", "Call Anna Schmidt")["id"]
+    intact = laptop.ask("remember", "Valve two sticks")["id"]
+    damage(laptop)
+    bundle = laptop.ask("export", damaged, intact, "-o", f"{tmp_path}/both.bundle")
+    assert (bundle["count"], bundle["damaged"]) == (1, 1)
+    for format in ("bundle", "jsonl"):
+        assert "hive repair" in laptop.type("export", damaged, "--format", format, "-o", "-").stderr
+
+
+@pytest.mark.parametrize("is_in_block", [True, False], ids=["block", "small namespace"])
+def test_a_subject_search_warns_of_damage_within_the_term(laptop, tmp_path, is_in_block):
+    texts = [f"Reading {number}" for number in range(40)]
+    flags = []
+    if is_in_block:
+        texts[20] = "Call Anna Schmidt"
+    else:
+        flags = ["--namespace", laptop.ask("remember", "Valve two sticks")["namespace"] + "/calls"]
+        laptop.ask("remember", "Call Anna Schmidt", *flags)
+    batch = tmp_path / "batch.jsonl"
+    batch.write_text("\n".join(json.dumps({"text": text}) for text in texts))
+    laptop.ask("import", str(batch))
+    assert "damaged entries" not in laptop.type("subject", "find", "Schmidt", *flags).stderr
+    damage(laptop)
+    assert laptop.type("subject", "find", "Schmidt", *flags).stderr.count("damaged entries") == 1
+
+
+@pytest.mark.parametrize("is_indexed", [True, False])
+def test_an_export_says_that_it_left_out_a_damaged_entry(laptop, tmp_path, is_indexed):
+    laptop.ask("remember", "Pump seven leaks")
+    laptop.ask("remember", "Valve two sticks")
+    assert "warnings" not in laptop.ask("export", "-o", f"{tmp_path}/intact.jsonl")
+    data = laptop.home / "store/data.mdb"
+    data.write_bytes(data.read_bytes().replace(b"Pump seven", b"Pump sever"))
+    if not is_indexed:
+        shutil.rmtree(laptop.home / "recall")
+    lines = laptop.type("export", "--format", "jsonl", "-o", "-")
+    assert (len(lines.stdout.splitlines()), "damaged" in lines.stderr) == (1, True)
+    bundle = laptop.ask("export", "-n", "home", "-o", f"{tmp_path}/home.bundle")
+    assert (bundle["count"], bundle["damaged"]) == (1, 1)

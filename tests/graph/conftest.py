@@ -1,0 +1,11 @@
+from contextlib import closing
+
+import pytest
+
+from hive.graph.index import GraphIndex
+
+
+@pytest.fixture
+def index():
+    with closing(GraphIndex(None)) as opened:
+        yield opened

@@ -1,0 +1,10 @@
+import pytest
+
+from tests.importers.formats.helpers import MAY
+
+
+@pytest.mark.parametrize("date", ["2024-05-01T02:00+02:00", "1 May 2024", MAY, MAY / 1_000])
+def test_records_keep_dates_and_other_fields(parsed, date):
+    document = parsed("a.json", [{"content": "a", "createdAt": date, "valid_from": date, "x": 1}])
+    assert [(item.created_at_ms, item.valid_from_ms) for item in document.items] == [(MAY, MAY)]
+    assert (document.items[0].metadata, document.left_out) == ('{"x":1}', {})

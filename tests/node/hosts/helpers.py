@@ -1,0 +1,3 @@
+"""Helpers that several test files of this package use."""
+
+URL = "https://example.org/acme/api"

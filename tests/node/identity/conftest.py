@@ -1,0 +1,9 @@
+import pytest
+
+from hive.node.home import Home, initialise
+
+
+@pytest.fixture
+def home(tmp_path):
+    initialise(tmp_path / "home", upgraded=True)
+    return Home(tmp_path / "home")

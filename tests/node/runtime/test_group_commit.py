@@ -1,0 +1,67 @@
+from functools import partial
+from unittest.mock import Mock
+
+import pytest
+
+from hive.api.calls.idempotency import LOOK_BACK_COUNT
+from hive.node.runtime import group_commit
+from hive.node.runtime.group_commit import GROUP_SIZE_MAX, HOLD_US_MAX, GroupCommit
+from hive.node.runtime.scheduling import HOLD_US_LONGEST, QUIET_US_MAX, Scheduler
+from tests.support.store.row_counts import counting_rows
+
+
+def test_a_group_is_bounded_in_time_and_size():
+    store = Mock()
+    commits = GroupCommit(store, Mock())
+    submit = partial(commits.submit, (), Mock())
+    submit(0)
+    assert commits.release_if_due(0, has_backlog=False, quiet_us=5) == 5
+    assert commits.release_if_due(0, has_backlog=False, quiet_us=0) is None
+    submit(0)
+    submit(HOLD_US_MAX)
+    assert commits.release_if_due(HOLD_US_MAX, has_backlog=True, quiet_us=5) is None
+    for _ in range(GROUP_SIZE_MAX):
+        submit(0)
+    assert store.hold.call_count == store.release.call_count == 3
+
+
+def test_a_commit_waits_longer_for_more_writers_but_not_without_bound():
+    scheduler = Scheduler()
+    scheduler.count_writes(1, 0)
+    assert (scheduler.quiet_us(0), scheduler.hold_us) == (0, HOLD_US_MAX)
+    scheduler.count_writes(15, 0)
+    assert HOLD_US_MAX < scheduler.hold_us < HOLD_US_LONGEST
+    scheduler.count_writes(1_000, 0)
+    assert (scheduler.quiet_us(0), scheduler.hold_us) == (QUIET_US_MAX, HOLD_US_LONGEST)
+
+
+@pytest.mark.integration
+def test_a_bulk_write_shares_commits_and_later_calls_read_few_rows(in_world, monkeypatch):
+    async def scenario(world):
+        call = partial(world.call, "acme-1")
+        store = world.node("acme-1").store
+        monkeypatch.setattr(store, "release", Mock(wraps=store.release))
+        await call("remember_many", items=[{"text": f"note {number}"} for number in range(2_048)])
+        assert 2 <= store.release.call_count <= 4
+        await call("recall", text="note")
+        await call("status")
+        monkeypatch.setattr(store, "lines", Mock(wraps=store.lines))
+        with counting_rows() as rows:
+            await call("status")
+            await call("list", count=20)
+        assert (store.lines.call_count, len(rows) <= 100) == (0, True)
+        with counting_rows() as rows:
+            await call("remember", text="another note", once=True)
+        assert len(rows) <= LOOK_BACK_COUNT + 20
+
+    in_world(scenario, names=("acme-1",))
+
+
+@pytest.mark.integration
+def test_a_small_write_does_not_wait_for_a_bulk_group():
+    commits = group_commit.GroupCommit(Mock(), Mock())
+    due_us = partial(commits.release_if_due, 0, has_backlog=True, quiet_us=0)
+    commits.submit([Mock()] * 64, Mock(), 0)
+    assert due_us() == group_commit.BULK_HOLD_US_MAX
+    commits.submit([Mock()], Mock(), 0)
+    assert due_us() == group_commit.HOLD_US_MAX

@@ -1,0 +1,30 @@
+from hive.protocol.dissemination.load import JOBS_PER_BATCH, SPACING_US_MAX, LoadMeter
+
+
+def spacings_after(*phases):
+    """Each phase has its seconds, the per cent of them that are busy, and the size of a batch."""
+    meter = LoadMeter()
+    now_us = 0
+    spacings = []
+    for seconds, busy_percent, payload_count in phases:
+        for _ in range(int(10 * seconds)):
+            meter.payload_count += payload_count
+            for job in range(JOBS_PER_BATCH):
+                meter.began(job, now_us)
+            for job in range(JOBS_PER_BATCH):
+                meter.ended(job, now_us + 1_000 * busy_percent)
+            now_us += 100_000
+        spacings.append(meter.spacing_us)
+    return spacings
+
+
+def test_a_node_that_keeps_up_with_single_writes_wants_no_spacing():
+    assert spacings_after((10, 60, 1), (10, 30, 1), (0.5, 100, 1), (1, 30, 1)) == [0, 0, 0, 0]
+
+
+def test_the_spacing_lasts_only_while_single_writes_would_overload_the_node():
+    saturated = (2, 100, 1)
+    large_batches = (10, 20, 6)
+    small_batches = (12, 20, 2)
+    spacings = spacings_after(saturated, large_batches, small_batches)
+    assert spacings == [SPACING_US_MAX, SPACING_US_MAX, 0]

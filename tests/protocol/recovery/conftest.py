@@ -1,0 +1,10 @@
+from __future__ import annotations
+
+import pytest
+
+from tests.protocol.recovery.helpers import Cluster
+
+
+@pytest.fixture
+def cluster():
+    return Cluster()
