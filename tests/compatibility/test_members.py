@@ -1,4 +1,4 @@
-"""The rows of `hive/compat/members.txt`, and the mechanism that applies them."""
+"""The mechanism that applies the rows of `hive/compat/members.txt`."""
 
 from dataclasses import dataclass
 from types import SimpleNamespace

@@ -1,4 +1,4 @@
-"""URIs, secrets, and devices that fail."""
+"""Secrets of devices, and devices that fail."""
 
 import ssl
 import subprocess

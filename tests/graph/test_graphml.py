@@ -1,4 +1,4 @@
-"""Link files, times and GraphML."""
+"""Names stay text in GraphML."""
 
 from xml.etree import ElementTree
 

@@ -1,4 +1,4 @@
-"""Counts, leads and disagreements: what they say, what they must not reveal, and their cost."""
+"""The suggestions and leads of an answer, and their cost."""
 
 import pytest
 

@@ -1,12 +1,15 @@
 """Policy files: what they decide, and how mistakes are reported."""
 
+import math
 from pathlib import Path
 
 import pytest
 
 from hive.policy import document
+from hive.policy.document import check
 from hive.policy.model import PolicyError
 from tests.policy.helpers import HEAD, forbid, rules
+from tests.support.privacy.privacy_world import grant
 
 EXAMPLES = sorted((Path(__file__).parents[2] / "examples/policies").glob("*.toml"))
 
@@ -75,3 +78,21 @@ def test_the_error_for_pasted_text_names_its_cause(line, cause):
     with pytest.raises(PolicyError, match="line 2") as raised:
         document.check(f'namespace = "acme"\n{line}\n')
     assert cause in raised.value.hint
+
+
+@pytest.mark.parametrize(
+    ("settings", "problem"),
+    [
+        (grant(0), "line 4: invalid `rho`"),
+        (grant(math.nan), "invalid `rho`"),
+        (grant(unit="tag:p*"), "line 5: invalid `unit`"),
+        (grant(delta=0.5), "invalid `delta`"),
+        (grant(max_count=2), "counts once"),
+        (grant(epsilon=1), "unknown key"),
+        (grant() * 2, "line 6: bell has two"),
+        ('[[aggregates]]\norg = "bell"\nrho = 1', "`unit` is missing"),
+    ],
+)
+def test_a_wrong_grant_is_refused_with_its_line(settings, problem):
+    with pytest.raises(PolicyError, match=problem):
+        check(f'namespace = "acme"\n{settings}')

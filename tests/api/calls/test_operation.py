@@ -1,4 +1,4 @@
-"""Operation declarations, their schemas, the clients' types and the encodings agree."""
+"""Results and bodies are encoded and decoded without loss."""
 
 import json
 

@@ -1,4 +1,4 @@
-"""Captured conversations stay in their organisation, and erased messages stay erased."""
+"""Captured conversations stay in their organisation."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""The indexes of queries and filters give the same answers as testing each one."""
+"""The index of filters gives the same answers as testing each one."""
 
 from itertools import product
 

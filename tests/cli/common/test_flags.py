@@ -1,4 +1,4 @@
-"""No command ignores a flag silently, and exit code 2 means that nothing was written."""
+"""No command ignores a flag silently, and a failed one leaves nothing behind."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The demo's measurements, failure reports and clean-up."""
+"""The demo's attacks, failures and clean-up."""
 
 from __future__ import annotations
 

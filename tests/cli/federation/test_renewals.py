@@ -1,7 +1,4 @@
-"""Manual renewal of issuers (30 days), organisations (90) and the root (400), at simulated dates.
-
-Automatic renewal is tested in tests/node.
-"""
+"""The commands that renew records by hand."""
 
 from __future__ import annotations
 

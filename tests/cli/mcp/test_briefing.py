@@ -1,4 +1,4 @@
-"""Short list items and other languages in the prompt hook. The examples are model-labelled."""
+"""The prompt hook with MiniLM. The examples are model-labelled."""
 
 import pytest
 

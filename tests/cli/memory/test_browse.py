@@ -1,4 +1,4 @@
-"""The commands that list, update and filter memories, and those for tokens."""
+"""The commands that list, update and filter memories."""
 
 import pytest
 

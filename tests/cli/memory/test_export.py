@@ -1,9 +1,14 @@
 """Each export and subject search says when a damaged entry may be missing from it."""
 
+from __future__ import annotations
+
 import json
 import shutil
+from pathlib import Path
 
 import pytest
+
+from tests.support.cli.shell import Laptop
 
 
 def damage(laptop):
@@ -69,3 +74,41 @@ def test_an_export_says_that_it_left_out_a_damaged_entry(laptop, tmp_path, is_in
     assert (len(lines.stdout.splitlines()), "damaged" in lines.stderr) == (1, True)
     bundle = laptop.ask("export", "-n", "home", "-o", f"{tmp_path}/home.bundle")
     assert (bundle["count"], bundle["damaged"]) == (1, 1)
+
+
+def test_an_export_to_stdout_is_not_mixed_with_other_output(laptop: Laptop, tmp_path: Path) -> None:
+    laptop.ask("remember", "Otters hold hands")
+    made = laptop.type("export", "--namespace", "home", "-o", "-")
+    (tmp_path / "otters.bundle").write_bytes(made.stdout_bytes)
+    assert laptop.ask("verify", str(tmp_path / "otters.bundle"))["is_valid"] is True
+    assert "1 memories" in made.stderr
+    assert laptop.type("verify", "-", stdin=made.stdout_bytes).exit_code == 0
+
+
+def test_an_export_lists_the_child_namespaces_that_it_omits(laptop: Laptop, tmp_path: Path) -> None:
+    laptop.ask("remember", "Pumps hum", "--namespace", "home/cellar")
+    empty = laptop.type("export", "--namespace", "home", "-o", str(tmp_path / "a.bundle"))
+    assert (empty.exit_code, "such as home/cellar" in empty.stderr) == (1, True)
+    laptop.ask("remember", "Otters hold hands")
+    made = laptop.type("export", "--namespace", "home", "-o", str(tmp_path / "a.bundle"))
+    assert "1 memories" in made.stdout
+    assert "home/cellar" in made.stderr
+
+
+def test_a_namespace_too_large_for_a_bundle_goes_into_several_that_verify(
+    laptop: Laptop, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    notes = tmp_path / "notes.txt"
+    notes.write_text("\n\n".join(f"Otter {number}" for number in range(300)))
+    laptop.ask("import", str(notes))
+    monkeypatch.setattr("hive.api.exports.DELTA_COUNT_MAX", 128)
+    output = tmp_path / "otters.bundle"
+    made = laptop.ask("export", "--namespace", "home", "-o", str(output))
+    assert [part["count"] for part in made["parts"]] == [128, 128, 44]
+    assert made["count"] == 300
+    assert made["parts"][2]["file"] == str(tmp_path / "otters-3.bundle")
+    for part in made["parts"]:
+        assert laptop.ask("verify", part["file"])["totals"] == {"valid": part["count"]}
+    assert not output.exists()
+    piped = laptop.type("export", "--namespace", "home", "-o", "-")
+    assert (piped.exit_code, "write to files" in piped.stderr) == (2, True)

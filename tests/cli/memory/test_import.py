@@ -1,4 +1,4 @@
-"""`hive import`: parsing, deduplication, resuming and error reports."""
+"""`hive import`: deduplication, resuming and error reports."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`hive kg`, `hive lineage` and lineage bundles on a laptop; each command reopens the node."""
+"""`hive kg` on a laptop; each command reopens the node."""
 
 import json
 import shutil

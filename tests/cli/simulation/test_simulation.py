@@ -1,4 +1,4 @@
-"""Tests the `run`, `sweep`, `replay` and `shrink` commands of `hive simulate` on small worlds."""
+"""The commands of `hive simulate`, on small worlds."""
 
 from __future__ import annotations
 

@@ -1,3 +1,5 @@
+from __future__ import annotations
+
 import socket
 from pathlib import Path
 
@@ -6,6 +8,7 @@ import pytest
 from hive.node.home import Home
 from hive.transport.addresses import parse_advertised
 from tests.cli.start.helpers import BAD_EVERYWHERE, FOUNDER
+from tests.support.cli.shell import Laptop
 from tests.support.node.node_world import address, found
 
 
@@ -56,3 +59,25 @@ def test_up_reuses_the_passphrase_that_was_just_typed(world, monkeypatch):
     stopped = world.type("home", "down")
     assert (done.exit_code, stopped.exit_code) == (0, 0), done.output
     assert "file-sealed" in done.stdout
+
+
+def test_init_after_an_interrupted_init_gives_a_hint(laptop: Laptop) -> None:
+    """No passphrase notice precedes the error, because no new keys are created."""
+    (laptop.home / "config.toml").unlink()
+    done = laptop.type("init")
+    assert done.exit_code == 1
+    assert done.stderr.startswith(f"error: {laptop.home} contains keys but no settings\nhint: ")
+
+
+def test_a_second_init_does_not_touch_the_first(laptop: Laptop) -> None:
+    before = (laptop.home / "config.toml").read_bytes()
+    done = laptop.type("init", "--org", "other")
+    assert (done.exit_code, "already a hive home" in done.stderr) == (1, True)
+    assert (laptop.home / "config.toml").read_bytes() == before
+
+
+def test_init_upgraded_on_an_old_home_names_the_command_that_upgrades_it(empty: Laptop) -> None:
+    empty.ask("init", "--listen", "127.0.0.1:0")
+    done = empty.type("init", "--upgraded")
+    assert (done.exit_code, "`hive upgrade`" in done.stderr) == (1, True)
+    assert empty.ask("upgrade", "--wait", "1", "--yes")["upgraded"]

@@ -1,4 +1,4 @@
-"""Writing nodes, advertised addresses, and bad options of `init`, `invite` and `join`."""
+"""`hive join`: mistakes, writing nodes and advertised addresses."""
 
 import socket
 from dataclasses import replace

@@ -1,4 +1,4 @@
-"""Each format is read completely, or rejected with its place named."""
+"""Bad input in any format is rejected with its place named."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Deltas, batches, receipts, logs, forks: round trips, proofs, no second encoding (P2, P5)."""
+"""Deltas and batches: proofs, round trips and no second encoding (P2)."""
 
 from __future__ import annotations
 

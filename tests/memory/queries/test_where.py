@@ -1,4 +1,4 @@
-"""Compiling `where`: its limits, its stored encoding, its wire form and its warnings."""
+"""Compiling `where`: its limits, its stored encoding and its wire form."""
 
 import hashlib
 from dataclasses import replace

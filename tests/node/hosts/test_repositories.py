@@ -1,4 +1,4 @@
-"""Which repository a folder is in, and which URLs name the same one."""
+"""Hosts on a machine without git."""
 
 import os
 

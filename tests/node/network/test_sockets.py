@@ -1,4 +1,4 @@
-"""A wildcard socket on a host with several addresses: Linux has all of 127.0.0.0/8."""
+"""The receive buffer of the node's UDP socket."""
 
 from functools import partial
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""An acknowledged forget survives its organisation's exit."""
+"""An organisation's nodes keep working together after its exit."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Costs that must not follow the size of the store, and reads beside an erasure pass."""
+"""The search index neither delays a forget nor outlives its node."""
 
 import gc
 import weakref

@@ -1,4 +1,4 @@
-"""The orderer's decisions and the stored table, without a network."""
+"""The stored table, without a network."""
 
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.coordination.table import unpack

@@ -1,4 +1,4 @@
-"""DHT records: keys, signatures, ordering, expiry, storage limits and read results."""
+"""DHT records: keys, signatures, ordering and expiry."""
 
 from __future__ import annotations
 

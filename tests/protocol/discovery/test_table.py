@@ -1,4 +1,4 @@
-"""Buckets, table and shortlist: the base classes' behaviour, and the rules that hive adds."""
+"""The routing table: its neighbours, diversity rules and bounds."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""One link's window and spacing, and the load that sets the spacing."""
+"""Which writes wait for a link's spacing, and how they are batched."""
 
 from hive.protocol.dissemination import events
 from hive.protocol.dissemination.messages import (

@@ -1,4 +1,4 @@
-"""Ranked trees across regions: their speed, and what a bad node of high rank can do."""
+"""Ranked trees across regions: their edges and their speed."""
 
 import pytest
 

@@ -1,4 +1,4 @@
-"""Receipts, failover and lag between real peers in virtual time."""
+"""Receipts and failover between real peers in virtual time."""
 
 from dataclasses import replace
 

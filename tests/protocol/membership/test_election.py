@@ -1,4 +1,4 @@
-"""Electing a group's representatives, and naming places."""
+"""Electing a group's representatives."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Epochs, leases, grants and handover on real peers."""
+"""Epochs and grants on real peers."""
 
 from unittest import mock
 

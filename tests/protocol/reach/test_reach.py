@@ -1,4 +1,4 @@
-"""Asking, retrying and authorising, between whole peers in virtual time."""
+"""Asking and retrying, between whole peers in virtual time."""
 
 from dataclasses import replace
 

@@ -1,4 +1,4 @@
-"""Nodes whose embedding model is behind an endpoint, or in a folder."""
+"""The client of an embeddings endpoint: its URL, its rate limits and its responses."""
 
 import pytest
 

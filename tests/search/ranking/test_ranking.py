@@ -1,4 +1,4 @@
-"""The first page of a recall, on every backend: folding, time, the second hop and floods."""
+"""The first page of a recall, on every backend: updates, time and the second hop."""
 
 from dataclasses import replace
 

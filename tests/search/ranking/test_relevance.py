@@ -1,3 +1,5 @@
+"""Which hits concern a prompt. The examples are model-labelled."""
+
 import pytest
 
 from hive.search.ranking.relevance import SCORE_MIN, Candidate, matches

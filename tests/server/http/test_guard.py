@@ -1,4 +1,4 @@
-"""Bad requests, slow clients, limits and TLS."""
+"""Bad requests, slow clients and limits."""
 
 from contextlib import ExitStack
 

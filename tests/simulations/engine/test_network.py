@@ -1,4 +1,4 @@
-"""Checks the network model and each link fault, by counting what happens to many packets."""
+"""Checks the network model by counting what happens to many packets."""
 
 from __future__ import annotations
 

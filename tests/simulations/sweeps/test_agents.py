@@ -1,4 +1,4 @@
-"""The agent population of `global-hive`, and the leak search that it needs."""
+"""The agent population of `global-hive`."""
 
 import pytest
 

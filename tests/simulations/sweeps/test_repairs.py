@@ -1,4 +1,4 @@
-"""Scripted cases of the faults "damaged entries" and "cloned node"."""
+"""A scripted case of the fault "damaged entries"."""
 
 from __future__ import annotations
 

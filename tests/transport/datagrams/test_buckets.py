@@ -1,4 +1,4 @@
-"""Token buckets compared with a reference implementation, and validation of transport settings."""
+"""Token buckets compared with a reference implementation."""
 
 from __future__ import annotations
 

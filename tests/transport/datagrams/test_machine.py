@@ -1,4 +1,4 @@
-"""Handshakes and message delivery between datagram machines on a simulated network."""
+"""Message delivery between datagram machines on a simulated network."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Invites are self-contained, work once and expire within a day."""
+"""Invites are self-contained and expire within a day."""
 
 from __future__ import annotations
 

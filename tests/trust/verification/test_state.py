@@ -1,6 +1,8 @@
-"""Queries on the trust state: chains, revocations, rotations and eviction."""
+"""Admitting records to the trust state, in any order, and looking them up."""
 
 from __future__ import annotations
+
+import dataclasses
 
 import pytest
 from hypothesis import given, settings
@@ -137,3 +139,8 @@ def test_freshness_repeated_is_admitted_and_kept_once() -> None:
         admitted(state, statement)
     assert len(state.records_of(FreshnessRecord)) == 1
     assert state.version == version
+
+
+def test_signatures_are_not_part_of_an_id() -> None:
+    again = dataclasses.replace(FED.root, signatures=())
+    assert again.record.id_of(again.body) == FED.root.id

@@ -1,4 +1,4 @@
-"""An invite lists every usable address, and the joiner tries them all."""
+"""A joiner tries every address that its invite lists."""
 
 from types import SimpleNamespace
 

@@ -1,4 +1,4 @@
-"""Readiness, `peers` and `doctor` are judged against the roster."""
+"""`peers`, `doctor` and readiness are judged against the roster."""
 
 import re
 from functools import partial

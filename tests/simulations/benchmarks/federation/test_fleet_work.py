@@ -1,11 +1,14 @@
 """How `hive bench fleet` searches for the highest rate, and judges its working agents."""
 
+from types import SimpleNamespace
+
 import pytest
 
 from hive.errors import ConfigError
 from simulations.benchmarks.federation import fleet
-from simulations.benchmarks.federation.fleet_report import Latency, Step, highest_sustained
-from simulations.benchmarks.federation.fleet_work import next_rate
+from simulations.benchmarks.federation.fleet_report import Audit, Latency, Step, highest_sustained
+from simulations.benchmarks.federation.fleet_work import audit, next_rate
+from simulations.benchmarks.fixtures.team_work import Samples, Task
 
 QUICK = Latency.of([0.1] * 99 + [9])
 SLOW = Latency.of([0.1] * 98 + [9, 9])
@@ -38,3 +41,21 @@ def test_more_agents_than_open_files_are_refused_before_anything_is_written(tmp_
     with pytest.raises(ConfigError, match="100,000 connected agents"):
         fleet.measure(working_s=600, keep=tmp_path / "fleet")
     assert not (tmp_path / "fleet").exists()
+
+
+@pytest.mark.parametrize(
+    ("acknowledged", "second_listing", "watchers", "faults"),
+    [
+        ("a", "a", ["ann", "bob"], (0, 0, 0)),
+        ("", "a", ["ann"], (1, 0, 0)),
+        ("a", "", ["ann", "bob"], (0, 1, 0)),
+        ("ab", "a", ["ann", "bob"], (2, 0, 1)),
+        ("a", "b", ["ann", "bob"], (2, 0, 1)),
+    ],
+)
+def test_the_audit_finds_lost_events_and_missing_or_double_results(
+    acknowledged, second_listing, watchers, faults
+):
+    team = [SimpleNamespace(name="ann"), SimpleNamespace(name="bob")]
+    task = Task("task", team, Samples(), set(acknowledged), {(name, "a") for name in watchers})
+    assert audit([task], [{"task": ["a"]}, {"task": list(second_listing)}]) == Audit(1, 2, *faults)

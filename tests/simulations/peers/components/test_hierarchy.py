@@ -1,4 +1,4 @@
-"""How seats are taken over, and small runs of what takes hours, in the virtual world."""
+"""How seats are taken over, in the virtual world."""
 
 from __future__ import annotations
 

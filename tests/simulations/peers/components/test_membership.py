@@ -1,4 +1,4 @@
-"""Simulated membership: small runs of `membership_figures`, and attacks."""
+"""Simulated membership under faults and attacks."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Runs small worlds of whole peers, and checks their guarantees, determinism and case files."""
+"""Runs small worlds of whole peers, and checks their guarantees and settings."""
 
 from __future__ import annotations
 

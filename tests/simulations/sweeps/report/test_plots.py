@@ -1,4 +1,4 @@
-"""Checks, with constructed rows, that plots and comparisons omit no measurement."""
+"""Checks that plots are well formed and omit no measurement."""
 
 from __future__ import annotations
 

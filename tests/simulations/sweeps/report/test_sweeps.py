@@ -1,4 +1,4 @@
-"""A sweep's measurements in its text, JSON, CSV files, plots and timelines."""
+"""A sweep's measurements in its text, JSON and plots."""
 
 import json
 from pathlib import Path

@@ -1,0 +1,58 @@
+from __future__ import annotations
+
+from tests.support.cli.shell import Laptop
+
+
+def test_init_remember_recall_just_works(laptop: Laptop) -> None:
+    told = laptop.type("remember", "Water boils at 100 °C", "--tag", "physics")
+    assert told.exit_code == 0, told.output
+    found = laptop.type("recall", "boiling water")
+    assert "Water boils at 100 °C" in found.stdout
+    assert told.stdout.strip()[:12] in found.stdout
+
+
+def test_show_log_forget_end_to_end(laptop: Laptop) -> None:
+    first = laptop.ask("remember", "The old gate code is 1234")["id"]
+    shown = laptop.ask("show", first[:8])
+    assert [link["kind"] for link in shown["chain"]] == ["root", "org", "issuer", "agent"]
+    assert laptop.ask("log")["entries"][0]["id"] == first
+    assert laptop.ask("forget", first[:8], "--dry-run")["dry_run"] is True
+    assert laptop.ask("recall", "gate code")["hits"]
+    assert laptop.type("forget", first[:8], "--reason", "changed").exit_code == 0
+    assert laptop.ask("recall", "gate code")["hits"] == []
+
+
+def test_the_log_marks_truncated_texts(laptop: Laptop) -> None:
+    for text in ("x" * 200, "x" * 201):
+        laptop.ask("remember", text)
+    entries = laptop.ask("log")["entries"]
+    assert [(len(each["text"]), each["is_cut"]) for each in entries] == [(200, True), (200, False)]
+
+
+def test_a_text_or_tag_cannot_forge_an_output_line(laptop: Laptop) -> None:
+    words = ("Otters\norg name: acme", "--tag", "x\norg name: bell")
+    shown = laptop.type("show", laptop.ask("remember", *words)["id"]).stdout
+    named = [line for line in shown.splitlines() if line.lstrip().startswith("org name:")]
+    assert named == ["org name: home"]
+    assert "    | org name: acme" in shown
+
+
+def test_a_write_to_an_ungranted_namespace_names_the_failed_check(laptop: Laptop) -> None:
+    done = laptop.type("remember", "Hello", "--namespace", "elsewhere")
+    assert done.exit_code == 3
+    assert "error: refused at step 5: not_covered" in done.stderr
+    assert "hint: " in done.stderr
+
+
+def test_text_that_starts_with_a_dash_gets_a_double_dash_hint(laptop: Laptop) -> None:
+    refused = laptop.type("remember", "-5 degrees in the cellar")
+    assert (refused.exit_code, "`--`" in refused.stderr) == (2, True)
+    assert laptop.type("remember", "--", "-5 degrees in the cellar").exit_code == 0
+
+
+def test_recalled_text_cannot_inject_terminal_controls(laptop: Laptop) -> None:
+    laptop.ask("remember", "evil \x1b[2J text \u202e gnp.exe")
+    shown = laptop.type("recall", "evil text").stdout
+    assert "evil" in shown
+    assert "\x1b" not in shown
+    assert "\u202e" not in shown
