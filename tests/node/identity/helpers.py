@@ -80,9 +80,6 @@ async def invited(folder: Path) -> AsyncIterator[tuple[Living, Living, Home]]:
             yield one, two, home
 
 
-# Requests that the issuer refuses.
-
-
 class Thief:
     """An attacker with the whole keyring of the agent `scout`, who sends requests to the issuer."""
 

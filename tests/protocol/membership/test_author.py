@@ -7,8 +7,6 @@ from hive.protocol.membership.messages import Gossip, Standing
 from tests.protocol.membership.helpers import LAN, MILLISECOND, Lone, cell_of
 from tests.protocol.membership.membership_network import SECOND
 
-# Statements.
-
 
 def test_statements_of_one_gossip_interval_share_a_signature() -> None:
     names = tuple(f"p{number}" for number in range(6))

@@ -10,8 +10,6 @@ from hive.protocol.membership.messages import Standing
 from tests.protocol.membership.helpers import cell_of
 from tests.protocol.membership.membership_network import SECOND, Identity, Network
 
-# Flapping.
-
 
 def flap(network: Network, name: str, life: int) -> None:
     network.kill(name)

@@ -41,9 +41,6 @@ def test_forcing_nacks_does_not_use_up_the_helpers_accusation_budget() -> None:
     assert seen == {Standing.DEAD}
 
 
-# Replies.
-
-
 def test_a_helper_pings_three_times_before_it_nacks() -> None:
     lone = Lone(("asker", "subject"))
     asker, subject = lone.others

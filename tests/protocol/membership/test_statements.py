@@ -11,8 +11,6 @@ from hive.protocol.membership.statements import StatementHandler
 from tests.protocol.membership.helpers import LAN, all_see, cell, deaths, tell
 from tests.protocol.membership.membership_network import SECOND, Network
 
-# Accusations.
-
 
 def test_a_false_accusation_is_refuted_everywhere() -> None:
     network = cell(12)

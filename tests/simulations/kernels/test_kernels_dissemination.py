@@ -11,16 +11,21 @@ from pathlib import Path
 
 import numpy as np
 import pytest
+from click.testing import CliRunner
 
+from cli.main import main
 from hive.errors import ConfigError, StateError
 from hive.protocol.dissemination.config import TreeConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
+from simulations.engine.runs.rows import read
 from simulations.kernels import tree_tables as tables
 from simulations.kernels.compiled import Overflow
 from simulations.kernels.dissemination import COUNTED, TreesTwin, run_trees
 from simulations.kernels.tree_frames import NODE_BITS, POSTED_BITS
 from simulations.peers.components.gossip_trace import TreesWorld
 from simulations.peers.components.overlay import SECONDS_MAX, OverlayConfig
+from simulations.sweeps.experiments.dissemination_kernel import run_trees_twin
+from simulations.sweeps.report.document import report_of
 from tests.simulations.kernels.changed_lines import Change, interpreted
 
 # Compiling a kernel takes about a minute, so only the release tier does it. Every run of CI
@@ -99,6 +104,29 @@ def test_the_kernel_of_trees_gives_the_history_of_the_real_machines(name: str) -
 def test_the_cases_of_trees_exercise_what_they_are_about() -> None:
     counts = TreesTwin(CASES["rash, and many"], b"twin").run().counts
     assert min(counts[name] for name in COUNTED) >= 10
+
+
+@pytest.mark.release
+def test_a_large_overlay_has_one_history_by_machines_and_by_the_kernel() -> None:
+    config = OverlayConfig(peer_count=300, warm_count=3, delta_count=5, loss_ppm=10_000)
+    report = run_trees_twin(config, seed=1, is_beside_real=True)
+    assert report.real_digest == report.digest
+    assert report.is_equal
+    assert report.missed_count == 0
+    assert run_trees_twin(config, seed=2).digest != report.digest
+
+
+@pytest.mark.release
+def test_the_command_says_both_histories_and_its_row_is_one_of_the_report(tmp_path: Path) -> None:
+    rows = str(tmp_path / "kernel.jsonl")
+    words = ["simulate", "kernel", "dissemination", "--peers", "12", "--deltas", "2"]
+    done = CliRunner().invoke(main, [*words, "--beside-real", "--rows", rows])
+    assert done.exit_code == 0, done.output
+    assert "(goal 0.1)" in done.stdout
+    assert ": equal" in done.stdout
+    made = report_of(read(tmp_path))
+    assert "Dissemination kernel" not in [section.title for section in made.empty]
+    assert "| equal |" in made.markdown
 
 
 # A deliberate divergence is caught.

@@ -6,6 +6,7 @@ Mutants run in processes without the compiler, in which kernels are plain Python
 
 from __future__ import annotations
 
+import hashlib
 import os
 import subprocess
 import sys
@@ -13,14 +14,17 @@ from dataclasses import replace
 from functools import cache
 from pathlib import Path
 
+import numpy as np
 import pytest
 
 from hive.errors import ConfigError
 from hive.protocol.membership.config import SwimConfig
 from hive.wire.clock import SECOND_US
-from simulations.kernels import layout
+from hive.wire.randomness import Stream
+from simulations.engine.randomness import Draws
+from simulations.kernels import layout, streams
 from simulations.kernels.compiled import Overflow
-from simulations.kernels.membership import Twin, settings_of
+from simulations.kernels.membership import Twin, settings_of, stream_key
 from simulations.peers.components import membership_trace
 from simulations.peers.components.membership_trace import (
     DIED,
@@ -29,8 +33,9 @@ from simulations.peers.components.membership_trace import (
     SettledConfig,
     SettledWorld,
 )
+from simulations.sweeps.experiments.membership_kernel import run_twin
 from tests.simulations.kernels.changed_lines import Change, interpreted
-from tests.simulations.kernels.helpers import STORM
+from tests.support.cli import shell
 
 # Compiling a kernel takes about a minute, so only the release tier does it. Every run of CI
 # compares the kernel as plain Python with the real state machines.
@@ -47,6 +52,9 @@ SMALL = SettledConfig(
     liar_every=12,
     crash_from_us=SECOND_US,
     crash_until_us=2 * SECOND_US,
+)
+STORM = SettledConfig(
+    peer_count=100, cell_size=50, org_count=3, loss_ppm=200_000, crash_every=10, slow_every=8
 )
 CASES = {
     "quiet": (SettledConfig(peer_count=60, cell_size=30), 20),
@@ -110,6 +118,29 @@ def test_the_cases_exercise_what_they_are_about() -> None:
     assert (
         min(kinds.count(kind) for kind in (SUSPECTED, DIED, REFUTED, membership_trace.ALIVE)) >= 10
     )
+
+
+@pytest.mark.release
+def test_several_cells_have_one_history_by_machines_and_by_the_kernel() -> None:
+    config = SettledConfig(peer_count=375, loss_ppm=20_000, crash_every=125, slow_every=100)
+    report = run_twin(config, seed=1, seconds=20, is_beside_real=True)
+    assert report.real_digest == report.digest
+    assert report.is_equal
+    assert report.suspected_count > 0
+
+
+@pytest.mark.release
+def test_the_command_compares_both_histories() -> None:
+    line = "simulate kernel membership --peers 250 --seconds 20 --loss 0.02 --beside-real"
+    assert ": equal" in shell.done(line).stdout
+
+
+@pytest.mark.release
+def test_one_and_two_processes_give_one_history_and_another_seed_gives_another() -> None:
+    config = replace(STORM, peer_count=200)
+    alone, shared = (run_twin(config, 3, 10, workers) for workers in (1, 2))
+    assert alone.digest == shared.digest
+    assert run_twin(config, 4, 10).digest != alone.digest
 
 
 @pytest.mark.release
@@ -205,6 +236,34 @@ def test_a_message_that_was_written_over_ends_the_run() -> None:
     tables.arena[:] = 0
     with pytest.raises(Overflow, match="in-flight"):
         run_cell(tables.record, 60 * SECOND_US)
+
+
+# What the kernels are made of.
+
+
+@pytest.mark.release
+def test_streams_and_draws_are_the_shipped_ones() -> None:
+    shipped, scratch = Stream(b"seed", "purpose", b"entity"), np.zeros(72, np.uint32)
+    key = stream_key(b"seed", "purpose", b"entity")
+    for counter in range(100):
+        assert int(streams.stream_bits(key, counter, scratch)) == shipped.bits(64)
+    draws = Draws(b"seed", "purpose")
+    state = np.uint64(draws.state)
+    for _ in range(100):
+        state = np.uint64(streams.next_state(state))
+        assert int(streams.wait_of(streams.bits31(state), 12_345)) == draws.waits(12_345)
+
+
+@pytest.mark.release
+def test_marks_are_folded_as_python_hashes_tuples() -> None:
+    edges = [0, 1, -1, -2, 2**61 - 1, 2**61, -(2**61) + 1, -(2**61), 2**63 - 1, -(2**63)]
+    for count in range(1, 9):
+        block = hashlib.sha512(bytes([count])).digest()
+        for values in (edges[count:], membership_trace.words_of(block)[:count]):
+            folded = streams.fold_begin()
+            for value in values:
+                folded = streams.fold(np.uint64(folded), np.int64(value))
+            assert int(streams.fold_end(np.uint64(folded), len(values))) == hash(tuple(values))
 
 
 @pytest.mark.parametrize(

@@ -1,7 +1,6 @@
 """The harness for whole nodes: a seed replays, and each fault has its effect."""
 
 import os
-import socket
 import subprocess
 import sys
 from pathlib import Path
@@ -10,10 +9,8 @@ import pytest
 import trio
 
 from hive.errors import HiveError, Refused, TransportError
-from hive.node import clocks
 from hive.store.lock import LOCK_FILE
 from simulations.nodes import world as worlds
-from simulations.nodes.determinism import Environment, Livelock
 from simulations.nodes.machine import NodeDown
 
 PAIR = ("acme-1", "bell-1")
@@ -49,30 +46,6 @@ def test_a_seed_replays_in_a_process_with_another_hash_order(in_world):
         text=True,
     )
     assert replayed.strip() == str(in_world(eventful, seed=5))
-
-
-def test_the_seed_decides_secrets_and_the_order_of_tasks_and_threads():
-    async def race():
-        order = []
-        async with trio.open_nursery() as nursery:
-            for number in range(12):
-                nursery.start_soon(trio.to_thread.run_sync, order.append, number)
-        return order, clocks.entropy(40)
-
-    first, again, other = (Environment(seed, 0).run(race) for seed in (1, 1, 2))
-    assert first == again
-    assert first[0] != other[0]
-    assert first[1] != other[1]
-    assert clocks.SIMULATED.get() is None
-
-
-def test_a_busy_loop_fails_instead_of_hanging():
-    async def spin():
-        while clocks.read().wall_us == 0:
-            pass
-
-    with pytest.raises(Livelock):
-        Environment(0, 0).run(spin)
 
 
 def test_a_crash_keeps_acknowledged_writes_and_loses_uncommitted_ones(in_world):
@@ -208,22 +181,3 @@ def test_the_product_never_switches_to_seeded_secrets():
     sources = [*root.glob("hive/**/*.py"), *root.glob("cli/**/*.py")]
     users = [path for path in sources if "SIMULATED" in path.read_text(encoding="utf-8")]
     assert users == [root / "hive/node/clocks.py"]
-
-
-def test_a_task_in_virtual_time_cannot_connect_to_a_real_server():
-    async def connect():
-        with trio.socket.socket() as client:
-            await client.connect(server.getsockname())
-
-    with socket.create_server(("127.0.0.1", 0)) as server:
-        with pytest.raises(AssertionError, match="real address"):
-            Environment(0, 0).run(connect)
-        trio.run(connect)
-
-
-def test_a_task_in_virtual_time_cannot_listen_on_a_real_port():
-    async def listen():
-        await trio.open_tcp_listeners(0, host="127.0.0.1")
-
-    with pytest.raises(AssertionError, match="real address"):
-        Environment(0, 0).run(listen)

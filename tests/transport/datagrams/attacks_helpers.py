@@ -23,9 +23,6 @@ def sent_to(effects: list[object], address: Address) -> int:
     )
 
 
-# -- replay
-
-
 def recorded_session(world: World, alice: Host, bob: Host) -> list[tuple[Address, Transmit]]:
     for number in range(30):
         alice.say(bob, bytes([number]))

@@ -9,8 +9,6 @@ from hive.wire.randomness import Stream
 from tests.transport.datagram_world import World, now_at
 from tests.transport.datagrams.attacks_helpers import sent_to
 
-# -- spoofed sources
-
 
 def test_hellos_without_cookie_allocate_nothing_and_are_not_verified() -> None:
     """Threat (unauthenticated sender): UDP handshake flood.

@@ -10,8 +10,6 @@ from hive.transport.datagrams.events import ContactRetired, Dialled, Drop, Ident
 from hive.wire.clock import SECOND_US
 from tests.transport.datagrams.helpers import can_talk, met, pair
 
-# -- first contact
-
 
 def test_a_dial_makes_both_sides_contacts() -> None:
     assert can_talk(*met())
@@ -73,9 +71,6 @@ def test_a_stolen_record_without_its_key_fails_the_handshake() -> None:
     world.run(20 * SECOND_US)
     assert bob.reached == []
     assert bob.machine.state_count == 0
-
-
-# -- restarts, renewals, moves
 
 
 def test_sending_to_a_restarted_peer_triggers_a_new_handshake() -> None:

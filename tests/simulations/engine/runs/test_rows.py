@@ -8,8 +8,6 @@ from hive.errors import ConfigError
 from simulations.engine.runs.rows import read, seeds
 from tests.simulations.sweeps.report.helpers import row, write
 
-# Rows.
-
 
 def test_a_bad_row_is_refused_by_line_and_a_torn_last_row_is_ignored(
     tmp_path: Path,

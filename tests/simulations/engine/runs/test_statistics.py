@@ -25,9 +25,6 @@ def test_a_kept_sketch_is_the_sketch() -> None:
     ]
 
 
-# Statistics.
-
-
 def test_streamed_quantiles_are_within_one_percent_of_sorted_ones() -> None:
     values = [1.0 + (n * 7_919) % 100_003 for n in range(5_000)]
     sketch, ordered = Quantiles(values[:2_000]), sorted(values)

@@ -9,8 +9,6 @@ from simulations.sweeps.experiments.catalogue import ExperimentRun, tasks_of, wo
 from simulations.sweeps.report.document import report_of
 from tests.simulations.sweeps.report.helpers import row, simulate, write
 
-# Measuring.
-
 
 def test_measure_writes_rows_resumes_and_the_report_shows_them(tmp_path: Path) -> None:
     arguments = ("measure", "engine", "--to", tmp_path, "--set", "seconds=1")

@@ -6,8 +6,6 @@ from simulations.engine.runs.rows import Result, Results, read
 from simulations.sweeps.report.compare import compare
 from tests.simulations.sweeps.report.helpers import ORIGIN, row, simulate, write
 
-# Comparing.
-
 
 def test_only_figures_with_disjoint_intervals_have_moved(tmp_path: Path) -> None:
     def side(name: str, shift: float, machine: str) -> Results:

@@ -19,9 +19,6 @@ from tests.simulations.sweeps.report.helpers import row, simulate, write
 RESULTS = Path(__file__).resolve().parents[4] / "simulations" / "results"
 
 
-# The report.
-
-
 def test_a_report_without_rows_says_which_command_makes_each_figure_and_invents_none() -> None:
     made = report_of(Results(()))
     assert len(made.empty) == len(SECTIONS)

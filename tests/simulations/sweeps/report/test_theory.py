@@ -5,8 +5,6 @@ import pytest
 from hive.protocol.membership.config import SwimConfig
 from simulations.sweeps.report import theory
 
-# Theory.
-
 
 def test_theory_gives_the_figures_of_the_papers() -> None:
     swim = SwimConfig.for_lan()
