@@ -121,6 +121,12 @@ class FirstCatchUp:
             if facades.own.org not in orgs:
                 self._finish()
 
+    def stop_awaiting_retired(self) -> None:
+        """For a new node that has retired its organisation's last other node, its only source."""
+        orgs = [member.org for member in self._other_members()]
+        if self.is_new() and self._facades.own.org not in orgs:
+            self._finish()
+
     def _other_members(self) -> list[Member]:
         """Leaves out the identities that a restore has replaced, unless they are linked."""
         facades = self._facades

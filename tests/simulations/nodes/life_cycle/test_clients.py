@@ -93,10 +93,11 @@ def test_the_report_shows_the_pairs_that_met():
     assert pairs_report({"crash": 1}) == []
 
 
-def test_a_long_sweep_must_meet_every_possible_pair_of_the_outbox_and_coordination():
-    met = dict.fromkeys(set(pairs_of(FEATURES)) - {"ttl + outbox", "put + ttl", *CANNOT_MEET}, 1)
+def test_a_long_sweep_must_meet_every_possible_pair_of_the_required_rows():
+    required = ["ttl + outbox", "claim + pool"]
+    met = dict.fromkeys(set(pairs_of(FEATURES)) - {*required, "put + ttl", *CANNOT_MEET}, 1)
     assert set(CANNOT_MEET) < set(pairs_of(FEATURES))
-    for row_count, missed in ((8, []), (LONG_SWEEP_RUN_COUNT, ["ttl + outbox"])):
+    for row_count, missed in ((8, []), (LONG_SWEEP_RUN_COUNT, required)):
         summary = Summary(row_count=row_count, sometimes=met)
         assert [each for each in summary.unexercised(SCENARIO) if " + " in each] == missed
         assert ("new-disk" in summary.unexercised(SCENARIO)) == bool(missed)
@@ -252,6 +253,20 @@ def test_a_mutant_fails_the_check(monkeypatch, check):
 
 
 FOUND = {
+    "a first node is lost before its successor has finished its first catch-up": """
+        0 acme-1 deploy shape=lone
+        1 acme-1 residency
+        2 acme-1 hand-over post=first kill=disk ms=0
+        3 acme-1 backup
+        4 acme-1 restore-backup""",
+    "a lone node is restored to a time before a policy and a forget": """
+        0 acme-1 deploy shape=lone
+        1 acme-1 remember in=acme/shared
+        2 acme-1 residency
+        3 acme-1 backup
+        4 acme-1 policy in=acme/shared approval=supersede
+        5 acme-1 forget of=1
+        6 acme-1 restore-backup""",
     "a node joins and is retired before the log can list it": """
         1 acme-1 remember in=commons/notes
         2 bell-1 partition
