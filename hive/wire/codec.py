@@ -132,6 +132,13 @@ class Fields:
             shape.check(item)
 
 
+class Unchecked:
+    """Any value. Only for bytes that this node has checked and stored itself."""
+
+    def check(self, value: object) -> None:
+        """Accepts the value."""
+
+
 def _refuse_extension(code: int, data: bytes) -> object:
     raise MalformedFrame("extension types are not part of the format")
 

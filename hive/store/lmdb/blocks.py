@@ -13,8 +13,8 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreDamaged
-from hive.memory.deltas.delta import Delta
-from hive.memory.deltas.joined import Joined
+from hive.memory.deltas.delta import BATCH_COUNT_MAX, Delta
+from hive.memory.deltas.joined import Joined, delta_without_proof
 from hive.memory.deltas.run import parse_own_joined
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, position_key
@@ -38,6 +38,18 @@ class Place(NamedTuple):
     def run(self) -> Joined:
         """The run in the block."""
         return run_in(self.value)
+
+    def delta_without_proof(self) -> Delta:
+        """Decodes only this delta, because the hits of a recall are rarely in the same block."""
+        value = self.value
+        start = _FRONT + self.nth * DIGEST_BYTES
+        id = DeltaId(value[start : start + DIGEST_BYTES])
+        previous = value[start - DIGEST_BYTES : start] if self.nth else b""
+        envelope = value[_FRONT + count_in(value) * DIGEST_BYTES :]
+        try:
+            return delta_without_proof(envelope, self.nth, id, previous)
+        except MalformedFrame:  # a damage report needs what is left of the delta
+            return self.run.delta_at(self.nth, with_proof=False)
 
 
 def is_block(value: bytes) -> bool:
@@ -88,15 +100,23 @@ def deltas_in(value: bytes) -> tuple[Delta, ...]:
 
 def place_of(txn: Transaction, tables: Tables, row: bytes) -> Place | None:
     """The block that contains a row, or None."""
+    wanted = number_of(row)
     with txn.cursor(db=tables.log) as cursor:
+        # A cursor reads each value that it visits. This finds a full block without the next one.
+        earliest = number_key(max(0, wanted + 1 - BATCH_COUNT_MAX))
+        if cursor.set_range(earliest) and (
+            place := _place_in(cursor.key(), cursor.value(), wanted)
+        ):
+            return place
         is_there = cursor.set_range(row)
         if not is_there or cursor.key() != row:
             is_there = cursor.prev() if is_there else cursor.last()
-        if not is_there:
-            return None
-        value: bytes = cursor.value()
-        first, wanted = number_of(cursor.key()), number_of(row)
-    if not is_block(value) or wanted - first >= count_in(value):
+        return _place_in(cursor.key(), cursor.value(), wanted) if is_there else None
+
+
+def _place_in(key: bytes, value: bytes, wanted: int) -> Place | None:
+    first = number_of(key)
+    if len(value) < _FRONT or not is_block(value) or not 0 <= wanted - first < count_in(value):
         return None
     return Place(first, value, wanted - first)
 
