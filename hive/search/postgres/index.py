@@ -58,7 +58,8 @@ from hive.search.postgres.sketch import Sketch, SketchRow, author_label, label_t
 from hive.search.ranking.question import Matcher, Question, read_question, strong_matcher
 from hive.search.ranking.retrieval import rank_all
 from hive.search.ranking.scoring import Corpus
-from hive.search.shortlist.estimate import Allowed, Estimate, mask_of
+from hive.search.shortlist.allowed import Allowed, mask_of
+from hive.search.shortlist.estimate import Choice, Estimate
 from hive.search.shortlist.ranking import rank_shortlist
 from hive.search.storage.catalogue import (
     FOREVER,
@@ -259,15 +260,11 @@ class PostgresIndex:
     def _approximate(
         self, shortlist: Shortlist, sketch: Sketch, allowed: Mask, query: Query, question: Question
     ) -> list[Candidate]:
-        estimate = Estimate(
-            sketch, Allowed.of(sketch, allowed), query, question, self._config.ranking
-        )
+        estimate = Estimate(sketch, Allowed(sketch, allowed), query, question, self._config.ranking)
         if estimate.vector is not None and query.is_exact:
             estimate.compare_exactly(*shortlist.products(estimate.vector))
-        else:
-            estimate.compare()
-        rows = _fetch_best(shortlist, estimate, estimate.depth)
-        return rank_shortlist(estimate, rows, shortlist, self._threshold(question))
+        choice = _fetch_best(shortlist, estimate, estimate.depth)
+        return rank_shortlist(estimate, choice, shortlist, self._threshold(question))
 
     def _threshold(self, question: Question) -> int:
         return similarity_min(self._embedder, self._config.ranking, question.text)
@@ -413,23 +410,23 @@ class PostgresIndex:
         ]
 
 
-def _fetch_best(shortlist: Shortlist, estimate: Estimate, depth: int) -> list[int]:
+def _fetch_best(shortlist: Shortlist, estimate: Estimate, depth: int) -> Choice:
     """Fetches the best rows. The sketch does not know versions, so Postgres may reject them."""
     for ratio in (*CHECK_RATIOS, None):
         rows, groups = estimate.best(depth)
         rejected = set(shortlist.fetch(rows))
         estimate.reject(sorted(rejected))
         if all(2 * len(rejected.intersection(group)) <= len(group) for group in groups):
-            return rows
+            return Choice(rows, groups)
         if ratio is None:
             estimate.keep_only(shortlist.passing())
         else:
             estimate.reject(
                 shortlist.rejected(estimate.best(ratio * depth, with_duplicates=True).rows)
             )
-    rows = estimate.best(depth).rows
-    shortlist.fetch(rows)
-    return rows
+    choice = estimate.best(depth)
+    shortlist.fetch(choice.rows)
+    return choice
 
 
 def _table_row(entry: Entry, vector: bytes) -> dict[str, Any]:

@@ -147,6 +147,11 @@ class Shortlist:
         self._pairs = self.neighbours(rows)
         self.include(set(rows).union(*self._pairs))
 
+    def terms_of(self, row: int) -> list[int]:
+        fetched = self._fetched.get(row)
+        terms: list[int] = np.frombuffer(fetched.terms if fetched else b"", "<u4").tolist()
+        return terms
+
     def parts(self) -> list[Part]:
         columns = self.columns(self._pairs)
         return [Part("", columns, columns.live)]

@@ -232,8 +232,8 @@ class Sketch:
             found |= (since_ms <= created) & (created <= until_ms)
         return found
 
-    def lacks_vector(self, slots: Integers) -> Mask:
-        return self.is_unembedded.take(slots)
+    def without_vectors(self, count: int) -> Integers:
+        return np.flatnonzero(self.is_unembedded[:count])
 
     def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
         if slots is not None:

@@ -36,7 +36,7 @@ def impute(
     if len(zeros := zeros[words.scores[zeros] > 0]) and len(bare := corpus.without_vectors(zeros)):
         percent = SIMILARITY_PERCENT * (100 + _best_coverage(words)) // 200
         # At least the most similar word match's, or worse ones would win for having vectors.
-        highest = int(similarities.max(where=words.scores > 0, initial=0))
+        highest = int(similarities.compress(words.scores > 0).max(initial=0))
         percent = max(percent, 100 * highest // UNIT)
         filled = similarities.copy()
         filled[bare] = words.scores[bare] * percent // 100

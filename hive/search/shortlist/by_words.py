@@ -28,16 +28,17 @@ def deciding_slots(
     sketch: RowSketch, estimate: Estimate, ended: Callable[[Integers, int], Mask]
 ) -> Integers:
     """Every slot that may be a candidate without the second hop, or may have the best BM25."""
-    slots, scores = summed(estimate.matches.scored)
+    by_term = map(estimate.matches.scored, range(len(estimate.matches.by_term)))
+    slots, scores = summed([part for parts in by_term for part in parts])
     margin = ROUNDING_SHARE * sum(estimate.matches.weights)
     best = float(scores.max(initial=0))
     if estimate.query.is_keyword:
-        return np.concatenate((estimate.rewarded, slots[scores >= best - margin]))
+        return np.concatenate((estimate.matches.rewarded, slots[scores >= best - margin]))
     margin += estimate.spreads * best * LENGTH_PERCENT / 100
     groups = 2 * sketch.orgs.take(slots).astype(np.int64)
     groups += ended(slots, estimate.question.at_ms)  # ended memories are ranked apart
     depth = max(estimate.query.count, OTHERS_COUNT)
-    found = [estimate.rewarded]
+    found = [estimate.matches.rewarded]
     for group in np.flatnonzero(np.bincount(groups)):
         members = np.flatnonzero(groups == group)
         own_slots = slots.take(members)

@@ -6,6 +6,8 @@ the word statistics are exact, and so is the similarity in the second estimate.
 
 from __future__ import annotations
 
+import weakref
+from bisect import bisect_right
 from collections.abc import Callable, Iterable, Sequence
 from functools import cached_property
 from itertools import accumulate
@@ -18,11 +20,11 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import Query
 from hive.search.ranking.question import Question
-from hive.search.ranking.retrieval import SEED_COUNT
-from hive.search.ranking.scoring import Part, inverted_indexes, languages_in, names_in
+from hive.search.ranking.scoring import Part, inverted_indexes, languages_in
+from hive.search.shortlist.allowed import Allowed
 from hive.search.shortlist.by_words import deciding_slots
-from hive.search.shortlist.estimate import Allowed, Estimate, of_orgs
-from hive.search.shortlist.picking import turns_of
+from hive.search.shortlist.estimate import Estimate
+from hive.search.shortlist.links import Links
 from hive.search.shortlist.ranking import rank_shortlist, score_chosen
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import inner_products
@@ -36,7 +38,8 @@ from hive.search.text.dates import Period
 
 CHOSEN_DIVISOR: Final = 32
 """If more than one row in so many needs a score, scoring all is as fast."""
-NARROWED_COUNT_MAX: Final = 2
+REUSE_COUNT_MAX: Final = 16
+"""Queries that share postings, which bounds their memory. A prompt needs up to 15."""
 GRAPH_COUNT: Final = 512
 """The nearest rows that an HNSW graph proposes."""
 
@@ -78,11 +81,10 @@ class ScopeSketch:
         self._indexes = inverted_indexes(self.parts, self.offsets)
         self._compared: tuple[Probe, NDArray[np.uint8]] | None = None
         """The last probe and its counts. Flood protection and `context` repeat a question."""
-        self._asked_terms: list[int] = []
+        self._asked_terms: frozenset[int] = frozenset()
+        self._reuse_count = 0
         self._postings: dict[int, dict[int, Posting]] = {}
-        """Those of the last query by `rows_min`, for the same reason."""
-        self._narrowed: dict[tuple[bytes, ...], Allowed] = {}
-        """For the latest sets of organisations. Each sentence of a prompt asks for two."""
+        """By `rows_min`. The sentences of a prompt reuse those of the whole prompt."""
         columns = [part.columns for part in self.parts]
         self.org_numbers: dict[bytes, int] = {}
         self.orgs = np.concatenate([_owners(own, self.org_numbers) for own in columns])
@@ -100,14 +102,12 @@ class ScopeSketch:
     def candidates(self, query: Query, question: Question, similarity_min: int) -> list[Candidate]:
         """The query's filter is that of the sketch, perhaps with `orgs` added."""
         estimate = self._estimate(query, question)
-        estimate.compare()
-        rows, groups = estimate.best(estimate.depth)
+        choice = estimate.best(estimate.depth)
         # Ended memories are ranked apart, so they must not take the places of current ones.
-        if self._ended(np.array(rows, dtype=np.int64), question.at_ms).any():
-            estimate.pass_over(self._ends <= question.at_ms)
-            rows += estimate.best(estimate.depth).rows
-        rows += self._likely_links(estimate, groups)
-        return rank_shortlist(estimate, rows, _Excerpts(self), similarity_min)
+        if self._ended(np.array(choice.rows, dtype=np.int64), question.at_ms).any():
+            current = estimate.best(estimate.depth, among=self._ends > question.at_ms)
+            choice.rows.extend(current.rows)
+        return rank_shortlist(estimate, choice, _Excerpts(self), similarity_min)
 
     def candidates_by_words(
         self, query: Query, question: Question, similarity_min: int
@@ -116,32 +116,36 @@ class ScopeSketch:
         if (question.periods and not query.is_keyword) or not self._config.words_weight:
             return None
         estimate = self._estimate(query, question)
-        if query.is_keyword and not len(estimate.rewarded):
+        if query.is_keyword and not len(estimate.matches.rewarded):
             return []
         slots = deciding_slots(self, estimate, self._ended)
         allowed = self._allowed(query.filter.orgs).mask
         chosen = _Excerpts(self)
+        links = Links(self, estimate.allowed.mask)
         found: list[Candidate] = []
         while len(slots) <= max(COPIED_ROWS_MAX, len(allowed) // CHOSEN_DIVISOR):
             count = chosen.count
             chosen.include(slots.tolist())
             if chosen.count == count:
                 return found
-            retrieval = score_chosen(estimate, chosen, similarity_min)
+            retrieval = score_chosen(estimate, chosen, links, similarity_min)
             found = retrieval.candidates()
             linked = self.postings(retrieval.followed, len(allowed), rows_min=2)
             slots = np.concatenate([slots[:0], *(own[allowed.take(own)] for own, _ in linked)])
         return None
 
     def _estimate(self, query: Query, question: Question) -> Estimate:
-        if question.words.terms != self._asked_terms:
-            self._asked_terms = question.words.terms
+        if (
+            not self._asked_terms.issuperset(question.words.terms)
+            or self._reuse_count > REUSE_COUNT_MAX
+        ):
+            self._asked_terms = frozenset(question.words.terms)
             self._postings = {}
             self._compared = None
+            self._reuse_count = 0
+        self._reuse_count += 1
         allowed = self._allowed(query.filter.orgs)
-        languages = (
-            self._languages if question.words.inflected and not question.has_vector else None
-        )
+        languages = self._languages if question.words.inflected else None
         return Estimate(self, allowed, query, question, self._config, languages)
 
     @cached_property
@@ -151,36 +155,13 @@ class ScopeSketch:
     def _allowed(self, orgs: tuple[bytes, ...]) -> Allowed:
         if not orgs:
             return self._all_allowed
-        if orgs not in self._narrowed:
-            if len(self._narrowed) == NARROWED_COUNT_MAX:
-                del self._narrowed[next(iter(self._narrowed))]
-            is_wanted = np.array([org in orgs for org in self.org_numbers])
-            self._narrowed[orgs] = Allowed.of(self, self._visible & of_orgs(self.orgs, is_wanted))
-        return self._narrowed[orgs]
+        numbers = self.org_numbers
+        return self._all_allowed.of_orgs(numbers[org] for org in orgs if org in numbers)
 
     @cached_property
     def _all_allowed(self) -> Allowed:
-        return Allowed.of(self, self._visible)
-
-    def _likely_links(self, estimate: Estimate, groups: list[list[int]]) -> list[int]:
-        """The rows that the final ranking will probably ask for, so that it runs only once."""
-        best = np.array(groups[0], dtype=np.int64)
-        best = best[turns_of(self.fingerprints.take(best)) == 0]
-        seeds = np.sort(best[:SEED_COUNT])
-        names = [
-            names_in(self.parts[number].columns.terms_of(slot))
-            for number, slots in split(seeds, self.offsets)
-            for slot in slots.tolist()
-        ]
-        org_ids = list(self.org_numbers)
-        orgs = [org_ids[number] for number in self.orgs.take(seeds).tolist()]
-        count = estimate.query.count if estimate.query.folds else 0
-        leading = [
-            *best[:count].tolist(),
-            *(x for group in groups[1:] for x in group[: count // 2]),
-        ]
-        prints = self.fingerprints.take(np.array(leading, dtype=np.int64)).tolist()
-        return estimate.likely_links(names, orgs, prints)
+        # A reference cycle would keep the files of erased segments mapped after this is dropped.
+        return Allowed(weakref.proxy(self), self._visible)
 
     def _ended(self, slots: Integers, at_ms: int) -> Mask:
         """Which of these ascending slots are no longer valid."""
@@ -274,17 +255,15 @@ class ScopeSketch:
                 own[bounded] |= (begun[bounded] <= until_ms) & (ended[bounded] > since_ms)
         return found
 
-    def lacks_vector(self, slots: Integers) -> Mask:
-        return self._lacks_vector.take(slots)
+    def without_vectors(self, count: int) -> Integers:
+        return self._without_vectors
 
     @cached_property
-    def _lacks_vector(self) -> Mask:
-        found = np.zeros(len(self._visible), dtype=np.bool_)
-        offset = 0
-        for block in (block for part in self.parts for block in part.columns.blocks):
-            found[offset:][block.without_vectors()] = True
-            offset += block.count
-        return found
+    def _without_vectors(self) -> Integers:
+        blocks = [block for part in self.parts for block in part.columns.blocks]
+        offsets = accumulate((block.count for block in blocks), initial=0)
+        placed = zip(blocks, offsets, strict=False)
+        return np.concatenate([block.without_vectors() + offset for block, offset in placed])
 
     @cached_property
     def _small_signs(self) -> list[Signs]:
@@ -361,6 +340,10 @@ class _Excerpts:
         for step in (self._sketch.previous, self._sketch.next):
             adjacent = step(np.array(rows, dtype=np.int64))
             self._slots.update(adjacent.tolist(), step(adjacent).tolist())
+
+    def terms_of(self, row: int) -> list[int]:
+        number = bisect_right(self._sketch.offsets, row) - 1
+        return self._sketch.parts[number].columns.terms_of(row - self._sketch.offsets[number])
 
     def parts(self) -> list[Part]:
         found = []

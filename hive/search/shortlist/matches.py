@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from typing import Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -13,17 +14,22 @@ from hive.search.ranking.scoring import (
     COMMON_COUNT_MIN,
     COMMON_PERCENT,
     K1,
+    MASK_BITS,
     OCCURRENCE,
     Statistics,
     most_frequent,
     term_weights,
 )
+from hive.search.shortlist.allowed import Allowed
+from hive.search.shortlist.picking import distinct
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers, Mask
 from hive.search.storage.postings import Posting
 from hive.search.text.languages import WITH_VARIANTS
 
 Scores = NDArray[np.float32]
+
+SUBJECT_SAMPLE_COUNT: Final = 256
 
 _NO_SLOTS = np.zeros(0, dtype=np.int64)
 _NEIGHBOUR_SHARES = np.array([1, 2 / 3, 1 / 2, 1 / 2], dtype=np.float32)
@@ -34,16 +40,17 @@ class WordMatches:
     def __init__(
         self,
         sketch: RowSketch,
-        allowed: Mask,
-        count: int,
-        total_length: int,
+        allowed: Allowed,
         question: Question,
         context_percent: int,
         languages: list[str] | None,
+        *,
+        is_keyword: bool,
     ) -> None:
         self._sketch = sketch
-        self._allowed = allowed
-        self._allows_all = count == len(allowed)
+        self.is_keyword = is_keyword
+        self._allowed = allowed.mask
+        self._allows_all = allowed.is_all
         self._words = question.words
         self._context_percent = context_percent
         names = [term | 1 for term, span in question.subjects.items() if question.marks_name(*span)]
@@ -54,21 +61,45 @@ class WordMatches:
         self.by_term = [slots for slots, _ in postings]
         """The allowed slots with each term, ascending."""
         frequencies = list(map(len, self.by_term))
-        self.statistics = Statistics(count, total_length, frequencies)
-        self.weights = term_weights(question.words, count, frequencies)
-        self.scored = [
-            part
-            for weight, posting in zip(self.weights, postings, strict=True)
-            for part in self._scored(max(1, weight), *posting)
-        ]
-        """Distinct slots that a term reaches, and what it adds to their BM25: below its weight."""
+        self.statistics = Statistics(allowed.count, allowed.total_length, frequencies)
+        self.weights = term_weights(question.words, allowed.count, frequencies)
+        self._postings = postings
+        self.witnesses: list[int] = []
+        """Slots without which the final ranking would give the subject's bonus to other rows."""
+        self.with_all_terms = self._with_terms(range(len(self._words.terms)))
+        self.with_identifiers = self._with_terms(range(self._words.identifier_count))
+        self.on_subject = _NO_SLOTS if is_keyword else self._on_subject()
 
-    def with_terms(self, numbers: Iterable[int]) -> Integers:
+    @property
+    def rewarded(self) -> Integers:
+        """The slots with a bonus for their words. Some are repeated."""
+        return np.concatenate((self.with_all_terms, self.with_identifiers, self.on_subject))
+
+    def _on_subject(self) -> Integers:
+        """The rows about a subject of the question, and those with more of its terms than these."""
+        subjects = distinct([self.subjects])
+        theirs = []
+        others = []
+        for number, slots in enumerate(self.by_term if len(subjects) else ()):
+            # One row with the term is enough, and a common term is in one of the first few.
+            having = intersection(subjects[:SUBJECT_SAMPLE_COUNT], slots)
+            if not len(having):
+                having = intersection(subjects[SUBJECT_SAMPLE_COUNT:], slots)
+            if len(having) and number < MASK_BITS:
+                theirs.append(number)
+                self.witnesses.append(having.item(-1))
+            else:
+                others.append(number)
+        fuller = [self._with_terms([*theirs, number]) for number in others if theirs]
+        return np.concatenate([subjects, *fuller])
+
+    def _with_terms(self, numbers: Iterable[int]) -> Integers:
         """The slots that have all of these terms; none if no term is given."""
         lists = sorted((self.by_term[number] for number in numbers), key=len)
         found = lists[0] if lists else _NO_SLOTS
         for slots in lists[1:]:
-            found = intersection(found, slots)
+            if not len(found := intersection(found, slots)):
+                break
         return found
 
     def _term_postings(self, names: list[int], languages: list[str] | None) -> list[Posting]:
@@ -78,13 +109,12 @@ class WordMatches:
         stored = self._sketch.postings(terms, len(self._allowed))
         self.stored_count = sum(len(slots) for slots, _ in stored)
         """The postings of all rows, whether they are allowed or not."""
-        found = list(map(self._visible, stored))
         count = len(self._words.terms) + len(names)
-        pieces = [[posting] for posting in found[:count]]
-        for (number, _), posting in zip(variants, found[count:], strict=True):
+        pieces = [[posting] for posting in stored[:count]]
+        for (number, _), posting in zip(variants, stored[count:], strict=True):
             if len(posting[0]):
                 pieces[number].append(posting)
-        return list(map(_joined, pieces))
+        return [_joined(list(map(self._visible, own))) for own in pieces]
 
     def _visible(self, posting: Posting) -> Posting:
         slots, occurrences = posting
@@ -93,9 +123,15 @@ class WordMatches:
         kept = is_allowed.nonzero()[0]
         return slots.take(kept), occurrences.take(kept)
 
-    def _scored(
-        self, weight: int, slots: Integers, occurrences: NDArray[np.uint8]
-    ) -> list[tuple[Integers, Scores]]:
+    def scored(self, number: int, places: Integers | None = None) -> list[tuple[Integers, Scores]]:
+        """Distinct slots that a term reaches, and what it adds to their BM25: below its weight.
+
+        `places` selects some of its postings, as indexes into `by_term`.
+        """
+        slots, occurrences = self._postings[number]
+        if places is not None:
+            slots = slots.take(places)
+            occurrences = occurrences.take(places)
         if not len(slots):
             return []
         count = self.statistics.count
@@ -105,17 +141,21 @@ class WordMatches:
         ratios *= k1 * b * count / self.statistics.total_length
         ratios += k1 * (1 - b)
         np.divide(occurrences, ratios, out=ratios)
-        is_rare = len(slots) <= max(COMMON_COUNT_MIN, count * COMMON_PERCENT // 100)
         parts = [(slots, ratios)]
-        if self._context_percent and is_rare:
+        if self._context_percent and not self.is_common(number):
             is_linked = self._sketch.is_linked(slots)
             if len(linked := is_linked.nonzero()[0]):
                 parts.append(self._spread(slots.take(linked), ratios.take(linked)))
                 ratios[linked] = 0
         for _, amounts in parts:
             amounts /= amounts + 1
-            amounts *= weight
+            amounts *= max(1, self.weights[number])
         return parts
+
+    def is_common(self, number: int) -> bool:
+        """Whether a term is in too many rows to count for their neighbours."""
+        common_count = max(COMMON_COUNT_MIN, self.statistics.count * COMMON_PERCENT // 100)
+        return len(self.by_term[number]) > common_count
 
     def _spread(self, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
         """Gives adjacent slots of one source the shares of a term that `Corpus` gives them."""
@@ -159,15 +199,20 @@ def is_among(slots: Integers, ascending: Integers) -> Mask:
 
 
 def _joined(postings: list[Posting]) -> Posting:
+    postings = [posting for posting in postings if len(posting[0])] or postings[:1]
     if len(postings) == 1:
         return postings[0]
     # Variants are usually rare, so they are inserted. Sorting all would cost far more.
     *others, (slots, occurrences) = sorted(postings, key=lambda posting: len(posting[0]))
-    added, counts = most_frequent(*map(np.concatenate, zip(*others, strict=True)))
+    added, counts = others[0]
+    if len(others) > 1:
+        added, counts = most_frequent(*map(np.concatenate, zip(*others, strict=True)))
     places = slots.searchsorted(added)
     is_new = slots.take(places, mode="clip") != added
-    occurrences = occurrences.copy()
-    np.maximum.at(occurrences, places[~is_new], counts[~is_new])
+    is_more = ~is_new & (counts > occurrences.take(places, mode="clip"))
+    if is_more.any():
+        occurrences = occurrences.copy()
+        occurrences[places[is_more]] = counts[is_more]
     if is_new.any():
         slots = np.insert(slots, places[is_new], added[is_new])
         occurrences = np.insert(occurrences, places[is_new], counts[is_new])

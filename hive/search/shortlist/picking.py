@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import numpy as np
 from numpy.typing import NDArray
 
 from hive.search.storage.catalogue import Integers
+from hive.search.storage.postings import run_bounds
 
 SAMPLE_STEP: Final = 61
 
@@ -44,6 +45,13 @@ def turns_of(keys: NDArray[np.integer]) -> Integers:
     return turns
 
 
+def distinct(parts: Sequence[Integers]) -> Integers:
+    """The slots of all parts, ascending and without repeats. `np.unique` is much slower."""
+    slots = np.concatenate(parts, dtype=np.uint32, casting="unsafe")
+    slots.sort()
+    return slots.take(run_bounds(slots)[:-1]).astype(np.int64)
+
+
 def distinct_count(keys: NDArray[np.integer]) -> int:
     ascending = np.sort(keys)
     return len(keys) - int(np.count_nonzero(ascending[1:] == ascending[:-1]))
@@ -52,8 +60,10 @@ def distinct_count(keys: NDArray[np.integer]) -> int:
 def _high_indexes(values: NDArray[Any], count: int) -> Integers:
     """A superset of `top_indexes`. A threshold from a sample is far cheaper than a partition."""
     sample = values[::SAMPLE_STEP]
+    sample = sample.compress(sample > 0)  # many equal values partition slowly
     rank = 3 * count // (2 * SAMPLE_STEP) + 10
-    if len(sample) > 4 * rank and (threshold := _nth_highest(sample, rank)) > 0:
+    if len(sample) > 2 * rank:
+        threshold = _nth_highest(sample, rank)
         indexes: Integers = (values >= threshold).nonzero()[0]
         if len(indexes) >= count:
             return indexes

@@ -67,7 +67,8 @@ class RowSketch(Protocol):
     def dated(self, periods: Sequence[Period], count: int) -> Mask:
         """The slots that belong to any of the periods."""
 
-    def lacks_vector(self, slots: Integers) -> Mask: ...
+    def without_vectors(self, count: int) -> Integers:
+        """The ascending slots whose vector is zero."""
 
     def equal_signs(self, probe: Probe, count: int, slots: Integers | None) -> NDArray[np.uint8]:
         """The probe's counts for all slots, or for these."""
@@ -87,5 +88,8 @@ class ChosenRows(Protocol):
 
     def include_with_context(self, rows: Sequence[int]) -> None:
         """Also adds the two neighbours on each side."""
+
+    def terms_of(self, row: int) -> list[int]:
+        """The terms of one of the estimate's best rows; none if it is not visible."""
 
     def parts(self) -> list[Part]: ...

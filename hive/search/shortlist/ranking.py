@@ -7,51 +7,76 @@ from collections.abc import Sequence
 import numpy as np
 
 from hive.memory.queries.ranking import Candidate
-from hive.search.ranking.retrieval import Retrieval
-from hive.search.ranking.scoring import Corpus, Part
-from hive.search.shortlist.estimate import Estimate
+from hive.search.ranking.retrieval import SEED_COUNT, Retrieval
+from hive.search.ranking.scoring import Corpus, Part, names_in
+from hive.search.shortlist.estimate import Choice, Estimate
+from hive.search.shortlist.links import Links
+from hive.search.shortlist.picking import turns_of
 from hive.search.shortlist.ports import ChosenRows
 
 
 class _Shortlisted(Corpus):
     """A name that is rare among these rows may be too common for the second hop."""
 
-    def __init__(self, parts: Sequence[Part], estimate: Estimate) -> None:
+    def __init__(self, parts: Sequence[Part], estimate: Estimate, links: Links) -> None:
         super().__init__(parts, estimate.config)
-        self._estimate = estimate
+        self._links = links
         if estimate.languages is not None:
             self._languages = estimate.languages
 
     def linking_names(self, positions: list[int]) -> list[list[int]]:
         orgs = [self.org_ids[self.orgs[position]] for position in positions]
-        return self._estimate.rare_names(super().linking_names(positions), orgs)
+        return self._links.rare_names(super().linking_names(positions), orgs)
 
 
 def rank_shortlist(
-    estimate: Estimate, rows: Sequence[int], chosen: ChosenRows, similarity_min: int
+    estimate: Estimate, choice: Choice, chosen: ChosenRows, similarity_min: int
 ) -> list[Candidate]:
-    """The candidates among the estimate's best `rows`, their neighbours and what they link to."""
-    chosen.include_with_context(rows)
+    """The candidates among the estimate's best rows, their neighbours and what they link to."""
+    links = Links(estimate.sketch, estimate.allowed.mask)
+    chosen.include_with_context(choice.rows + _likely_links(estimate, choice, chosen, links))
     if not chosen.count or estimate.query.count < 1:
         return []
-    retrieval = score_chosen(estimate, chosen, similarity_min)
+    retrieval = score_chosen(estimate, chosen, links, similarity_min)
     found = retrieval.candidates()
     # The second hop and the list of duplicates need rows that the question does not match.
     count = chosen.count
-    chosen.include(estimate.linked(retrieval.followed))
+    chosen.include(links.linked(retrieval.followed))
     if chosen.count == count:
         return found
-    return score_chosen(estimate, chosen, similarity_min).candidates()
+    return score_chosen(estimate, chosen, links, similarity_min).candidates()
 
 
-def score_chosen(estimate: Estimate, chosen: ChosenRows, similarity_min: int) -> Retrieval:
+def score_chosen(
+    estimate: Estimate, chosen: ChosenRows, links: Links, similarity_min: int
+) -> Retrieval:
     query = estimate.query
-    corpus = _Shortlisted(chosen.parts(), estimate)
+    corpus = _Shortlisted(chosen.parts(), estimate, links)
     words = corpus.score_words(
-        estimate.question.words, with_context=not query.is_keyword, statistics=estimate.statistics
+        estimate.question.words,
+        with_context=not query.is_keyword,
+        statistics=estimate.matches.statistics,
     )
     if estimate.vector is None:
         similarities = np.zeros(len(corpus.visible), dtype=np.int32)
     else:
         similarities = corpus.similarities(estimate.vector)
     return Retrieval(corpus, query, estimate.question, words, similarities, similarity_min)
+
+
+def _likely_links(
+    estimate: Estimate, choice: Choice, chosen: ChosenRows, links: Links
+) -> list[int]:
+    """The rows that the final ranking will probably ask for, so that it runs only once."""
+    sketch = estimate.sketch
+    first, *others = map(sketch.slots_of, choice.groups)
+    first = estimate.allowed.among(first)
+    best = first[turns_of(sketch.fingerprints.take(first)) == 0]
+    seeds = best[:SEED_COUNT]
+    terms = map(chosen.terms_of, sketch.rows_at(seeds).tolist())
+    names = [names_in(own) if own else [] for own in terms]
+    org_ids = list(sketch.org_numbers)
+    orgs = [org_ids[number] for number in sketch.orgs.take(seeds).tolist()]
+    count = estimate.query.count if estimate.query.folds else 0
+    leading = np.concatenate([best[:count], *(group[: count // 2] for group in others)])
+    return links.likely(names, orgs, sketch.fingerprints.take(leading).tolist())

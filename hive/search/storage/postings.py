@@ -141,14 +141,13 @@ class SealedPostings(NamedTuple):
         self, wanted: NDArray[np.uint32], listed: list[int]
     ) -> list[tuple[int, SealedPostings, int, int]]:
         """As `Segment.spans`."""
-        terms = self.terms.data
+        if not len(self.terms):
+            return []
         starts = self.starts.data
-        end = len(terms)
-        return [
-            (number, self, starts[at], starts[at + 1])
-            for number, at in enumerate(self.terms.searchsorted(wanted).tolist())
-            if at < end and terms[at] == listed[number]
-        ]
+        places = self.terms.searchsorted(wanted)
+        numbers = (self.terms.take(places, mode="clip") == wanted).nonzero()[0]
+        found = zip(numbers.tolist(), places.take(numbers).tolist(), strict=True)
+        return [(number, self, starts[at], starts[at + 1]) for number, at in found]
 
 
 def joined_postings(
