@@ -16,7 +16,6 @@ from hive.api.calls.results import Memory, ReachReport
 from hive.api.graph.evidence import add_evidence
 from hive.api.graph.recalled_links import LinkRequest
 from hive.lazy_dataclass import dataclass
-from hive.node.presentation.views import View
 from hive.protocol.commands import Hit, Recall, Recalled
 
 DEPTH_MAX: Final = 1_000
@@ -93,9 +92,8 @@ class Selection:
             # Such a recall shows only the marks under its prefix, but a dispute may be elsewhere.
             names = {*answer.namespaces, *call.agent_namespaces("")}
             answer = replace(answer, namespaces=tuple(sorted(names)))
-        provenances: dict[object, View] = {}
         views = await paced_map(
-            lambda x: cast("Memory", call.memories.hit_view(x.held, provenances)), answer.hits
+            lambda x: cast("Memory", call.memories.outline(x.held)), answer.hits
         )
         _, gap = await add_evidence(call, views, answer, asked, remote)
         self.gap = self.gap or gap

@@ -92,6 +92,8 @@ class Candidate(NamedTuple):
     """It belongs to a period that the question names."""
     lacks_identifier: bool = False
     """It has at most parts of the identifiers that the question names, so it is never strong."""
+    vector: bytes = b""
+    """For a prompt: its vector, if the index has the default model's and it has no duplicates."""
 
     @property
     def ids(self) -> list[bytes]:

@@ -234,6 +234,9 @@ class OutboxReader(MemoryReader):
             return self.memory_view(held, queued.content)
         return super().hit_view(held, provenances)
 
+    def outline(self, held: Held) -> View:
+        return self.hit_view(held, {}) if held.delta.id in self.writes else super().outline(held)
+
     async def with_evidence_sources(self, shown: Iterable[tuple[T, Held]]) -> list[tuple[T, Held]]:
         """A queued version has the evidence of its memory's last stored version."""
         found = []

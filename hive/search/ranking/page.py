@@ -53,8 +53,15 @@ class _Builder:
 
     def page(self) -> Page:
         found = self._find(self._query.filter.orgs)
-        is_shared = len({each.org for each in found}) > 1
-        ranked, rivals = self._protected(found) if is_shared else (self._arranged(found), [])
+        if len({each.org for each in found}) > 1:
+            ranked, rivals = self._protected(found)
+        else:
+            # Updates only reorder the hits. `context` ignores their order, unless the query has
+            # another model's vector. An exact answer keeps its scores as well.
+            query = self._query
+            needs_order = self._is_exact or bool(query.vector) or not query.is_for_prompt
+            ranked = self._arranged(found, seeks_updates=needs_order)
+            rivals = []
         # A ranking without some organisation lacks its duplicates.
         complete = {self._key(each): each for each in reversed(found) if each.duplicates}
 
@@ -97,12 +104,14 @@ class _Builder:
         self._is_exact &= is_exact
         return found
 
-    def _arranged(self, found: Iterable[Candidate]) -> list[Candidate]:
+    def _arranged(
+        self, found: Iterable[Candidate], *, seeks_updates: bool = True
+    ) -> list[Candidate]:
         """One hit per statement. Ended ones take at most a third of the page from current ones."""
         ranked: list[Candidate] = []
         late: list[Candidate] = []
         ended_count = 0
-        for each in self._ordering.ordered(self._folded(found)):
+        for each in self._ordering.ordered(self._folded(found), seeks_updates=seeks_updates):
             ended_count += each.is_ended
             is_late = each.is_ended and ended_count > (self._query.count + 1) // 3
             (late if is_late else ranked).append(each)

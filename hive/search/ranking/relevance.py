@@ -65,6 +65,8 @@ class Candidate(NamedTuple):
     title: str
     text: str
     is_strong: bool
+    vector: bytes = b""
+    """Of the whole title and text, if the index has it."""
 
 
 class Match(NamedTuple):
@@ -112,7 +114,11 @@ def matches(
     parts = [(at, "", f"{x.title}\n{x.text}".strip()) for at, x in enumerate(candidates)]
     parts += [(at, x, x) for at, each in enumerate(candidates) for x in _items(each.text, asked)]
     texts = [text[:TEXT_LENGTH_MAX] for _, _, text in parts]
-    read = _analyse([query, *texts], {} if analysed is None else analysed)
+    known = {} if analysed is None else analysed
+    for candidate, text in zip(candidates, texts, strict=False):
+        if candidate.vector and len(text) < TEXT_LENGTH_MAX and text not in known:
+            known[text] = Analysed(np.frombuffer(candidate.vector, np.int8), _words(text))
+    read = _analyse([query, *texts], known)
     vectors = np.array([vector for vector, _ in read]) / VECTOR_LENGTH
     cosines = (vectors[1:] @ vectors[0]).tolist()
     is_query_embedded, *are_embedded = np.count_nonzero(vectors, axis=1).tolist()

@@ -51,7 +51,7 @@ def work(ids, monkeypatch):
     encode = counted(pacing.encode_json, lambda text: len(text) // SIZE)
     monkeypatch.setattr(pacing, "encode_json", encode)
     monkeypatch.setattr(fitting, "size_of", counted(fitting.size_of, lambda size: size // SIZE))
-    for owner, name in ((reading, "_hit_view"), (views, "log_view"), (LmdbStore, "delta")):
+    for owner, name in ((reading, "hit_view"), (views, "log_view"), (LmdbStore, "delta")):
         monkeypatch.setattr(owner, name, counted(getattr(owner, name)))
     return done
 

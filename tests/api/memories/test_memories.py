@@ -229,10 +229,10 @@ def test_bad_input_writes_nothing(hive, name, arguments, error):
 
 def test_other_tasks_run_while_a_recall_result_is_built_and_encoded(tmp_path, monkeypatch):
     initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
-    turns, seen, hit_view = [], set(), reading._hit_view
+    turns, seen, hit_view = [], set(), reading.hit_view
     monkeypatch.setattr("hive.node.concurrency.pacing.SLICE_S", 0)
     monkeypatch.setattr(
-        reading, "_hit_view", lambda *given: seen.add(len(turns)) or hit_view(*given)
+        reading, "hit_view", lambda *given: seen.add(len(turns)) or hit_view(*given)
     )
 
     async def take_turns():

@@ -1,6 +1,8 @@
 """A large search scores few rows, and finds what scoring all of them finds."""
 
+import gc
 import hashlib
+import weakref
 from dataclasses import replace
 from itertools import islice, permutations, product
 from statistics import mean, median
@@ -10,13 +12,17 @@ import pytest
 
 from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
 from hive.memory.queries.where import compile_where, flatten
+from hive.node.facades.rendering import Renderer
 from hive.search import selection
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig
+from hive.search.ranking import relevance
 from hive.search.ranking.page import build_page
 from hive.search.ranking.question import read_question
 from hive.search.ranking.scoring import Corpus
+from hive.search.shortlist.embedded import ScopeSketch
+from hive.search.shortlist.matches import WordMatches
 from hive.search.storage.catalogue import Catalogue
 from hive.search.storage.dictionary import Dictionary
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
@@ -286,7 +292,8 @@ def test_prompts_score_few_rows_and_share_their_passes(large, texts, scored):
     queries = list(islice(questions(texts), 5))
     with counted(Catalogue, "matching") as filtered, counted(Probe, "in_planes") as scanned:
         found = [list(ask(query, now, is_for_prompt=True)) for now, query in enumerate(queries)]
-    assert (filtered.call_count, scanned.call_count) == (len(queries[0].namespaces), len(queries))
+    assert filtered.call_count == len(queries[0].namespaces)
+    assert scanned.call_count <= len(queries)
     assert max(scored) < COUNT / 5
     for query, answers in zip(queries, found, strict=True):
         assert [(ids, not is_exact) for ids, is_exact in answers] == list(ask(query, 0))
@@ -340,3 +347,82 @@ def test_a_match_without_a_vector_counts_as_similar_as_the_most_similar_match():
     exact, _ = index.query(replace(query, is_exact=True))
     assert unembedded.delta_id in [hit.delta_id for hit in exact[:2]]
     assert index.query(query) == (exact, False)
+
+
+def best_ids(index, query, **options):
+    return [hit.delta_id for hit in index.query(replace(query, **options))[0][: query.count]]
+
+
+def test_good_word_matches_need_no_scan_of_the_sign_bits(texts):
+    pumps = [f"The water pump {number} leaks" for number in range(60)]
+    others = [f"{text} water" for text in texts[:1_500]]
+    index = index_of(entry(row, text) for row, text in enumerate(pumps + others, 1))
+    query = Query("Which water pump leaks?", ("n",), 10)
+    with counted(Probe, "in_planes") as scanned, counted(ScopeSketch, "products") as compared:
+        assert best_ids(index, query) == best_ids(index, query, is_exact=True)
+    assert not scanned.called
+    assert sum(len(call.args[1]) for call in compared.call_args_list) < 1_000
+
+
+def test_a_paraphrase_is_found_although_weak_word_matches_fill_the_pool(texts):
+    paraphrase = entry(1, "The physician fixed an automobile")
+    rows = [entry(row, f"{text} car") for row, text in enumerate(texts[:1_500], 3)]
+    index = index_of([paraphrase, entry(2, "The doctor repaired a car"), *rows])
+    query = Query("The doctor repaired a car", ("n",), 10)
+    assert paraphrase.delta_id in best_ids(index, query, is_exact=True)
+    assert paraphrase.delta_id in best_ids(index, query)
+
+
+def test_a_common_word_is_scored_only_in_rows_with_another_word(texts):
+    index = index_of(
+        entry(row, f"{text[:40]} pump {'valve' * (row % 3 == 0)}")
+        for row, text in enumerate(texts[:3_000], 1)
+    )
+    query = Query("pump valve", ("n",), 10)
+    with counted(WordMatches, "scored") as scored:
+        assert best_ids(index, query) == best_ids(index, query, is_exact=True)
+    _, number, places = scored.call_args.args
+    assert (number, len(places)) == (0, 1_000)
+
+
+def test_a_sentence_reuses_the_postings_of_its_prompt(large):
+    prompt = Query("Open the file. Return the value.", ("n",), 10, is_for_prompt=True)
+    large.query(prompt)
+    with counted(columns.SegmentedColumns, "lookups") as lookups:
+        assert large.query(replace(prompt, text="Return the value."))[0]
+    looked_up = {term for call in lookups.call_args_list for term in call.args[1].tolist()}
+    assert looked_up.isdisjoint(read_question(prompt, EMBEDDER, 64).words.terms)
+
+
+def test_a_change_frees_the_sketch_and_its_segments_without_the_garbage_collector(texts):
+    rows = enumerate(texts[:200], 1)
+    index = index_of(entry(row, text, org=b"org%d" % (row % 2)) for row, text in rows)
+    gc.disable()
+    try:
+        filter = RecallFilter(orgs=(b"org1",))
+        index.query(Query("file name", ("n",), 10, filter=filter, is_narrowed=True))
+        sketch = weakref.ref(index._sketched[1])
+        index.forget([1])
+        assert sketch() is None
+    finally:
+        gc.enable()
+
+
+def test_context_renders_only_what_it_chooses_and_embeds_no_hit(in_world, texts):
+    @in_world
+    async def _(world):
+        items = [{"text": text, "title": "Note" * (len(text) % 2)} for text in texts[:60]]
+        await world.call("acme-1", "remember_many", items=items, namespace="acme/notes")
+        with (
+            counted(Renderer, "hit") as rendered,
+            counted(relevance, "matches") as judged,
+            counted(relevance, "embed_covered") as embedded,
+        ):
+            chosen = (await world.call("acme-1", "context", prompt=texts[7]))["memories"]
+        query, candidates, *_ = judged.call_args_list[0].args
+        assert 0 < rendered.call_count == len(chosen) < len(candidates)
+        assert all(len(call.args[1]) == 1 for call in embedded.call_args_list)
+        unembedded = [candidate._replace(vector=b"") for candidate in candidates]
+        assert relevance.matches(query, candidates, -1) == relevance.matches(query, unembedded, -1)
+        hits = (await world.call("acme-1", "recall", text=texts[7], count=30))["hits"]
+        assert chosen[0] in hits
