@@ -208,15 +208,17 @@ class Sketch:
 
     def total_length(self, allowed: Mask) -> int:
         with self._lock:
-            left_out = self.lengths.take(np.flatnonzero(~allowed))
+            left_out = self.lengths[:0] if allowed.all() else self.lengths.compress(~allowed)
             newer = self.lengths[len(allowed) : self.count]
             return self._total_length - int(left_out.sum()) - int(newer.sum())
 
     def has_neighbours(self, allowed: Mask) -> bool:
-        return bool((self.has_neighbour[: len(allowed)] & allowed).any())
+        linked = self.has_neighbour[: len(allowed)]
+        first = linked.argmax()
+        return bool(linked[first] and (allowed[first] or (linked & allowed).any()))
 
     def is_linked(self, slots: Integers) -> Mask:
-        return self.has_neighbour.take(slots) | self.has_neighbour.take(slots + 1, mode="clip")
+        return self.has_neighbour.take(slots) | self.has_neighbour[1:].take(slots, mode="clip")
 
     def previous(self, slots: Integers) -> Integers:
         return slots - self.has_neighbour.take(slots)

@@ -121,7 +121,7 @@ class ScopeSketch:
         slots = deciding_slots(self, estimate, self._ended)
         allowed = self._allowed(query.filter.orgs).mask
         chosen = _Excerpts(self)
-        links = Links(self, estimate.allowed.mask)
+        links = Links(self, estimate.allowed.mask, question.subjects)
         found: list[Candidate] = []
         while len(slots) <= max(COPIED_ROWS_MAX, len(allowed) // CHOSEN_DIVISOR):
             count = chosen.count

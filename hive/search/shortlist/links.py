@@ -6,6 +6,8 @@ These are the duplicates of a candidate, and the rows that share a rare name wit
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 import numpy as np
 
 from hive.search.ranking.retrieval import NAME_MENTIONS_MAX, NAME_ROWS_MAX
@@ -16,7 +18,9 @@ from hive.search.storage.catalogue import Integers, Mask
 class Links:
     """The lookups of one query among the `allowed` slots."""
 
-    def __init__(self, sketch: RowSketch, allowed: Mask) -> None:
+    def __init__(self, sketch: RowSketch, allowed: Mask, asked: Container[int]) -> None:
+        """The second hop does not follow the names that the question has `asked` for."""
+        self._asked = asked
         self._sketch = sketch
         self._allowed = allowed
         self._slots_by_term: dict[int, Integers] = {}
@@ -24,7 +28,7 @@ class Links:
 
     def rare_names(self, names: list[list[int]], orgs: list[bytes]) -> list[list[int]]:
         """For each row and its organisation: those of its names that the second hop can follow."""
-        names = [[name for name in own if not name & 1] for own in names]
+        names = list(map(self._followed, names))
         self._slots_with([name for own in names for name in own])
         return [
             [name for name in own if self._is_rare_name(name, org)]
@@ -35,11 +39,14 @@ class Links:
         self, names: list[list[int]], orgs: list[bytes], fingerprints: list[int]
     ) -> list[int]:
         """`linked` for the names of the likely seeds and the likely candidates, in one lookup."""
-        self._slots_with([*(name for own in names for name in own if not name & 1), *fingerprints])
+        self._slots_with([*(name for own in names for name in self._followed(own)), *fingerprints])
         rare = [name for own in self.rare_names(names, orgs) for name in own]
         # A row whose subject is a name also has that name, so it needs no lookup of its own.
         self._slots_by_term.update((name | 1, self._slots_by_term[name]) for name in rare)
         return self.linked([*rare, *fingerprints])
+
+    def _followed(self, names: list[int]) -> list[int]:
+        return [name for name in names if not name & 1 and name not in self._asked]
 
     def _is_rare_name(self, name: int, org: bytes) -> bool:
         if (name, org) not in self._verdicts:

@@ -33,7 +33,7 @@ def rank_shortlist(
     estimate: Estimate, choice: Choice, chosen: ChosenRows, similarity_min: int
 ) -> list[Candidate]:
     """The candidates among the estimate's best rows, their neighbours and what they link to."""
-    links = Links(estimate.sketch, estimate.allowed.mask)
+    links = Links(estimate.sketch, estimate.allowed.mask, estimate.question.subjects)
     chosen.include_with_context(choice.rows + _likely_links(estimate, choice, chosen, links))
     if not chosen.count or estimate.query.count < 1:
         return []
@@ -78,5 +78,6 @@ def _likely_links(
     org_ids = list(sketch.org_numbers)
     orgs = [org_ids[number] for number in sketch.orgs.take(seeds).tolist()]
     count = estimate.query.count if estimate.query.folds else 0
+    count += count // 2 * (not sketch.is_complete)  # its order is less certain
     leading = np.concatenate([best[:count], *(group[: count // 2] for group in others)])
     return links.likely(names, orgs, sketch.fingerprints.take(leading).tolist())
