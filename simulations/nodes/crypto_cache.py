@@ -6,7 +6,8 @@ an exception, and so is never cached.
 
 from __future__ import annotations
 
-from contextlib import AbstractContextManager
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import lru_cache
 from typing import Any, Final
 from unittest.mock import patch
@@ -27,5 +28,7 @@ _CACHED: Final[dict[str, Any]] = {
 }
 
 
-def cached_crypto() -> AbstractContextManager[object]:
-    return patch.multiple(sodium, **_CACHED)
+@contextmanager
+def cached_crypto() -> Iterator[None]:
+    with patch.multiple(sodium, **_CACHED):
+        yield
