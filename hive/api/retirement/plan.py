@@ -289,7 +289,7 @@ class Plan:
         regional = [
             prefix
             for prefix in access.rules.region_prefixes()
-            if self.subject.org in access.holders.of(prefix)
+            if access.rules.regions(prefix) and self.subject.org in access.holders.of(prefix)
             if access.may_be_in((self.subject.region,), prefix)
         ]
         if self.is_standby and not regional:

@@ -32,10 +32,11 @@ def test_a_regions_cases_and_import_history_reach_its_new_node(in_world, old):
         await world.settle()
         terms = {}
         if old == "lost":
+            await set_policy(world, "acme/anywhere", "retention_days = 365")
             await world.remove(OLD)
             await world.advance(20)
             plan = await world.call(FIRST, "retire", name=OLD, plan_only=True)
-            assert "import history about acme/eu" in str(plan["losses"])
+            assert "import history about acme/eu that" in str(plan["losses"])
             terms = {"sources": [str(world.machines[OLD].home.store)], "accept_losses": True}
         with pytest.raises(StateError, match="may hold"):
             await world.call(FIRST, "retire", name=OLD, **terms)
