@@ -8,6 +8,7 @@ from collections.abc import Awaitable, Callable
 from typing import Final
 
 from hive.errors import HiveError
+from hive.node.concurrency.waiting import until
 
 from ..deployments.setup import enrol
 from ..reference.model import Write
@@ -16,7 +17,7 @@ from ..session import Session
 from ..world import World
 from .backups import Backups
 from .reads import REMOTE_READER, Reader
-from .settling import Settler
+from .settling import ACTION_S_MAX, Settler
 
 CHURN_VERBS: Final = ("join", "retire-node", "replace", "rotate")
 
@@ -128,4 +129,13 @@ class Churn:
                 voters = re.findall(r"--voter (\w+)", finding["remedy"])
                 drafted = await call(FOUNDER, "governance_draft", action="voters", voters=voters)
                 await call(FOUNDER, "governance_apply", charter=drafted["charter"])
+                has_vote = await until(self._do_all_members_vote, 0.25, ACTION_S_MAX)
+                self._session.expect("C2", FOUNDER, "the new member votes", has_vote, True)
                 await self._settler.settle()
+
+    def _do_all_members_vote(self) -> bool:
+        for node in map(self._world.node, self._session.deployment.pool):
+            configuration = node.governance.status().configuration
+            if configuration.outgoing or node.own.peer not in configuration.voters:
+                return False
+        return True

@@ -58,6 +58,9 @@ class Holdings:
     cut_off: frozenset[Write] = frozenset()
     bodiless: frozenset[Write] = frozenset()
     """Logged writes whose bodies it is still fetching."""
+    dropped: frozenset[Write] = frozenset()
+    """Logged writes whose bodies it has removed, although no forget names them. They matter only
+    beside cut-off writes, and are otherwise left out."""
     held_back: frozenset[Write] = frozenset()
     """Writes that a later policy voided, or that an orderer never committed. They have no effect,
     but their text is kept."""
@@ -117,6 +120,8 @@ class Model:
         self.expired = {each for each in held if 0 < each.expires_at_ms <= now_ms}
         for each in self.expired & holdings.logged:
             self.expired |= self._ancestors[each]
+        for each in self.expired & holdings.cut_off:  # cutting it off brings no body back
+            self.expired |= self._ancestors.get(each, set()) & holdings.dropped
         self.expired |= holdings.expired & held
         self.erased = self.forgotten | self.expired
         self.kept = held - self.erased

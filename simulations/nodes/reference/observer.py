@@ -112,7 +112,7 @@ class Observer:
     def _read(self, node: str, store: ports.StoreReader) -> Holdings:
         if node in self._holdings and self._holdings[node][0] is store:
             return self._holdings[node][1]
-        logged, cut_off, bodiless, held_back = (set[Write]() for _ in range(4))
+        logged, cut_off, bodiless, dropped, held_back = (set[Write]() for _ in range(5))
         retired = frozenset(tombstones(store))
         queued, refused, overwrites = self._read_outbox(node, store)
         for write in self.writes.values():
@@ -127,10 +127,8 @@ class Observer:
                 (cut_off if is_applied else held_back).add(write)
             else:
                 logged.add(write)
-                if held.state is State.LIVE and not (
-                    held.delta.body or ports.is_dropped(store, held)
-                ):
-                    bodiless.add(write)
+                if held.state is State.LIVE and not held.delta.body:
+                    (dropped if ports.is_dropped(store, held) else bodiless).add(write)
         sent = {id for each in logged for id in each.origins}
         for writes in (queued, refused):
             writes -= {x for x in writes if x.id in sent or any(map(x.is_under, retired))}
@@ -138,6 +136,7 @@ class Observer:
             logged=frozenset(logged),
             cut_off=frozenset(cut_off),
             bodiless=frozenset(bodiless),
+            dropped=frozenset(dropped if cut_off else ()),
             held_back=frozenset(held_back),
             queued=frozenset(queued),
             refused=frozenset(refused),
