@@ -18,6 +18,7 @@ from typing import Any, Final, Protocol
 import trio
 
 from hive.errors import HiveError
+from hive.node.inventory.files import backing_up_files
 from hive.node.retirement.keys import held_keys
 
 from ..deployment_shapes import PARTNERS
@@ -160,7 +161,8 @@ class HandOvers:
         else:
             if self._deployment.owners(self._namespace(post)) == [post]:
                 sources.append(node.home.path.with_suffix(".backup"))
-                await self._session.call(post, "backup", path=str(sources[-1]))
+                with backing_up_files(node.home.path, sources[-1]):
+                    await self._session.call(post, "backup", path=str(sources[-1]))
             self._session.note_fault("crash")
             await self._world.crash(post)
         passphrase = base64.b64encode(PASSPHRASE).decode()

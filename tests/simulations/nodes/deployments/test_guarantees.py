@@ -1,34 +1,62 @@
 """Seeds draw every deployment, and find the faults of 0.9 that showed only where features met."""
 
-from dataclasses import replace
 from unittest.mock import AsyncMock
 
 import pytest
 
 from simulations.nodes.deployment_shapes import Deployment
-from simulations.nodes.script import CHOICES, parse_script
+from simulations.nodes.script import CHOICES
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
 
 SCENARIO = load("life-cycle")
+
+
+async def merge_outdated_batches_too(table, peer, entries, sequence):
+    for entry in entries:
+        table._merge(entry)
+    if entries:
+        await table.save()
+    table._positions[peer] = sequence
+
+
 MUTANTS = {
+    "a pool has one voter": (
+        {"hive.api.governance.first_voters": lambda node: ()},
+        5,
+        "writes resume in ten seconds: acme/eu/app, found refused at step 7: no_lease",
+    ),
     "a primary with a full disk keeps its role": (
-        "hive.node.pool.watchdog.Watchdog._fail",
-        lambda self, reason: None,
-        150,
-        "writes resume in ten seconds: acme/app",
+        {"hive.node.pool.watchdog.Watchdog._fail": lambda self, reason: None},
+        1,
+        "writes resume in ten seconds: acme/app, found refused at step 13: store_failed",
+    ),
+    "a returning primary spreads staged text": (
+        {
+            "hive.node.pool.table.PoolTable.merge": merge_outdated_batches_too,
+            "hive.node.pool.source.without_outdated": lambda entries, term: tuple(entries),
+        },
+        24,
+        "text on a disk after its receipt",
     ),
     "a retired node serves agents": (
-        "hive.node.identity.removal.RemovalWatch.require_member",
-        lambda self: None,
-        14,
+        {"hive.node.identity.removal.RemovalWatch.require_member": lambda self: None},
+        10,
         "a revoked token",
     ),
     "a retirement drops a region's import history": (
-        "hive.api.retirement.merging._merge_histories",
-        AsyncMock(return_value=[]),
-        235,
+        {"hive.api.retirement.merging._merge_histories": AsyncMock(return_value=[])},
+        323,
         "erased rows that a sync brought back",
+    ),
+    "sharing in place exposes a second machine": (
+        {
+            "hive.node.hosts.projects.Projects.namespace_for_offer": (
+                lambda _, personal, name: f"{personal}/{name}"
+            )
+        },
+        112,
+        "another person's private text",
     ),
 }
 """Each undoes one fix. It has a seed that finds it, and the check that fails."""
@@ -46,20 +74,12 @@ def test_every_shape_is_drawn_with_and_without_a_writer():
 @pytest.mark.release
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_drawn_script_finds_that(monkeypatch, name):
-    target, mutant, seed, check = MUTANTS[name]
+    """The planned endings are left out, so that only random steps can find the fault."""
+    patches, seed, check = MUTANTS[name]
+    monkeypatch.setattr("simulations.nodes.generator.draw_ending", lambda *_: [])
     case = case_of(SCENARIO, seed)
     assert run(case).violations == ()
-    monkeypatch.setattr(target, mutant)
+    for target, mutant in patches.items():
+        monkeypatch.setattr(target, mutant)
     (violation,) = run(case).violations
     assert violation.text.startswith(check)
-
-
-@pytest.mark.integration
-@pytest.mark.release
-def test_the_last_failure_of_a_run_finds_a_pool_with_one_voter(monkeypatch):
-    script = parse_script(["0 acme-1 deploy shape=pool", "1 acme-1 residency"])
-    case = replace(case_of(SCENARIO, 26), script=script)  # this seed kills the first node
-    assert run(case).violations == ()
-    monkeypatch.setattr("hive.api.governance.first_voters", lambda node: ())
-    (violation,) = run(case).violations
-    assert violation.text.startswith("writes resume in ten seconds: acme/eu/app")

@@ -1,8 +1,5 @@
 """The sharing scripts of `life-cycle`: their model, planted defects, and faults that they found."""
 
-from functools import partial
-from itertools import takewhile
-
 import pytest
 
 from simulations.nodes.script import is_sharing, parse_script
@@ -114,26 +111,6 @@ def test_a_defect_in_sharing_fails_the_check(monkeypatch, check):
     monkeypatch.setattr(target, mutant)
     (found,) = run(script).violations
     assert found.text.startswith(f"{check}: ")
-
-
-@pytest.mark.integration
-def test_a_drawn_script_finds_that_sharing_in_place_exposes_a_second_machine(monkeypatch):
-    """The seed is chosen by its script, so a change of the generator needs no new one."""
-
-    def writes_while_away(script):
-        before = list(takewhile(lambda step: step.verb != "project-offer", script))[-2:]
-        is_away = str(before[0]).endswith(("acme-2 offline", "acme-2 partition"))
-        is_lasting = "project" in before[1].options and "ttl" not in before[1].options
-        return is_away and is_lasting and script[0].options["shape"] != "pool"
-
-    offer = "hive.node.hosts.projects.Projects.namespace_for_offer"
-    monkeypatch.setattr(offer, lambda _, personal, name: f"{personal}/{name}")
-    cases = map(partial(case_of, load("life-cycle")), range(500))
-    case = next(
-        case for case in cases if is_sharing(case.script) and writes_while_away(case.script)
-    )
-    (found,) = run_sharing(case.seed, case.script).violations
-    assert found.text.startswith("another person's private text: ")
 
 
 FOUND = {
