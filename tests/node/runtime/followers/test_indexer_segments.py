@@ -51,6 +51,27 @@ def test_the_first_read_of_a_damaged_namespace_is_complete(store, tmp_path, monk
     assert len(fed) < COUNT / 2
 
 
+def test_a_read_that_fails_on_a_damaged_segment_repairs_it(store, tmp_path):
+    indexer = indexer_of(store, tmp_path)
+
+    async def main():
+        expected = await indexer_of(store, None).search("memory", ("commons",), 5, False)
+        await indexer.catch_up()
+        with pytest.raises(IndexError):
+            await indexer.read(lambda index: index.still_found([])[0])
+        assert not indexer.last_repair
+        last = indexer.projection._vectors.columns("commons").segments[-1]
+        slots = last.inverted.slots.tobytes()
+        with (tmp_path / "vectors" / last.file.name).open("r+b") as file:
+            file.seek(file.read().index(slots))
+            file.write(b"\xff" * len(slots))
+        found = await indexer.search("memory", ("commons",), 5, False)
+        assert "checksum" in indexer.last_repair
+        assert found == expected
+
+    trio.run(main)
+
+
 def test_doctor_finds_and_repairs_damage_to_a_segment_in_use(in_world, monkeypatch):
     monkeypatch.setattr(columns, "TAIL_ROWS_MAX", 8)
 
