@@ -93,7 +93,7 @@ class Candidate(NamedTuple):
     lacks_identifier: bool = False
     """It has at most parts of the identifiers that the question names, so it is never strong."""
     vector: bytes = b""
-    """For a prompt: its vector, if the index has the default model's and it has no duplicates."""
+    """For a prompt: the default model's vector. On a page, a hit with duplicates has none."""
 
     @property
     def ids(self) -> list[bytes]:

@@ -14,6 +14,7 @@ from typing import Final
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate, Page
 from hive.search.backend import Query
+from hive.search.embedders.static import StaticEmbedder
 from hive.search.ranking.flooding import (
     best_rivals,
     crowd_of,
@@ -21,8 +22,9 @@ from hive.search.ranking.flooding import (
     is_relevant,
     separate_echoes,
 )
-from hive.search.ranking.ordering import Ordering
+from hive.search.ranking.ordering import COMPARED_COUNT, Ordering
 from hive.search.ranking.reranking import Reranker
+from hive.search.text.languages import detect
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, among which later statements and floods are also sought."""
@@ -56,11 +58,7 @@ class _Builder:
         if len({each.org for each in found}) > 1:
             ranked, rivals = self._protected(found)
         else:
-            # Updates only reorder the hits. `context` ignores their order, unless the query has
-            # another model's vector. An exact answer keeps its scores as well.
-            query = self._query
-            needs_order = self._is_exact or bool(query.vector) or not query.is_for_prompt
-            ranked = self._arranged(found, seeks_updates=needs_order)
+            ranked = self._arranged(found, seeks_updates=self._needs_updates(found))
             rivals = []
         # A ranking without some organisation lacks its duplicates.
         complete = {self._key(each): each for each in reversed(found) if each.duplicates}
@@ -74,6 +72,16 @@ class _Builder:
 
         hits = sorted(ranked[: self._query.count], key=attrgetter("is_ended"))
         return Page(finished(hits), finished(rivals), self._is_exact)
+
+    def _needs_updates(self, found: list[Candidate]) -> bool:
+        """An update moves up and becomes strong.
+
+        `context` ignores both, but only where the default model has a vector for prompt and hit.
+        """
+        if self._is_exact or not self._query.is_for_prompt:
+            return True
+        has_vectors = all(any(hit.vector) for hit in found[:COMPARED_COUNT])
+        return not (has_vectors and detect(self._query.text).code in StaticEmbedder.languages)
 
     def _protected(self, found: list[Candidate]) -> tuple[list[Candidate], list[Candidate]]:
         """The hits under both flood rules, and the best of those outside a crowd."""
@@ -142,4 +150,5 @@ class _Builder:
             org=first.org,
             duplicates=others[1 - len(hit.duplicates) :],
             duplicate_count=hit.duplicate_count - 1,
+            vector=b"",  # duplicates can differ in spelling
         )

@@ -385,7 +385,7 @@ class Retrieval:
                     has_all_terms=mask == question.all_terms,
                     is_dated=is_dated,
                     lacks_identifier=question.lacks_identifier(mask, words[n], is_dated),
-                    vector=vector_of().tobytes() if with_vectors and count == 1 else b"",
+                    vector=vector_of().tobytes() if with_vectors else b"",
                 )
             )
         return found

@@ -12,8 +12,9 @@ Step 3 reads every row, so it costs the most. The second hop is left to the fina
 
 from __future__ import annotations
 
+import math
 from collections.abc import Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -21,6 +22,7 @@ from numpy.typing import NDArray
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, RankingConfig
 from hive.search.backend import Query
+from hive.search.ranking.flooding import CROWD_PERCENT
 from hive.search.ranking.imputation import SIMILARITY_PERCENT
 from hive.search.ranking.question import Question
 from hive.search.ranking.retrieval import rarity_vector
@@ -60,6 +62,18 @@ class Choice(NamedTuple):
 class _Pool(NamedTuple):
     slots: Integers
     similarities: NDArray[np.float64]
+    bound: float = -math.inf
+    """The score that a row outside the pool could reach by its similarity."""
+
+
+class _Ranking(NamedTuple):
+    slots: Integers
+    truncated: list[Integers]
+    """The slots kept of each statement that has more."""
+    is_complete: bool
+    """Whether no other slot is left."""
+    settled_orgs: Integers
+    """Those with a slot here. Behind a crowd, only those whose best reaches the pool's bound."""
 
 
 class Estimate:
@@ -137,7 +151,7 @@ class Estimate:
         """The best `depth` statements, some of every organisation, and the best by words."""
         allowed = self.allowed if among is None else self.allowed.within(among)
         rows_at = self.sketch.rows_at
-        limit = FOLDED_DUPLICATES_COUNT if self.query.folds else self.query.count
+        limit = FOLDED_DUPLICATES_COUNT if self.query.folds else max(1, self.query.count)
         limit = depth if with_duplicates else limit
         org_depth = max(OTHER_ORG_COUNT, depth // 8)
         if not self.query.is_pooled:
@@ -145,25 +159,24 @@ class Estimate:
         wanted = self.query.filter.orgs
         org_ids = list(self.sketch.org_numbers)
         waiting = {number for number, org in enumerate(org_ids) if not wanted or org in wanted}
-        ranked, truncated, is_complete = self._ranked(allowed, depth, limit, with_duplicates)
+        rank = partial(self._ranked, limit=limit, with_duplicates=with_duplicates)
+        ranked, truncated, is_complete, settled_orgs = rank(allowed, depth)
         groups = [ranked[:depth] if with_duplicates else self._leading(ranked, depth)]
         # Each round serves the organisations that have enough rows among the best that are left.
         while len(ranked):
             owners = self.sketch.orgs.take(ranked)
-            counts = np.bincount(owners)
+            counts = np.bincount(owners).take(settled_orgs)
             needed_count = 1 if is_complete else min(org_depth, max(counts))
-            for org in np.flatnonzero(counts >= needed_count).tolist():
+            for org in settled_orgs[counts >= needed_count].tolist():
                 waiting.discard(org)
                 own = ranked[owners == org]
                 if len(own) < org_depth and not is_complete:
-                    theirs = allowed.of_orgs([org])
-                    own, more, _ = self._ranked(theirs, org_depth, limit, with_duplicates)
+                    own, more, *_ = rank(allowed.of_orgs([org]), org_depth)
                     truncated += more
                 groups.append(own[:org_depth])
             if is_complete or not waiting:
                 break
-            left = allowed.of_orgs(waiting)
-            ranked, more, is_complete = self._ranked(left, depth, limit, with_duplicates)
+            ranked, more, is_complete, settled_orgs = rank(allowed.of_orgs(waiting), depth)
             truncated += more
         if self.question.crosses_languages:
             groups.append(self._by_similarity(allowed, depth // 2))
@@ -188,29 +201,34 @@ class Estimate:
         pool = self._compared(self._highest(group.few, rough, count * POOL_RATIO))
         return pool.slots[top_indexes(pool.similarities, count)]
 
-    def _ranked(
-        self, group: Allowed, depth: int, limit: int, with_duplicates: bool
-    ) -> tuple[Integers, list[Integers], bool]:
-        """The best slots in order, with at most `limit` of each organisation's statement.
-
-        Also the slots kept of each statement that has more, and whether no other slot is left.
-        """
+    def _ranked(self, group: Allowed, depth: int, limit: int, with_duplicates: bool) -> _Ranking:
+        """The best slots in order, with at most `limit` of each organisation's statement."""
         sketch = self.sketch
         if with_duplicates:
             pool = self._compared(self._highest(group.few, self._rough_scores(group), depth))
         else:
             pool = self._pool(group, depth)
-        slots = self._sorted(pool)
-        keys = sketch.orgs.take(slots).astype(np.int64) << 32 | sketch.fingerprints.take(slots)
+        scores = self._scores(pool)
+        slots = self._sorted(pool.slots, scores)
+        owners = sketch.orgs.take(slots).astype(np.int64)
+        keys = owners << 32 | sketch.fingerprints.take(slots)
         turns = turns_of(keys)
         truncated = [slots[keys == key][:limit] for key in keys[turns == limit][:depth]]
-        return slots[turns < limit], truncated, len(slots) == group.count
+        is_complete = len(slots) == group.count
+        if not is_complete and _has_crowd(owners):
+            owners = owners[: max(1, int(np.count_nonzero(scores >= pool.bound)))]
+        settled_orgs = np.flatnonzero(np.bincount(owners))
+        return _Ranking(slots[turns < limit], truncated, is_complete, settled_orgs)
 
     def _pool(self, group: Allowed, depth: int) -> _Pool:
         """Steps 2 and 3."""
         if group.count <= depth * POOL_RATIO:
+            self._words.add_common_terms(group)
             return self._compared(np.flatnonzero(group.mask) if group.few is None else group.few)
         best = self._statements(*self._words.among(group), depth)
+        if self._words.common and distinct_count(self.sketch.fingerprints.take(best)) < depth:
+            self._words.add_common_terms(group)
+            best = self._statements(*self._words.among(group), depth)
         has_all_matches = len(best) < depth * self._pool_ratio
         outside = 0 if has_all_matches else int(self._words.scores.take(best).min())
         # A rare word dominates a vector, so its rows can be far more similar than other matches.
@@ -218,12 +236,20 @@ class Estimate:
         matches = group.among(distinct([best, *rare])) if rare else best
         pool = self._compared(matches)
         if self._has_the_best(pool, outside, depth):
-            return pool
+            return pool._replace(bound=self._unmatched_score)
         scores = self._rough_scores(group)
         scores[matches if group.few is None else group.few.searchsorted(matches)] = 0
         more = self._compared(self._statements(group.few, scores, depth))
+        if not len(more.slots):
+            return pool
+        added = self._words.scores.take(more.slots) / self._words.steps
+        added += more.similarities * self._words.gain
         slots = np.concatenate((pool.slots, more.slots))
-        return _Pool(slots, np.concatenate((pool.similarities, more.similarities)))
+        return _Pool(slots, np.concatenate((pool.similarities, more.similarities)), added.mean())
+
+    @property
+    def _unmatched_score(self) -> float:
+        return 0 if self.vector is None else UNMATCHED_SIMILARITY * self._words.gain
 
     def _has_the_best(self, pool: _Pool, outside: int, depth: int) -> bool:
         """Whether no row outside a pool of the best word matches is likely to be a hit.
@@ -236,9 +262,7 @@ class Estimate:
         words = self._words
         own = words.scores.take(pool.slots) / words.steps
         weaker = pool.similarities.compress(own <= np.sort(own)[len(own) // 2])
-        bound = outside / words.steps + weaker.max() * words.gain
-        if self.vector is not None:
-            bound = max(bound, UNMATCHED_SIMILARITY * words.gain)
+        bound = max(outside / words.steps + weaker.max() * words.gain, self._unmatched_score)
         above = pool.slots.compress(own + pool.similarities * words.gain > bound)
         hit_count = min(self.query.count, depth // 2)
         if self.query.is_narrowed:  # flood protection uses only the best hits
@@ -313,16 +337,19 @@ class Estimate:
             similarities += self.sketch.products(slots, self.vector) / UNIT
         return _Pool(slots, similarities)
 
-    def _sorted(self, pool: _Pool) -> Integers:
-        """The slots in descending order of their estimate. Ties go to the lowest id."""
+    def _scores(self, pool: _Pool) -> NDArray[np.float64]:
         slots = pool.slots
-        scores = self._words.scores.take(slots) / self._words.steps
+        scores: NDArray[np.float64] = self._words.scores.take(slots) / self._words.steps
         self._impute(pool, is_match=scores > 0)
         scores += pool.similarities * self._words.gain
         if self.spreads:  # short turns of a conversation lose a little
             missing = np.maximum(FULL_LENGTH - self.sketch.lengths.take(slots), 0)
             missing *= self.sketch.is_linked(slots)
             scores -= missing * (LENGTH_PERCENT / 100 / FULL_LENGTH)
+        return scores
+
+    def _sorted(self, slots: Integers, scores: NDArray[np.float64]) -> Integers:
+        """The slots in descending order of their scores. Ties go to the lowest id."""
         # Two plain sorts are faster than `lexsort`.
         by_id = self.sketch.id_prefixes.take(slots).argsort()
         keys = (scores.take(by_id) * -UNIT).astype(np.int64) << 32 | np.arange(len(slots))
@@ -336,7 +363,7 @@ class Estimate:
         is more similar. The final ranking needs that match too, so it becomes a witness.
         """
         words = self._words
-        slots, similarities = pool
+        slots, similarities, _ = pool
         if not (len(words.bare) and len(slots)):
             return
         nearest = int((similarities * is_match).argmax())
@@ -347,3 +374,9 @@ class Estimate:
             is_bare = is_among(slots, words.bare)
             bm25 = words.bare_bm25.take(words.bare.searchsorted(slots[is_bare]))
             similarities[is_bare] += bm25 * (missing / words.steps)
+
+
+def _has_crowd(owners: Integers) -> bool:
+    """Whether one or two organisations fill the first page. `flooding` then shows others' best."""
+    counts = sorted(np.bincount(owners[:FIRST_PAGE_COUNT]).tolist())
+    return bool(100 * sum(counts[-2:]) >= CROWD_PERCENT * sum(counts))

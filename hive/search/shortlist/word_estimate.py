@@ -13,7 +13,7 @@ from hive.search.ranking.question import Question
 from hive.search.ranking.retrieval import DATE_PERCENT, SUBJECT_PERCENT
 from hive.search.ranking.scoring import SIMILARITY_GAIN
 from hive.search.shortlist.allowed import Allowed
-from hive.search.shortlist.matches import Scores, WordMatches
+from hive.search.shortlist.matches import Scores, WordMatches, intersection, summed
 from hive.search.shortlist.picking import distinct, top_indexes
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers
@@ -47,6 +47,7 @@ class WordEstimate:
     ) -> None:
         self._sketch = sketch
         self._allowed = allowed
+        self._matches = matches
         self.gain = SIMILARITY_GAIN * config.vectors_weight / (config.words_weight or 1)
         """What a similarity of 1 is worth, in units of the best BM25."""
         self.steps = STEP_COUNT / (1 + self.gain)
@@ -55,14 +56,41 @@ class WordEstimate:
         """By slot. Only allowed slots have one."""
         self._reached: Integers | None = None
         """The slots with a score, unless they are so many that a pass over all is faster."""
+        self.common: list[int] = []
+        """See `_common_terms`."""
+        self._scale = 0.0
+        """Converts BM25 to `scores`."""
         self._add_bm25(matches, question, pool_count)
         self._normalise(config)
         bare = sketch.without_vectors(len(self.scores))
-        self.bare = bare.compress(self.scores.take(bare) > 0) if question.has_vector else bare[:0]
+        self._without_vectors = bare if question.has_vector else bare[:0]
+        self.bare = bare[:0]
         """The matches without a vector. `scores` assumes `SIMILARITY_PERCENT` for them."""
-        self.bare_bm25 = self.scores.take(self.bare)
-        self.scores[self.bare] = self.bare_bm25 * (1 + self.gain * SIMILARITY_PERCENT / 100)
+        self.bare_bm25 = self.scores[:0]
+        self._impute(self._without_vectors)
         self._add_bonuses(matches, question, config)
+
+    def add_common_terms(self, group: Allowed) -> None:
+        """Scores the group's rows that have only `common` terms.
+
+        The rows with other terms may all be another organisation's, ended, or copies of a few.
+        """
+        parts = []
+        for number in self.common:
+            slots = self._matches.by_term[number]
+            if group.few is None or BINARY_SEARCH_COST * group.count > len(slots):
+                places = np.flatnonzero(group.mask.take(slots))
+            else:
+                places = _places_of(group.few, slots)
+            is_unscored = self.scores.take(slots.take(places)) == 0
+            parts += self._matches.scored(number, places.compress(is_unscored))
+        if not parts:
+            return
+        slots, bm25 = summed(parts)
+        self.scores[slots] = np.minimum(bm25 * self._scale, self.steps)
+        self._impute(intersection(slots, self._without_vectors))
+        if self._reached is not None:
+            self._reached = distinct([self._reached, slots])
 
     def among(self, group: Allowed) -> tuple[Integers | None, Steps]:
         """Slots that include all of the group's matches, and their scores. None stands for all."""
@@ -79,17 +107,29 @@ class WordEstimate:
         newest = top_indexes(self._sketch.created.take(slots), NEWEST_COUNT)
         return np.concatenate((slots[best], slots[newest]))
 
+    def _impute(self, without_vectors: Integers) -> None:
+        """Adds the matches among these slots to `bare`. Their scores must be BM25 alone."""
+        slots = without_vectors.compress(self.scores.take(without_vectors) > 0)
+        bm25 = self.scores.take(slots)
+        self.scores[slots] = bm25 * (1 + self.gain * SIMILARITY_PERCENT / 100)
+        bare = np.concatenate((self.bare, slots))
+        order = bare.argsort(kind="stable")
+        self.bare = bare.take(order)
+        self.bare_bm25 = np.concatenate((self.bare_bm25, bm25)).take(order)
+
     def _add_bm25(self, matches: WordMatches, question: Question, pool_count: int) -> None:
         """Adding into one array costs less than merging the postings."""
         scores = self.scores
         present = [number for number, slots in enumerate(matches.by_term) if len(slots)]
         limit = sum(max(1, matches.weights[number]) for number in present)
+        self._scale = 0xFFFE / max(1, limit)
 
         def add(parts: list[tuple[Integers, Scores]]) -> None:
             for slots, amounts in parts:
-                np.add.at(scores, slots, (amounts * (0xFFFE / limit)).astype(np.uint16))
+                np.add.at(scores, slots, (amounts * self._scale).astype(np.uint16))
 
         common = [] if question.periods else _common_terms(matches, present, pool_count)
+        self.common = common
         parts = [x for number in present if number not in common for x in matches.scored(number)]
         add(parts)
         postings = [matches.rewarded, *(slots for slots, _ in parts)]
@@ -107,8 +147,7 @@ class WordEstimate:
         reached = self._reached
         if reached is None or BINARY_SEARCH_COST * len(reached) > len(slots):
             return np.flatnonzero(self.scores.take(slots) > 0)
-        places = slots.searchsorted(reached)
-        return places.compress(slots.take(places, mode="clip") == reached)
+        return _places_of(reached, slots)
 
     def _normalise(self, config: RankingConfig) -> None:
         """Scales the best BM25 to `steps`."""
@@ -123,8 +162,10 @@ class WordEstimate:
             shift = int(best / self.steps).bit_length()  # far faster than a division
             scores[reached] >>= shift
             self.steps = best / (1 << shift)
+            self._scale /= 1 << shift
         else:
             scores.fill(0)
+            self.common = []
 
     def _add_bonuses(self, matches: WordMatches, question: Question, config: RankingConfig) -> None:
         words = question.words
@@ -140,6 +181,12 @@ class WordEstimate:
             bonus = (4 if asks_only_when else 1) * DATE_PERCENT / 100
             is_dated = self._sketch.dated(question.periods, len(self.scores)) & self._allowed.mask
             self.scores += is_dated * np.uint16(bonus * self.steps)
+
+
+def _places_of(wanted: Integers, slots: Integers) -> Integers:
+    """The indexes at which the ascending `slots` have one of the `wanted`."""
+    places = slots.searchsorted(wanted)
+    return places.compress(slots.take(places, mode="clip") == wanted)
 
 
 def _common_terms(matches: WordMatches, present: list[int], pool_count: int) -> list[int]:

@@ -385,6 +385,44 @@ def test_a_common_word_is_scored_only_in_rows_with_another_word(texts):
     assert (number, len(places)) == (0, 1_000)
 
 
+def test_a_partners_good_matches_do_not_end_the_search_for_our_paraphrase(texts):
+    paraphrase = entry(1, "The physician fixed an automobile")
+    own = [entry(row, texts[row] + " repaired" * (row < 100)) for row in range(2, 900)]
+    flood = [entry(row, f"Doctor {row} repaired the car", org=b"bell") for row in range(900, 960)]
+    index = index_of([paraphrase, *own, *flood])
+    query = Query("Which doctor repaired the car?", ("n",), 15, is_pooled=True)
+    for asked in (replace(query, is_exact=True), query):
+        assert paraphrase.delta_id in [hit.delta_id for hit in index.query(asked)[0]]
+
+
+@pytest.mark.parametrize(
+    ("flood", "own_count"), [({"org": b"bell"}, 300), ({"valid_until_ms": 1}, 850)]
+)
+def test_a_word_that_a_flood_made_common_still_finds_an_answer(texts, flood, own_count):
+    unembedded = entry(1, "Der vendor ist nicht mehr die Firma Norvik")
+    own = [entry(row, texts[row]) for row in range(2, own_count)]
+    others = [
+        entry(row, f"{'audit' * (row % 2)} vendor {row}", **flood) for row in range(1_000, 2_800)
+    ]
+    index = index_of([unembedded, *own, *others])
+    query = Query("Who is the audit vendor?", ("n",), 15, now_ms=9_999, is_pooled=True)
+    for asked in (replace(query, is_exact=True), query):
+        assert unembedded.delta_id in [hit.delta_id for hit in index.query(asked)[0]]
+
+
+@pytest.mark.parametrize("prompt", ["Wo wohnt Anna?", "Annas Wohnort Berlin"])
+def test_a_prompt_gets_the_update_of_a_text_without_a_vector(prompt):
+    """`context` judges such hits by their strength, and keeps their order."""
+    old = entry(1, "Annas Wohnort ist die Stadt Berlin")
+    new = entry(2, "Annas Wohnort ist nicht mehr Berlin, sondern jetzt die Stadt Hamburg")
+    index = index_of([old, new])
+    text_of = {old.delta_id: old.text, new.delta_id: new.text}.get
+    query = Query(prompt, ("n",), 30, is_for_prompt=True)
+    approximate = build_page(lambda asked: (index.query(asked)[0], False), query, text_of)
+    assert approximate.hits[0].delta_id == new.delta_id
+    assert approximate.hits == build_page(index.query, query, text_of).hits
+
+
 def test_a_sentence_reuses_the_postings_of_its_prompt(large):
     prompt = Query("Open the file. Return the value.", ("n",), 10, is_for_prompt=True)
     large.query(prompt)
