@@ -457,9 +457,12 @@ class Corpus:
     def _languages(self) -> list[str]:
         return languages_in(self._indexes)
 
+    def _variants(self, query: QueryTerms) -> list[tuple[int, int]]:
+        return query.variants(self._languages)
+
     def _matches(self, query: QueryTerms) -> tuple[Integers, Integers, NDArray[np.uint8]]:
         """`_postings`, in which the variants of a term count as that term."""
-        if not (query.inflected and (variants := query.variants(self._languages))):
+        if not (query.inflected and (variants := self._variants(query))):
             return self._postings(query.terms)
         owners, wanted = zip(*enumerate(query.terms), *variants, strict=True)
         numbers, positions, occurrences = self._postings(list(wanted))

@@ -176,7 +176,11 @@ class Estimate:
                 groups.append(own[:org_depth])
             if is_complete or not waiting:
                 break
-            ranked, more, is_complete, settled_orgs = rank(allowed.of_orgs(waiting), depth)
+            left = allowed.of_orgs(waiting)
+            if left.count <= org_depth and left.few is not None:
+                groups.append(left.few)
+                break
+            ranked, more, is_complete, settled_orgs = rank(left, depth)
             truncated += more
         if self.question.crosses_languages:
             groups.append(self._by_similarity(allowed, depth // 2))

@@ -111,8 +111,11 @@ class WordMatches:
         """The postings of all rows, whether they are allowed or not."""
         count = len(self._words.terms) + len(names)
         pieces = [[posting] for posting in stored[:count]]
-        for (number, _), posting in zip(variants, stored[count:], strict=True):
+        self.variants: list[tuple[int, int]] = []
+        """Those of `QueryTerms.variants` that some row has."""
+        for (number, term), posting in zip(variants, stored[count:], strict=True):
             if len(posting[0]):
+                self.variants.append((number, term))
                 pieces[number].append(posting)
         return [_joined(list(map(self._visible, own))) for own in pieces]
 

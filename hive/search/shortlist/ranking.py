@@ -13,6 +13,7 @@ from hive.search.shortlist.estimate import Choice, Estimate
 from hive.search.shortlist.links import Links
 from hive.search.shortlist.picking import turns_of
 from hive.search.shortlist.ports import ChosenRows
+from hive.search.text.analysis import QueryTerms
 
 
 class _Shortlisted(Corpus):
@@ -21,8 +22,12 @@ class _Shortlisted(Corpus):
     def __init__(self, parts: Sequence[Part], estimate: Estimate, links: Links) -> None:
         super().__init__(parts, estimate.config)
         self._links = links
-        if estimate.languages is not None:
-            self._languages = estimate.languages
+        self._estimate = estimate
+
+    def _variants(self, query: QueryTerms) -> list[tuple[int, int]]:
+        if self._estimate.languages is None:
+            return super()._variants(query)
+        return self._estimate.matches.variants
 
     def linking_names(self, positions: list[int]) -> list[list[int]]:
         orgs = [self.org_ids[self.orgs[position]] for position in positions]
