@@ -94,6 +94,7 @@ class Environment:
         with (
             patch.object(scheduler, "_ALLOW_DETERMINISTIC_SCHEDULING", True),  # as pytest-trio does
             _replaced(trio.to_thread, "run_sync", _run_in_thread),
+            _replaced(trio._path, "run_sync", _run_in_thread),  # `trio.Path` has its own reference
             _replaced(trio.from_thread, "run", _run_on_loop),
             _replaced(trio.from_thread, "check_cancelled", lambda: None),
             _replaced(trio._socket._SocketType, "bind", _refuse_real_socket),

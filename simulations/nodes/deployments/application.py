@@ -53,7 +53,8 @@ class Application:
         reached = [
             node
             for node in token.nodes
-            if node in self._world.running and self._world.node(node).own.name not in unreached
+            if node in self._world.running
+            if session.is_calm or self._world.node(node).own.name not in unreached
         ]
         token.revocation_copies = len(reached)
         await self._guarantees.check_refused(token, reached)

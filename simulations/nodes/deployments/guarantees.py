@@ -175,7 +175,7 @@ class Guarantees:
         for write in self._session.observer.writes.values():
             if write.is_under(RESTRICTED) and (match := _MARKER.search(write.text.encode())):
                 places[match[0].decode()] = write.namespace
-        for node in self._world.names if places else ():
+        for node in (*self._world.names, *self._session.retired) if places else ():
             found = self._markers_on(node)
             misplaced = [
                 f"{marker} in {found[marker]}"

@@ -7,8 +7,30 @@ may therefore ignore a change only once every disk that had to have it is lost o
 from __future__ import annotations
 
 from collections.abc import Hashable, Sequence
+from typing import Final
 
+from hive.node.concurrency.waiting import until
+from hive.node.standbys.remote import PULL_INTERVAL_S
+
+from ..script import RESTRICTED
 from ..session import Session
+
+QUIET_S: Final = PULL_INTERVAL_S + 5
+
+
+async def await_exchange(session: Session, nodes: Sequence[str]) -> None:
+    """Waits until these issuers have the same rows, or have had the time to exchange them."""
+    has_one_region = len(set(map(session.deployment.region_of, nodes))) == 1
+
+    def rows_at(node: str) -> frozenset[tuple[str, bytes, bytes]]:
+        return frozenset(
+            (name, row.key, row.value)
+            for name, kind in session.world.node(node).standbys.kinds.items()
+            for row in kind.rows()
+            if has_one_region or not any(place.startswith(RESTRICTED) for place in row.namespaces)
+        )
+
+    await until(lambda: len(set(map(rows_at, nodes))) == 1, 0.5, QUIET_S)
 
 
 class Copies:
@@ -27,8 +49,8 @@ class Copies:
 
     async def note_settled(self) -> None:
         partial = [nodes for nodes in self._holders.values() if 0 < len(nodes) < len(self._nodes)]
-        for node in self._nodes if partial else ():
-            await self._session.world.node(node).standbys.catch_up()
+        if partial:
+            await await_exchange(self._session, self._nodes)
         for holders in partial:
             holders.update(self._nodes)
 

@@ -15,15 +15,13 @@ from hive.errors import HiveError, NotFound
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Scope
 from hive.node.standbys.index import hash_of
-from hive.node.standbys.remote import PULL_INTERVAL_S
 
 from .. import homes
 from ..script import FOUNDER, Step
 from ..session import Session
-from .copies import Copies
+from .copies import Copies, await_exchange
 from .topics import TOPICS, WITHOUT_TOPIC, Invites
 
-QUIET_S: Final = PULL_INTERVAL_S + 5
 STATE_VERBS: Final = ("state-add", "state-end", "disturb", "destroy")
 
 
@@ -188,14 +186,9 @@ class SharedState:
         await homes.back_up(machine)
 
     async def _quiesce(self) -> None:
-        """Waits until the issuers have the same rows, or have had the time to exchange them."""
         await self._settle()
-        kinds = [kind for item in INVENTORY for kind in item.kinds]
-        for _ in range(QUIET_S):
-            await self._world.advance(1)
-            first, *others = ([self._rows(node, kind) for kind in kinds] for node in self._issuers)
-            if all(rows == first for rows in others):
-                break
+        await self._world.advance(1)
+        await await_exchange(self._session, self._issuers)
         self._unsettled.clear()
 
     async def _destroy(self, victim: str, survivor: str) -> None:

@@ -22,6 +22,16 @@ def test_the_seed_decides_secrets_and_the_order_of_tasks_and_threads():
     assert clocks.SIMULATED.get() is None
 
 
+def test_no_virtual_time_passes_while_a_thread_reads_a_file(monkeypatch):
+    async def read():
+        with trio.fail_after(1):
+            await trio.Path(__file__).read_bytes()
+        return trio.current_time()
+
+    monkeypatch.delattr("trio._threads.start_thread_soon")  # its threads race with the clock
+    assert Environment(0, 0).run(read) == 0
+
+
 def test_a_busy_loop_fails_instead_of_hanging():
     async def spin():
         while clocks.read().wall_us == 0:
