@@ -332,7 +332,7 @@ class Runner:
             lost = before.holdings.logged - after.logged
             if step.verb == "revert":  # a restore keeps the outbox
                 lost |= before.holdings.outbox - after.outbox
-                self._backups.reverted_forgets |= {x for x in lost if x.kind == "forget"}
+                self._backups.reverted |= lost
             held = (session.observer.model(each).readable for each in world.running)
             self._at_risk |= lost.difference(*held)
             affected &= lost if step.verb == "revert" else affected

@@ -27,8 +27,8 @@ class Backups:
         self._session, self._world, self._observer = session, session.world, session.observer
         self._bundle = ""
         self._saved_policies: set[str] = set()
-        self.reverted_forgets: set[Write] = set()
-        """Forgets that a revert destroyed. Nobody withdrew them, so a backup may return them."""
+        self.reverted: set[Write] = set()
+        """Writes that a revert destroyed. Nobody withdrew them, so a backup may return them."""
 
     async def pass_bundle(self, step: Step) -> str:
         """Imports the bundle of the previous such step, and exports the target's namespace."""
@@ -95,7 +95,7 @@ class Backups:
         self._session.expect("P11", node, "forgotten writes after a restore", revived, [])
         # A write that was sent since the backup is queued again, until a peer returns it.
         sent = {id for each in before.stored.kept for id in each.origins}
-        again = after.holdings.outbox & known - before.holdings.outbox - self.reverted_forgets
+        again = after.holdings.outbox & known - before.holdings.outbox - self.reverted
         returned = sorted(each.id for each in again if each.id not in sent)
         self._session.expect("P11", node, "erased queued writes after a restore", returned, [])
         if voters == [identity]:

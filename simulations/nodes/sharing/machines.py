@@ -14,6 +14,7 @@ from typing import Final
 from hive.errors import HiveError
 from hive.node.concurrency.waiting import until
 from hive.node.inventory.files import backing_up_files, restore_missing_files
+from hive.node.relocation.relocator import RETRY_MS
 
 from .. import homes
 from ..deployments.faults import striking
@@ -32,6 +33,8 @@ from .model import SharingModel
 
 POLL_S: Final = 0.1
 WAIT_S_MAX: Final = 120
+RELOCATION_S_MAX: Final = RETRY_MS / 1_000 + SWEEP_S
+"""By then a node has tried again to write the copies that a fault had delayed."""
 
 
 async def _wait_until(condition: Callable[[], bool], what: str) -> None:
@@ -114,6 +117,8 @@ class Machines:
         self._former_identities.clear()
         await self.converge()
         await world.advance(SWEEP_S)
+        relocators = [world.node(node).relocator for node in world.members]
+        await until(lambda: not any(each.failure for each in relocators), POLL_S, RELOCATION_S_MAX)
         await await_ready(world, self._session.deployment.pool)
         await self.converge()
         self._session.is_calm = True
