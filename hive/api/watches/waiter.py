@@ -42,6 +42,7 @@ def rights_version(call: Call) -> Hashable:
         node.trust.revocation_index,
         node.access.policies.revision,
         node.workloads.rules.version,
+        len(node.workloads.rules.active),  # a removal applies before its version is stored
         call.shared.tokens.removed_count,
     )
 

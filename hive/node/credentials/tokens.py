@@ -83,6 +83,8 @@ class TokenTable:
         self._unmigrated = SqliteFile(home / TABLE_FILE, _SCHEMA, hint)
         self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
         self._count: int | None = None
+        self._revoking: set[str] = set()
+        """The hashes of stored tokens whose deletion is in progress or has failed."""
         self.removed_count = 0
         self._writing = trio.Lock()
 
@@ -155,7 +157,7 @@ class TokenTable:
     def require(self, sha256: str) -> StoredToken:
         """The valid token with this hash; raises `Unauthenticated`."""
         found = self._recent.get(sha256)
-        if found is None:
+        if found is None and sha256 not in self._revoking:
             for found in self._select("WHERE sha256 = ?", sha256):
                 self._recent.put(sha256, found)
         if found is None or is_expired(found):
@@ -203,16 +205,27 @@ class TokenTable:
         return rows[0]
 
     async def revoke(self, hashes: Sequence[str]) -> None:
-        """Revokes tokens durably, also those that this node has not received yet."""
+        """Revokes tokens durably, also those that this node has not received yet.
+
+        This process refuses them even if the write fails or hangs, because a node with a full disk
+        still serves reads. They then stay listed, so a standby's next pull repeats the write.
+        """
+        self._revoking.update(filter(self.get, hashes))
+        self._drop_cached(hashes)
         rows = [(sha256,) for sha256 in hashes]
         await self._file.write(
             ("DELETE FROM tokens WHERE sha256 = ?", rows),
             ("INSERT OR IGNORE INTO revoked VALUES (?)", rows),
         )
+        self._drop_cached(hashes)  # one may have arrived and been used during the write
+        self._revoking.difference_update(hashes)
+        self._count = None
+
+    def _drop_cached(self, hashes: Sequence[str]) -> None:
+        """Also makes the open watches check their tokens."""
         for sha256 in hashes:
             self._recent.pop(sha256)
         self.removed_count += len(hashes)
-        self._count = None
 
 
 def _require_tokens(untrusted: object) -> None:

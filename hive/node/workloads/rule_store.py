@@ -26,7 +26,7 @@ from hive.node.issuer.service import IssuerService
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
-from hive.node.workloads.rules import Rule, merged_rules, salts_of, with_salt
+from hive.node.workloads.rules import Rule, merged_rules, salts_of, with_removals, with_salt
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
@@ -202,6 +202,9 @@ class RuleStore:
         return ended.reason if ended else None
 
     async def _save(self, rules: RuleSet, seed: bytes) -> None:
+        """Removals apply even if the write fails, because a node with a full disk serves reads."""
+        remaining = with_removals(list(self._by_id.values()), rules.rules)
+        self._by_id = {rule.id: rule for rule in remaining if not rule.is_removed}
         if not self.seed:
             self._keyring.create(SHARED_SEED, seed, seed)
             self._signers.refresh()

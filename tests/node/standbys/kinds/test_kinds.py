@@ -57,6 +57,21 @@ def test_rules_changed_on_both_sides_of_a_partition_are_merged(in_pair):
         assert (sorted(dict(listed)), listed) == (["later", "web"], await rules.listing(STANDBY))
 
 
+def test_a_removed_rule_ends_at_a_standby_with_a_full_disk(in_pair):
+    @in_pair
+    async def scenario(world):
+        rules = Rules(Session(world, Report()))
+        await rules.add(FIRST, "ci")
+        await rules.add(FIRST, "web")
+        await meet(world)
+        world.fill_disk(STANDBY)
+        await rules.end(FIRST, "ci")
+        assert [await rules.is_live(STANDBY, name) for name in ("ci", "web")] == [False, True]
+        world.repair_disk(STANDBY)
+        await world.advance(35)
+        assert await rules.listing(STANDBY) == await rules.listing(FIRST)
+
+
 def test_an_erased_capture_and_a_stop_hold_at_a_standby_that_was_off(in_pair):
     @in_pair
     async def scenario(world):
