@@ -60,6 +60,7 @@ from hive.wire.randomness import Stream
 from hive.wire.schema import label_of_untrusted
 
 SEED_BYTES: Final = 32
+UNSTORED_KEY_RETRY_S: Final = 5
 GOODBYE_S: Final = 1.5
 RELAYED_LABELS: Final = (
     JoinMessage.LABEL,
@@ -468,6 +469,8 @@ class Listener:
             if is_valid := node.records.live_chain(node.own.record) is not None:
                 failures.reset()
             pause_s = CHECK_INTERVAL_S if is_valid else failures.next_pause_s(RENEWAL_RETRIES)
+            if node.identity.standby_keys.has_unstored_key:  # its pool cannot use it until then
+                pause_s = UNSTORED_KEY_RETRY_S
             with trio.move_on_after(pause_s):
                 await self._maintenance_due.wait()
             self._maintenance_due = trio.Event()

@@ -61,6 +61,8 @@ class StandbyKeys:
         self._router = router
         self._org_addresses = org_addresses
         self._log = log
+        self.has_unstored_key = False
+        """Whether the last fetch received a key that could not be written, as on a full disk."""
 
     # Giving.
 
@@ -144,6 +146,7 @@ class StandbyKeys:
 
     async def fetch_outdated(self) -> None:
         """Asks all routes at once. The next renewal pass repeats a request that failed."""
+        self.has_unstored_key = False
         if not self.outdated():
             return
         request = self.request()
@@ -164,8 +167,12 @@ class StandbyKeys:
             async with trio.open_nursery() as nursery:
                 for route in self._routes():
                     nursery.start_soon(ask, route)
-        for handover in answers:
-            self._store(self._updates(handover.keys))
+        try:
+            for handover in answers:
+                self._store(self._updates(handover.keys))
+        except (HiveError, OSError):
+            self.has_unstored_key = True
+            raise
 
     def request(self) -> HandoverRequest:
         return HandoverRequest(self._keyring.signer(NODE), keys_of(self._records()[ISSUER])[0])

@@ -65,3 +65,17 @@ def test_nothing_passes_to_or_from_a_node_that_never_gets_the_new_key(in_pool):
         await world.advance(PAUSE_S_MAX + 2)
         assert not received
         await world.call("acme-2", "remember", text="The others go on")
+
+
+@pytest.mark.parametrize("files", ["*", "*.key*"])
+def test_a_member_fetches_a_rotated_key_once_its_disk_has_room(in_pool, files):
+    @in_pool
+    async def _(world, *_):
+        keys = world.node("acme-3").identity.standby_keys
+        world.fill_disk("acme-3", files)
+        await world.call("acme-1", "org_rotate", key="issuer")
+        await world.advance(3)
+        assert keys.outdated() == ["issuer"]
+        world.repair_disk("acme-3")
+        await world.advance(6)
+        assert not keys.outdated()
