@@ -64,9 +64,7 @@ class Handover:
         """The steps after the vote. Returns the revocation, with what its seal may lack."""
         plan = self._plan
         if not plan.is_running:
-            revoked = await self._revoke(is_drained=False)
-            self._node.networking.first_catch_up.stop_awaiting_retired()
-            return revoked
+            return await self._revoke(is_drained=False)
         not_drained = "was not drained, so keep its home for `hive retire --from`"
         async with _holding_drain(plan):
             is_drained = await self.attempt(self._drain, not_drained)

@@ -16,6 +16,7 @@ from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.relay.forwarder import Forwarder
 from hive.node.relay.relays import Relays
 from hive.node.relay.router import Router
+from hive.wire.ids import Inception
 
 
 def build_listener(node: NodeParts) -> None:
@@ -78,7 +79,8 @@ def build_first_contacts(node: NodeParts) -> None:
     )
     issuer = node.identity.issuer_service
     # A full standby has the issuer key from its first start, but must fetch the private namespaces.
-    is_issuer = issuer.is_open and not issuer.standby_role.stored.redeemed
+    role = issuer.standby_role.stored
+    is_issuer = issuer.is_open and not role.redeemed
     node.networking.first_catch_up = FirstCatchUp(
         node.facades,
         node.store,
@@ -86,6 +88,7 @@ def build_first_contacts(node: NodeParts) -> None:
         has_seeds=bool(node.settings.bootstrap),
         is_issuer=is_issuer,
         is_founder=is_issuer and _is_of_root_holder(node),
+        inviter=Inception(role.recipients[0].node) if role.redeemed and role.recipients else None,
     )
 
 

@@ -6,6 +6,7 @@ catch-ups are not tracked: a node with data keeps serving, as in any partition.
 
 A peer that is itself catching up is no source. But a restored node stops waiting once it has
 fetched from every possible source, so that the nodes of a restored organisation all become ready.
+So does a new standby whose sources were retired or revoked.
 """
 
 from __future__ import annotations
@@ -25,7 +26,7 @@ from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.wire.clock import SECOND_US
-from hive.wire.ids import PeerId, peer_id
+from hive.wire.ids import Inception, PeerId, peer_id
 
 POLL_S: Final = 0.2
 STALLED_US: Final = 30 * SECOND_US
@@ -43,7 +44,10 @@ class FirstCatchUp:
         has_seeds: bool,
         is_issuer: bool,
         is_founder: bool,
+        inviter: Inception | None = None,
     ) -> None:
+        """`inviter` is the node that made this one a standby."""
+        self._inviter = inviter
         self._facades, self._store, self._log = facades, store, log
         self._is_issuer, self._is_founder = is_issuer, is_founder
         state = store.meta(FIRST_CATCH_UP_META)
@@ -59,7 +63,7 @@ class FirstCatchUp:
         """The linked peers that have had nothing more to give at some moment. Under steady writes,
         that may never be true of all at once."""
         self._fetched_from_pending: list[PeerId] = []
-        """The same for the peers that are catching up too. Used only after a restore."""
+        """The same for the peers that are catching up too."""
         self._progress: tuple[int, bool] = (0, False)
         self._progressed_us = 0
 
@@ -121,11 +125,15 @@ class FirstCatchUp:
             if facades.own.org not in orgs:
                 self._finish()
 
-    def stop_awaiting_retired(self) -> None:
-        """For a new node that has retired its organisation's last other node, its only source."""
-        orgs = [member.org for member in self._other_members()]
-        if self.is_new() and self._facades.own.org not in orgs:
-            self._finish()
+    def _has_no_source_left(self) -> bool:
+        """Whether this standby's inviter was removed, and it has fetched from all the other nodes
+        of its organisation, which are catching up too."""
+        facades = self._facades
+        inviter = facades.roster.find(self._inviter) if self._inviter else None
+        if inviter is None or not facades.roster.without_own_exit(inviter).is_removed:
+            return False
+        others = [member for member in self._other_members() if member.org == facades.own.org]
+        return not self._not_fetched(others)
 
     def _other_members(self) -> list[Member]:
         """Leaves out the identities that a restore has replaced, unless they are linked."""
@@ -161,15 +169,15 @@ class FirstCatchUp:
         network, now_us = self._facades.network, clocks.read().monotonic_us
         # In a new federation every node is new, so the founders must not wait for the others.
         linked = network.linked_peers() if self._is_founder else network.caught_up_peers()
+        is_withheld = self._facades.access.is_withheld_from
         if self.is_after_restore:  # nothing is compared with a peer that may have been revoked
-            is_withheld = self._facades.access.is_withheld_from
             linked = [peer for peer in network.caught_up_peers() if not is_withheld(peer)]
-            self._fetched_from_pending = [
-                peer
-                for peer in network.linked_peers()
-                if peer not in linked and not is_withheld(peer)
-                if peer in self._fetched_from_pending or network.has_fetched_from(peer)
-            ]
+        self._fetched_from_pending = [
+            peer
+            for peer in network.linked_peers()
+            if peer not in linked and not is_withheld(peer)
+            if peer in self._fetched_from_pending or network.has_fetched_from(peer)
+        ]
         self._fetched_from = [
             peer for peer in linked if peer in self._fetched_from or network.has_fetched_from(peer)
         ]
@@ -177,12 +185,16 @@ class FirstCatchUp:
             has_source = not self.awaited()
         else:
             has_source = any(map(self._is_source, self._fetched_from))
+        is_orphan = not (has_source or self.is_after_restore) and self._has_no_source_left()
+        has_source |= is_orphan
         if (progress := (network.catch_up()[0], has_source)) != self._progress:
             self._progress, self._progressed_us = progress, now_us
         if not has_source or self._facades.governance.status().is_catching_up:
             return False
         is_stored = not self._facades.statistics.queues().delta_count
         is_complete = is_stored and self._fetched_from == linked
+        if is_orphan and linked:  # a partner may yet introduce the inviter's successor
+            is_complete = False
         return is_complete or now_us - self._progressed_us >= STALLED_US
 
     def _is_source(self, peer: PeerId) -> bool:

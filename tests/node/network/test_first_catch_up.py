@@ -44,9 +44,9 @@ def test_a_new_node_is_ready_only_after_its_first_catch_up_even_across_a_restart
         assert "warnings" not in await world.call("acme-2", "get", key="door")
 
 
-async def join_without_starting(world, name):
+async def join_without_starting(world, name, role="writer"):
     machine = world.add(name)
-    text = (await world.call("acme-1", "invite", name=name, writer=True))["invite"]
+    text = (await world.call("acme-1", "invite", name=name, **{role: True}))["invite"]
     await trio.to_thread.run_sync(
         partial(join, machine.home.path, text, listen=machine.listen, run=trio.from_thread.run)
     )
@@ -81,6 +81,32 @@ def test_new_nodes_that_reach_only_each_other_are_not_ready(in_world):
                 await world.advance(0.1)
         assert "warnings" not in await world.call("acme-3", "get", key="door")
         assert "first_catch_up" not in await findings(world, "acme-3")
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("role", ["standby", "writer"])
+def test_new_nodes_become_ready_once_their_lost_first_node_is_retired(in_world, role):
+    @partial(in_world, names=("acme-1",))
+    async def _(world):
+        await world.call("acme-1", "remember", text="The door code is zebra", key="door")
+        second = await join_without_starting(world, "acme-2", "standby")
+        third = await join_without_starting(world, "acme-3", role)
+        configure(third, bootstrap=[second.listen])
+        first = world.node("acme-1")
+        record = first.trust.signed(first.own.record).to_bytes()
+        await world.stop("acme-1")
+        for machine in (second, third):
+            await operators.first_start(machine)
+        await world.node("acme-2").admit([record])  # the command `hive join` fetches it
+        await world.advance(10)
+        nodes = [world.node("acme-2"), world.node("acme-3")]
+        assert not any(map(is_ready_for_reads, nodes))
+
+        sources = [str(world.machines["acme-1"].home.store)]
+        await world.call("acme-2", "retire", name="acme-1", sources=sources, accept_losses=True)
+        await world.advance(10)
+        assert all(map(is_ready_for_reads, nodes))
+        assert "warnings" not in await world.call("acme-3", "get", key="door")
 
 
 @pytest.mark.parametrize(("interest", "expected"), [("commons", True), ("acme", False)])

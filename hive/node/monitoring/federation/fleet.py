@@ -151,7 +151,8 @@ def outage_findings(node: Node) -> list[Finding]:
         "This node has not finished its first catch-up. It is not ready, and reads may be "
         "incomplete.",
         "`hive status` shows the progress. If there is none, start a node that has the data, "
-        "such as the one that made the invite, or check the route to it.",
+        "such as the one that made the invite, or check the route to it. If those nodes are "
+        "lost, run `hive retire NAME --from BACKUP` on a standby.",
         f"linked peers that have caught up: {len(node.network.caught_up_peers())}",
     )
     return [stopping(found, READS)]
