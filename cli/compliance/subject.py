@@ -30,6 +30,8 @@ REMEDIES: Final = {
     "not forgotten": "see `hive policy pending` and `hive subject requests`; a version that "
     "was added later needs a forget of its own",
     "not searched": "a pending write's node was unreachable; repeat `hive subject erase`",
+    "not stored": "this node does not have those entries; if a policy keeps them in another "
+    "region, run the command on a standby there",
     "not_forgotten": "that holder has not received the forget yet",
     "pending": "that holder confirms after its next erasure pass, or after `hive compact` there",
     "no_answer": "that holder must be running and reachable. If it is lost or was replaced, run "
