@@ -9,10 +9,12 @@ acme's machines form any of the deployments. Their steps and six checks run besi
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterable
+from contextlib import AbstractContextManager, nullcontext, suppress
 from dataclasses import dataclass, replace
 from itertools import chain, islice
 
 from hive.errors import QuorumNotMet, Refused
+from hive.node.pool.service import PoolUnavailable
 
 from .. import homes
 from ..deployment_shapes import Deployment
@@ -108,10 +110,15 @@ class _Runner:
             else:
                 await self._world.advance(STEP_S)
             if self._is_serving(step.node):
-                for host in self._checks.hosts_on(step.node):
-                    await self._checks.check_read(host)
-                    await self._checks.check_destination(host)
+                with self._excusing_an_unready_pool():
+                    for host in self._checks.hosts_on(step.node):
+                        await self._checks.check_read(host)
+                        await self._checks.check_destination(host)
         await self._conclude()
+
+    def _excusing_an_unready_pool(self) -> AbstractContextManager[None]:
+        """After a fault, a pool's node refuses reads until it has caught up."""
+        return nullcontext() if self._session.is_calm else suppress(PoolUnavailable)
 
     async def _route(self, drawn: Step) -> Step | None:
         """Starts the step's machine. In a pool, the step goes to a node that can take it."""
@@ -141,7 +148,8 @@ class _Runner:
             case "wait":
                 await self._world.advance(int(step.options["seconds"]))
             case "read":
-                await self._check_all_reads(step.node)
+                with self._excusing_an_unready_pool():
+                    await self._check_all_reads(step.node)
             case "crash" | "partition" | "offline":
                 return await self._machines.interrupt(step)
             case "backup" | "restore-backup" | "new-disk":
