@@ -81,7 +81,7 @@ async def enrol_standby(
 
 async def promote(issuer: Machine, machine: Machine) -> None:
     """`hive invite --standby`, and `hive join` on a running node of the same organisation."""
-    invited = await _call(issuer, "invite", name=machine.name, standby=True)
+    invited = await _call(issuer, "invite", name=machine.api.node.own.name, standby=True)
     promoted = await _call(machine, "issuer_standby", invite=invited["invite"])
     if promoted["changed_settings"]:
         await machine.stop()

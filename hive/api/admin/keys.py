@@ -122,7 +122,20 @@ async def org_rotate(
     await node.identity.devices.resume()
     if is_stolen:  # until now, the thief could enrol a standby that reads and adds invites
         await cancel_exposed_invites(call, "the thief of the old key", is_dry_run=False)
+    if key == ISSUER and (names := _uninvited_standbys(call)):
+        call.warnings.append(
+            f"this node gives the new key only to invited standbys, and not to {', '.join(names)}. "
+            "If you restored such a node, run `hive invite NAME --standby` here, and `hive join` "
+            "there"
+        )
     return {**device.describe(key, node.keyring.signer(key))}
+
+
+def _uninvited_standbys(call: Call) -> list[str]:
+    node = call.node
+    chains = node.identity.issuer_service.standby_role.chains(node.own.org)
+    invited = {chain.recipient.node for chain in chains}
+    return [member.name for member in node.standbys.members() if member.identity not in invited]
 
 
 def _rotated(

@@ -14,7 +14,9 @@ import trio
 
 from hive.errors import HiveError
 from hive.node.monitoring import health
+from hive.trust.identity.clones import clones_in
 
+from .. import operators
 from ..pools.templates import await_ready, primary_of, reconfigure
 from ..script import FOUNDER, Step
 from ..session import Session
@@ -43,11 +45,23 @@ class Disruptions:
         """By the number of the last step that used them. Consecutive steps share one history."""
 
     async def run(self, step: Step) -> None:
+        if step.verb == "rotate-issuer":
+            await self._invite_restored_standbys()
         if self._pool:
             await self._run_with_clients(step)
         else:
             await self._act(step)
         self._session.is_calm = False
+
+    async def _invite_restored_standbys(self) -> None:
+        """A restore gives a node a new identity, which gets no later key without an invite."""
+        world = self._world
+        first = world.node(FOUNDER)
+        restored = {record.inception for record in clones_in(first.trust, first.own.org)}
+        for node in self._session.deployment.issuers[1:]:
+            if world.node(node).own.inception in restored:
+                await operators.promote(world.machines[FOUNDER], world.machines[node])
+                await world.settle()
 
     async def _run_with_clients(self, step: Step) -> None:
         world = self._world
