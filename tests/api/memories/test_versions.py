@@ -53,6 +53,20 @@ def test_an_expired_memory_never_names_the_next_value_of_its_key(in_world):
             await a("get", id=first["id"])
 
 
+def test_a_read_with_reach_revives_no_version_that_erased_ones_have_replaced(in_world):
+    @in_world
+    async def _(world):
+        a, *_ = clients(world)
+        ids = [(await a("remember", text=f"code {number}", **KEY))["id"] for number in range(6)]
+        world.node("acme-1").graph.erase_bodies([bytes.fromhex(id) for id in ids[3:]])
+        await world.advance(0.1)
+        for name in world.names[1:]:
+            await world.stop(name)
+        for id in ids[:3]:
+            with pytest.raises(NotFound):
+                await a("get", id=id, reach="federation")
+
+
 def test_the_next_value_of_a_key_inherits_no_dispute_from_an_expired_memory(in_world):
     @in_world
     async def _(world):
