@@ -47,6 +47,8 @@ class Checks:
         if host.project in replica.unconfirmed:  # it reads what was shared at its backup
             project = await host.command("project")
             shared.update((project["paused"], *project["uncopied"]))
+        elif not self._session.is_calm and any(row["foreign"] for row in rows):
+            shared.update((await host.command("project"))["uncopied"])  # a stop may be delayed
         others = (row for row in rows if not (row["foreign"] and row["namespace"] in shared))
         unexpected = [row["text"] for row in others if row["text"] not in values]
         self._expect("L1", host.node, f"{operation} goes beyond the project", unexpected, [])
