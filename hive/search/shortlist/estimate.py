@@ -94,8 +94,10 @@ class Estimate:
         self.query = query
         self.question = question
         self.config = config
-        self.depth = max(2 * query.count, config.candidates_count // (1 + sketch.is_complete))
-        """The statements that a shortlist should have. Exact similarities halve the margin."""
+        depth_min = config.candidates_count >> (sketch.is_complete + query.is_narrowed)
+        self.depth = max(2 * query.count, depth_min)
+        """The statements that a shortlist should have. Exact similarities halve the margin, and so
+        does a repeat for flood protection, which uses only its best hits."""
         self._size = len(allowed.mask)
         has_context = config.context_percent > 0 and allowed.has_neighbours
         self.spreads = has_context and not query.is_keyword
@@ -180,7 +182,8 @@ class Estimate:
             if left.count <= org_depth and left.few is not None:
                 groups.append(left.few)
                 break
-            ranked, more, is_complete, settled_orgs = rank(left, depth)
+            left_depth = min(depth, org_depth * len(waiting))
+            ranked, more, is_complete, settled_orgs = rank(left, left_depth)
             truncated += more
         if self.question.crosses_languages:
             groups.append(self._by_similarity(allowed, depth // 2))
