@@ -130,9 +130,9 @@ class Moves:
             if (path := self._world.machines[node].home.revoked_writes).exists():
                 reported |= _words(path.read_text())
         for node in self._moved:
-            links = await self._read(node, "kg_links", relation="likes", count=PAGE_COUNT)
-            listed = links | await self._texts(node)
-            history = links | await self._texts(node, include_superseded=True)
+            page = await session.call(node, "kg_links", relation="likes", count=PAGE_COUNT)
+            listed = _words([link["subject"] for link in page["links"]]) | await self._texts(node)
+            history = _words(page) | await self._texts(node, include_superseded=True)
             with suppress(NotFound):  # the node had nothing to move
                 await session.call(node, "originals_bundle")
             for promise, check, wrong in (
