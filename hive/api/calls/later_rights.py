@@ -11,6 +11,8 @@ from hive.memory.sharing import Sharing
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
+from hive.node.standbys.agents.identities import SharedAgents
+from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.trust import signing
 from hive.trust.capability import (
     ALL_ACTIONS,
@@ -63,6 +65,8 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
                 f"the record of {name} was refused: {outcome}", hint="see `hive doctor`"
             )
         extended.append(name)
+        for kind in (SharedKeyFiles, SharedAgents):  # standbys exchange no ordinary renewal
+            node.standbys.changed(kind.name, [wider.inception])
     call.reload_agent()
     return extended
 
