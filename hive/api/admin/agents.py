@@ -14,7 +14,7 @@ import trio
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.pacing import paced_map
-from hive.errors import ConfigError, StateError
+from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
@@ -37,6 +37,7 @@ from hive.node.presentation.views import View
 from hive.node.standbys.agents.identities import SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.trust import signing
+from hive.protocol.refusals import STORE_FAILED, STORE_FULL
 from hive.trust.capability import (
     ACTIONS,
     FOREVER_MS,
@@ -366,8 +367,13 @@ async def open_session(node: Node, name: str) -> View:
 
 
 async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
-    """Admits records signed on this node. Raises `StateError` if one is refused."""
+    """Admits records signed on this node. Raises a `HiveError` unless all are stored."""
     outcomes = await node.admit(envelopes)
+    if STORE_FAILED in outcomes or STORE_FULL in outcomes:
+        raise StoreError(
+            "the change could not be written to disk, so a restart of this node would undo it",
+            hint="free disk space and repeat the command, or run it on a standby",
+        )
     refused = [outcome for outcome in outcomes if outcome != "admitted"]
     if refused:
         raise StateError(f"the new record was refused: {refused[0]}", hint="see `hive doctor`")

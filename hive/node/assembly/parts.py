@@ -54,7 +54,7 @@ from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
 from hive.node.trust.signers import Signers
 from hive.node.workloads.service import Workloads
-from hive.protocol.commands import AdmitRecords
+from hive.protocol.commands import AdmitRecords, Declined, RecordsTaken
 from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
@@ -198,7 +198,10 @@ class NodeParts:
         if not envelopes:
             return ()
         answer = await self.driver.ask(AdmitRecords(tuple(envelopes)))
-        return getattr(answer, "outcomes", ())
+        if isinstance(answer, Declined):  # the commit failed
+            return (answer.refusal.reason,) * len(envelopes)
+        assert isinstance(answer, RecordsTaken)
+        return answer.outcomes
 
     async def secure_seal(self, revocation: RecordId) -> list[str]:
         """Waits until another node has the pages of a paged seal. Returns warnings."""

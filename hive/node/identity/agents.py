@@ -410,7 +410,7 @@ class Agents:
                 if outcome == "admitted"
             )
         if outcomes.count("admitted") < len(made):
-            why = next((each for each in outcomes if each != "admitted"), "it was not stored")
+            why = next(outcome for outcome in outcomes if outcome != "admitted")
             raise StateError(f"the new record was refused: {why}", hint="see `hive doctor`")
         return made
 

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 import trio
 
-from hive.errors import NotPermitted, Refused, StateError
+from hive.errors import NotPermitted, Refused, StateError, StoreError
 from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.node.config import write
@@ -204,3 +204,25 @@ def test_doctor_reports_a_configured_agent_that_is_missing(tmp_path: Path) -> No
             assert "ghost" in told["findings"][0]["cause"]
 
     run(main)
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_revocation_on_a_full_disk_fails_and_can_be_repeated(in_world, restarts) -> None:
+    async def scenario(world):
+        await world.call("acme-1", "agent_issue", name="thief")
+        world.fill_disk("acme-1")
+        for _ in range(2):
+            with pytest.raises(StoreError, match="restart of this node would undo"):
+                await world.call("acme-1", "revoke", name="thief")
+            await world.advance(0.1)
+        if restarts:
+            await world.crash("acme-1")
+        await world.settle()
+        await world.call("acme-1", "revoke", name="thief")
+        await world.crash("acme-1")
+        await world.settle()
+        with pytest.raises(Refused, match="revoked"):
+            await world.call("acme-1", "remember", agent="thief", text="Still here")
+
+    in_world(scenario, names=("acme-1",))
