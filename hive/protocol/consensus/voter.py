@@ -344,7 +344,8 @@ class VoterRole:
         if self._now.monotonic_us >= self._catch_up_until_us or not self.raft.is_alone:
             return False
         is_unconfirmed = not (host.sync.has_heard or self.has_client)
-        return len(host.members.nodes) > 1 and (is_unconfirmed or host.sync.is_behind)
+        # The roster is part of the log, so a reverted one may lack the peer that is ahead.
+        return host.sync.is_behind or (is_unconfirmed and len(host.members.nodes) > 1)
 
     def _may_be_ahead(self) -> bool:
         """Whether a sole voter's routine entries should wait for a peer to confirm a clock jump.

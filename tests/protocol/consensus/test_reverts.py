@@ -1,6 +1,9 @@
 """The governance log when a store is reverted to a snapshot."""
 
+import pytest
+
 from hive.protocol.consensus.service import RequestClose
+from simulations.nodes.world import run_world
 from tests.protocol.consensus.consensus_world import Governed
 from tests.protocol.consensus.helpers import is_level, reverted_while_cut_off
 
@@ -40,3 +43,17 @@ def test_the_anchor_of_a_withdrawn_branch_does_not_prevent_finality():
     hive.run(6)
     hive.ask(voter, RequestClose(at_ms))
     hive.until(lambda: all(hive.past(node, at_ms).final for node in hive.nodes))
+
+
+@pytest.mark.integration
+def test_a_sole_voter_that_is_reverted_to_before_the_log_does_not_fork_it():
+    async def scenario(world):
+        await world.snapshot("acme-1")
+        source = 'namespace = "acme/app"\nretention_days = 365'
+        await world.call("acme-1", "policy_propose", source=source, approve=True)
+        await world.advance(3)
+        await world.revert("acme-1")
+        await world.advance(8)
+        assert len({world.node(name).governance.status().head for name in world.names}) == 1
+
+    run_world(0, scenario, names=("acme-1", "acme-2"), is_governed=False)
