@@ -334,7 +334,7 @@ async def _using(call: Call, prefix: str, aliases: set[tuple[bytes, str]]) -> li
 async def _versions(call: Call, match: Match, replaced: set[DeltaId]) -> list[Held]:
     """The match and its other versions, also across a truncation, oldest first."""
     store, found = call.node.store, {match.id: match.held}
-    if match.held.delta.header.kind in (Kind.MEMORY, Kind.SUPERSEDE) and not match.is_cut_off:
+    if match.held.delta.header.kind in (Kind.MEMORY, Kind.SUPERSEDE):
         ids = await version_ids(call, match.held)
         replaced.update(ids[:-1])
         found |= {held.delta.id: held for held in await paced_map(call.get, ids) if held}
