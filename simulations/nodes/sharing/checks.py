@@ -39,9 +39,11 @@ class Checks:
         replica = model.replicas[host.node]
         rows = await host.read(operation)
         own = model.memories_of(replica.person, host.project, PERSONAL)
+        is_private = model.possible_decisions(replica, host.project) == {PRIVATE}
         for memory in own:
             found = [row for row in rows if row["text"] in memory.values]
-            self._check_memory(host.node, operation, memory, found)
+            if found or is_private or not memory.may_be_left_behind:
+                self._check_memory(host.node, operation, memory, found)
         values = {value for memory in own for value in memory.values}
         shared = set(model.possible_decisions(replica, host.project))
         if host.project in replica.unconfirmed:  # it reads what was shared at its backup

@@ -43,6 +43,8 @@ class Memory:
     """A forget was made. `Knowledge.is_forgotten` says which machines must have it."""
     keeps_shared_copy: bool = False
     """It was forgotten after an exit, with a warning that its shared copy stays."""
+    may_be_left_behind: bool = False
+    """A disconnected machine may have shared it with former partners, and not with the new ones."""
 
     def may_be_gone(self, now_ms: int) -> bool:
         return self.may_be_forgotten or 0 < self.expires_at_ms <= now_ms + EXPIRY_MARGIN_MS
@@ -176,6 +178,7 @@ class SharingModel:
         memory.values.append(value)
         replica.learn(memory, Knowledge(len(memory.values)))
         self.add_text(replica, memory.project, value)
+        memory.may_be_left_behind |= len(self._consented[value]) > 1
         for namespace in self._consented[value]:
             memory.published.pop(namespace, None)
         if shared := self.certain_share(replica, memory.project):
@@ -226,6 +229,8 @@ class SharingModel:
             memory.published.pop(namespace, None)
             if replica.is_up_to_date(memory):
                 memory.published[namespace] = memory.values[-1]
+            elif self._consented[memory.values[-1]] - {namespace}:
+                memory.may_be_left_behind = True
 
     def replicate(self) -> None:
         """Call it when the machines have converged."""
