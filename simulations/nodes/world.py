@@ -33,7 +33,6 @@ from hive.wire.randomness import Stream
 
 from . import operators
 from .agreement import disagreements, missing_links
-from .crypto_cache import cached_crypto
 from .determinism import Environment
 from .disk import Image, SimulatedHome
 from .machine import Machine
@@ -388,7 +387,7 @@ def _run(environment: Environment, names: tuple[str, ...], scenario: Scenario[T]
         async with trio.open_nursery() as nursery:
             world = World(names, Path(folder), environment, network, nursery)
             try:
-                with mounted(world.volumes), cached_crypto():
+                with mounted(world.volumes):
                     return await scenario(world)
             finally:
                 for machine in world.machines.values():

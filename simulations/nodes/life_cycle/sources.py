@@ -19,11 +19,11 @@ from hive.importers.model import named_location
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
 
+from ..copies import Copies
 from ..deployments.setup import APP_AGENT
 from ..reference.model import Model
 from ..script import Step
 from ..session import Session
-from ..standbys.copies import Copies
 from .clients import Clients
 from .properties import WorldLink
 from .reads import Reader

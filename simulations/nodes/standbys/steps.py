@@ -17,9 +17,9 @@ from hive.node.inventory.items import Scope
 from hive.node.standbys.index import hash_of
 
 from .. import homes
+from ..copies import Copies, await_exchange
 from ..script import FOUNDER, Step
 from ..session import Session
-from .copies import Copies, await_exchange
 from .topics import TOPICS, WITHOUT_TOPIC, Invites
 
 STATE_VERBS: Final = ("state-add", "state-end", "disturb", "destroy")

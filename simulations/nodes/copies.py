@@ -12,8 +12,8 @@ from typing import Final
 from hive.node.concurrency.waiting import until
 from hive.node.standbys.remote import PULL_INTERVAL_S
 
-from ..script import RESTRICTED
-from ..session import Session
+from .script import RESTRICTED
+from .session import Session
 
 QUIET_S: Final = PULL_INTERVAL_S + 5
 
