@@ -50,6 +50,7 @@ class Machines:
         self._model = model
         self._former_identities: dict[str, str] = {}
         """By restored or replaced machine, the identity that is still to be retired."""
+        self._restored_since_backup: set[str] = set()
         self.deployment = DeploymentSteps(session, self.settle)
         self._hand_overs = HandOvers(session, self, enable_outbox)
 
@@ -183,7 +184,14 @@ class Machines:
             await homes.back_up(machine)
         replica = self._model.replicas[step.node]
         replica.backup = dict(replica.memories)
+        self._restored_since_backup.discard(step.node)
         return True
+
+    def needs_new_backup(self, node: str) -> bool:
+        """Whether the backup has the key of a retired identity, which another issuer refuses."""
+        deployment = self._session.deployment
+        has_other_issuer = node in deployment.own_nodes and deployment.issuers != (node,)
+        return has_other_issuer and node in self._restored_since_backup
 
     async def restore(self, step: Step) -> bool:
         """Restores in place, or onto a new disk. A first machine stays behind its partition."""
@@ -196,6 +204,7 @@ class Machines:
         restore = homes.restore_in_place if is_in_place else homes.lose_disk
         machine = world.machines[step.node]
         await restore(machine)
+        self._restored_since_backup.add(step.node)
         restore_missing_files(homes.backup_folder(machine), machine.home.path)
         await world.restart(step.node)
         self._model.restore(replica, keeps_forgets=is_in_place)

@@ -153,6 +153,9 @@ class _Runner:
             case "crash" | "partition" | "offline":
                 return await self._machines.interrupt(step)
             case "backup" | "restore-backup" | "new-disk":
+                if step.verb == "new-disk" and self._machines.needs_new_backup(step.node):
+                    await self._machines.settle()
+                    await self._step(replace(step, verb="backup"))
                 run = self._machines.back_up if step.verb == "backup" else self._machines.restore
                 if not await run(step):
                     return False
