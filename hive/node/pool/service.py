@@ -276,7 +276,7 @@ class Pool:
         await self.changed.until(self.is_current)
         await node.standbys.settled()
         try:
-            await node.graph.catch_up()
+            await node.graph.read(lambda index: None)  # unlike `catch_up`, it rebuilds a bad file
             await node.indexer.catch_up()
             await node.indexer.search("trial", (node.settings.namespace,), 1, is_exact=False)
         except (HiveError, OSError) as error:
