@@ -369,7 +369,7 @@ async def open_session(node: Node, name: str) -> View:
 async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
     """Admits records signed on this node. Raises a `HiveError` unless all are stored."""
     outcomes = await node.admit(envelopes)
-    if STORE_FAILED in outcomes or STORE_FULL in outcomes:
+    if STORE_FAILED.code in outcomes or STORE_FULL.code in outcomes:
         raise StoreError(
             "the change could not be written to disk, so a restart of this node would undo it",
             hint="free disk space and repeat the command, or run it on a standby",

@@ -199,7 +199,7 @@ class NodeParts:
             return ()
         answer = await self.driver.ask(AdmitRecords(tuple(envelopes)))
         if isinstance(answer, Declined):  # the commit failed
-            return (answer.refusal.reason,) * len(envelopes)
+            return (answer.refusal.reason.code,) * len(envelopes)
         assert isinstance(answer, RecordsTaken)
         return answer.outcomes
 
