@@ -109,7 +109,8 @@ def test_the_files_that_leave_a_folder_end_and_return(space, named):
     files = {"d/a.md": "One.\n\nTwo.", "d/b.csv": table("1,row"), "d/c.json": ["record"]}
     for name, content in (files | {"d/kept.md": "Kept."}).items():
         write(name, content)
-    space.load("d")
+    # A folder without a name can get one later, but two names are two sources.
+    space.load("d", None, *(named if space.is_named else ()))
     assert space.load("d", None, *named)["imported"] == 0
     for name in files:
         Path(name).unlink()
