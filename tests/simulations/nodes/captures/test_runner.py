@@ -1,9 +1,11 @@
 """The `captures` scenario catches the removal of each of capture's checks."""
 
+import json
 from dataclasses import replace
 
 import pytest
 
+from hive.node.hosts.projects import Projects
 from simulations.nodes.script import parse_script
 from simulations.sweeps.scenario import load
 from simulations.sweeps.trial import case_of, run
@@ -38,21 +40,26 @@ def test_a_run_fails_without_the_check(check, monkeypatch):
     assert [each.promise for each in run(case).violations] == [promise]
 
 
-@pytest.mark.parametrize(
-    ("promise", "function", "result"),
-    [
-        ("P15", "identification.derived_name", "api"),
-        pytest.param("L1", "projects.Projects.unannounced", [], marks=pytest.mark.release),
-    ],
-)
-def test_a_run_fails_if_namesakes_merge_or_a_stop_stays_local(
-    promise, function, result, monkeypatch
-):
+def test_a_run_fails_if_namesakes_merge(monkeypatch):
     case = scripted(
         "acme-1 project-share project=shop",
         "acme-2 project-store project=diary",
         "acme-1 project-stop project=shop",
     )
     assert run(case).violations == ()
-    monkeypatch.setattr(f"hive.node.hosts.{function}", lambda *_: result)
-    assert promise in [each.promise for each in run(case).violations]
+    monkeypatch.setattr("hive.node.hosts.identification.derived_name", lambda *_: "api")
+    assert "P15" in [each.promise for each in run(case).violations]
+
+
+@pytest.mark.release
+def test_a_run_fails_if_a_stop_stays_local(monkeypatch):
+    """The sharing must be announced, or the laptop never leaves the private namespace."""
+    unannounced = Projects.unannounced
+
+    def without_stops(projects):
+        return [text for text in unannounced(projects) if "stopped" not in json.loads(text)]
+
+    case = scripted("acme-1 project-share project=shop", "acme-1 project-stop project=shop")
+    assert run(case).violations == ()
+    monkeypatch.setattr(Projects, "unannounced", without_stops)
+    assert "L1" in [each.promise for each in run(case).violations]
