@@ -22,7 +22,7 @@ names another. `hive bench NAME --help` gives a benchmark's method, and a [scena
 To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
 A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
-The *slow host* has two cores of a 2 GHz Intel Xeon, and the *fast host* two of an AMD EPYC. Compare times only within one run.
+The *slow host* has two cores of a 2 GHz Intel Xeon. Times on it can differ by a factor of almost two between runs, so compare them only within one.
 Simulated latencies are in virtual time, so they do not depend on the host."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
