@@ -36,9 +36,8 @@ def pins(name, environment=None):
 def test_every_source_folder_is_an_installed_package():
     folders = {source.name.rpartition("/")[0] for source in sources(*PRODUCT)}
     assert [folder for folder in folders if not (ROOT / folder / "__init__.py").exists()] == []
-    names = {name if name.startswith("hive") else f"hive/{name}" for name in folders}
-    listed = {name.replace(".", "/") for name in PYPROJECT["tool"]["setuptools"]["packages"]}
-    assert listed == names
+    installed = PYPROJECT["tool"]["setuptools"]["package-dir"].values()
+    assert {folder.partition("/")[0] for folder in folders} == set(installed)
 
 
 def test_every_dependency_has_an_upper_bound():
