@@ -29,7 +29,7 @@ CONTAINERS = {
     "ForkProof": (fork.FORK_SHAPE, "first second"),
 }
 """The arrays that are declared by their shape alone, with names for their fields."""
-_BODIES = (*bodies.BODY_OF.values(), *bodies.BODY_V2_OF.values(), *bodies.BODY_V3_OF.values())
+_BODIES = [body for kinds in bodies.BODIES_BY_VERSION.values() for body in kinds.values()]
 RECORDS: dict[str, list[type[Record]]] = {
     "Trust record layouts": [
         *(each for each in TRUST_RECORDS if each is not FreshnessRecord),

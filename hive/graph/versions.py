@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from hive.graph.deltas import Deltas, intact_body, is_intact
 from hive.graph.marks import MarkKind
-from hive.memory.deltas.bodies import ForgetBody, content_of
+from hive.memory.deltas.bodies import ForgetBody, content_of, may_have_key
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.version_hints import FIRST_BYTES
@@ -23,7 +23,6 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 MARKED_COUNT_MAX: Final = 256
 """The most earlier versions of a memory whose marks and sources a read uses."""
-_KEYED_BODY_MARK: Final = b"memory-body\x03"
 _COLUMNS: Final = ", ".join(Version._fields)
 _STORED: Final = f"body = {BodyState.STORED:d}"
 # The versions that decide a read: those not replaced, and those that a search index would misjudge.
@@ -395,8 +394,7 @@ def _has_family(held: Held) -> bool:
     header = held.delta.header
     if header.kind == Kind.SUPERSEDE or origins_of(header):
         return True
-    may_have_key = _KEYED_BODY_MARK in held.delta.body[:DIGEST_BYTES]  # saves decoding most bodies
-    content = content_of(intact_body(held.delta)) if may_have_key else None
+    content = content_of(intact_body(held.delta)) if may_have_key(held.delta.body) else None
     return content is not None and content.key is not None
 
 

@@ -6,7 +6,7 @@ Validity bounds are Unix milliseconds of *valid time* (when the fact was true); 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING, Annotated, Any, Final, TypeVar
 
 from hive.lazy_dataclass import dataclass
@@ -264,14 +264,23 @@ BODY_V3_OF: Final[dict[int, type[Body]]] = {
     Kind.MEMORY: MemoryBodyV3,
     Kind.SUPERSEDE: SupersedeBodyV3,
 }
-_NEWER: Final = {2: BODY_V2_OF, 3: BODY_V3_OF}
+BODIES_BY_VERSION: Final[dict[int, dict[int, type[Body]]]] = {
+    1: BODY_OF,
+    2: BODY_V2_OF,
+    3: BODY_V3_OF,
+}
+"""For each body version, the kinds that it introduced or changed."""
 
 
 def parse_body_untrusted(kind: int, untrusted: bytes) -> Body:
     """The body of a delta of this kind; raises `MalformedFrame`."""
-    if kind in BODY_V2_OF and (newer := _NEWER.get(version_of_untrusted(untrusted), {}).get(kind)):
-        return newer.from_body_untrusted(untrusted)
-    return BODY_OF[kind].from_body_untrusted(untrusted)
+    of_version = BODIES_BY_VERSION.get(version_of_untrusted(untrusted), BODY_OF)
+    return of_version.get(kind, BODY_OF[kind]).from_body_untrusted(untrusted)
+
+
+def may_have_key(encoded: bytes) -> bool:
+    """Whether this version of a memory's body has the field `key`. The rest is not decoded."""
+    return version_of_untrusted(encoded) >= MemoryBodyV3.VERSION
 
 
 def content_of(body: Body | None) -> Content | None:
@@ -324,9 +333,11 @@ def body_for(content: Content, salt: bytes) -> Body:
     fields = (*basic, c.title, c.kind, c.priority, confidence_ppm, c.metadata, c.created_at_ms)
     if (attributes := c.attributes()) or c.key is not None or c.expires_at_ms:
         more = (*fields, () if c.key is None else (c.key,), c.expires_at_ms)
+        version = max([MemoryBodyV3.VERSION, *(ATTRIBUTES[name].version for name in attributes)])
+        declared: Mapping[int, Callable[..., Body]] = BODIES_BY_VERSION[version]
         if target:
-            return SupersedeBodyV3(salt, target, *more, **attributes)
-        return MemoryBodyV3(salt, *more, **attributes)
+            return declared[Kind.SUPERSEDE](salt, target, *more, **attributes)
+        return declared[Kind.MEMORY](salt, *more, **attributes)
     return SupersedeBodyV2(salt, target, *fields) if target else MemoryBodyV2(salt, *fields)
 
 
