@@ -16,7 +16,7 @@ FINDINGS_SHOWN: Final = 10
 
 
 def guarantees_text(checked: Mapping[str, int], violations: Iterable[str]) -> list[str]:
-    """A table of the guarantees that were checked, then the names of the others."""
+    """A table of the guarantees that were checked, then one of the others."""
     described, violated = module("peers.invariants.guarantees").PROMISES, Counter(violations)
     rows = [
         (name, f"{checked[name]:,}", violated[name], text)
@@ -25,7 +25,8 @@ def guarantees_text(checked: Mapping[str, int], violations: Iterable[str]) -> li
     ]
     lines = [table([("id", "checks", "violations", "guarantee"), *rows])]
     if others := [name for name in described if not checked[name] and not violated[name]]:
-        lines.append(f"not checked: {', '.join(others)}")
+        lines.append("not checked, because nothing in the run exercised them:")
+        lines.append(textwrap.indent(table((name, described[name]) for name in others), "  "))
     return lines
 
 
