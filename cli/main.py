@@ -17,7 +17,18 @@ from .common.output import open_streams
 from .common.usage_hints import HintingGroup
 
 SECTIONS: Final[dict[str, tuple[str, ...]]] = {
-    "Start": ("demo", "init", "invite", "join", "up", "down", "mcp", "completion"),
+    "Start": (
+        "demo",
+        "init",
+        "invite",
+        "join",
+        "up",
+        "down",
+        "mcp",
+        "completion",
+        "help",
+        "version",
+    ),
     "Memory": (
         "remember",
         "update",
@@ -86,6 +97,8 @@ _LOCATIONS: Final = {
     "budget": "aggregate:budget",
     "cut-off": "cut_off:cut_off",
     "import": "import_:import_",
+    "help": "about:help_",
+    "version": "about:version",
     "confirm-clock": "confirm_clock:confirm_clock",
     "confirm-revocations": "confirm_revocations:confirm_revocations",
     "resume-writes": "resume_writes:resume_writes",

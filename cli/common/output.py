@@ -125,6 +125,12 @@ def line(text: str, width: int) -> str:
     return flat if len(flat) <= width else flat[: max(width - 1, 0)] + "…"
 
 
+def first_few(names: Sequence[str], count: int = 5) -> str:
+    """Joins the first names with commas, and counts the rest: "a, b and 3 more"."""
+    shown = ", ".join(map(unbroken, names[:count]))
+    return f"{shown} and {len(names) - count:,} more" if len(names) > count else shown
+
+
 def as_json(data: Mapping[str, Any]) -> bytes:
     """One JSON document in UTF-8, whatever the locale, with terminal controls escaped."""
     return encode_json(json.dumps(data, ensure_ascii=False, indent=2))

@@ -11,7 +11,7 @@ import click
 from ..common.command import command
 from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID
-from ..common.output import line, outline, table, whose
+from ..common.output import first_few, line, outline, table, whose
 from ..common.session import Session
 from ..common.times import moment
 from .log import shown as log_table
@@ -56,6 +56,16 @@ def list_(session: Session, **options: Any) -> None:
         for each in page["memories"]
     ]
     _emit_page(session, page, table(rows), "No memories found.")
+    if not rows and options["prefix"] and not options["cursor"] and not session.is_json:
+        _say_other_namespaces(session, options["prefix"], options["agent"])
+
+
+def _say_other_namespaces(session: Session, prefix: str, agent: str | None) -> None:
+    """If the listed namespace is empty, names the readable namespaces that have memories."""
+    found = session.call("taxonomy", **given({"agent": agent}))["namespaces"]
+    names = [entry["namespace"] for entry in found if entry["count"]]
+    if names and not any(f"{name}/".startswith(f"{prefix}/") for name in names):
+        session.say(f"These namespaces have memories: {first_few(names)}.")
 
 
 def _labels(memory: Mapping[str, Any]) -> str:

@@ -113,6 +113,28 @@ def test_help_fits_one_screen_and_leads_to_every_command():
         assert f" {name} " in help_of(("hive", *name.split())).splitlines()[0]
 
 
+@pytest.mark.parametrize("words", [(), ("forget",), ("mcp",), ("mcp", "share")], ids=" ".join)
+def test_the_help_command_equals_the_option(words):
+    assert CliRunner().invoke(main, ["help", *words]).stdout == help_of(("hive", *words))
+
+
+@pytest.mark.parametrize(
+    ("words", "message"),
+    [(["delete"], "Did you mean 'forget'?"), (["forget", "all"], "has no command 'all'")],
+)
+def test_the_help_of_an_unknown_command_is_a_usage_error(words, message):
+    done = CliRunner().invoke(main, ["help", *words])
+    assert done.exit_code == 2
+    assert message in done.stderr
+
+
+def test_the_version_command_equals_the_option():
+    outputs = [
+        CliRunner().invoke(main, [word], prog_name="hive") for word in ("version", "--version")
+    ]
+    assert outputs[0].stdout == outputs[1].stdout
+
+
 def test_a_group_shows_the_whole_summary_of_each_command():
     commands = help_of(("hive", "org")).partition("Commands:")[2]
     assert "admit" in commands

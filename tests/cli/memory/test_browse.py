@@ -28,6 +28,14 @@ def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     assert "state: live" not in forgotten
 
 
+def test_a_list_of_an_empty_namespace_names_those_with_memories(laptop):
+    laptop.ask("remember", "pump", "-n", "commons/plant")
+    listed = laptop.type("list", "-n", "home")
+    assert not listed.stdout
+    assert "These namespaces have memories: commons/plant." in listed.stderr
+    assert "These namespaces" not in laptop.type("list", "-n", "commons", "--tag", "x").stderr
+
+
 @pytest.mark.parametrize(
     "words",
     [
