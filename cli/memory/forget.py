@@ -12,10 +12,11 @@ from hive.errors import StateError
 
 from ..common.command import command
 from ..common.inputs import DELTA_ID, SOURCE_BYTES_MAX, checked_label
-from ..common.output import outline, quoted, table
+from ..common.output import quoted, table
 from ..common.retired_nodes import how_it_left
 from ..common.session import Session
 from ..common.times import moment
+from .forget_report import other_warnings, report
 from .options import acting_agent, filter_options, given, queue_option
 
 UNCONFIRMED = {
@@ -65,6 +66,8 @@ def forget(
 
     Give IDS, --key or filters. Every version of each memory is forgotten. --scope-id without
     another filter also takes that scope's links and entities. Other filters take them with --links.
+    With --yes, a forget by filter runs until nothing matches. Other memories with the same text
+    are named, with a command that erases them.
 
     This cannot be undone, even by importing an old copy. Nodes stop returning the text and keep
     only the proof that it was forgotten. Its bytes leave each node's files within
@@ -100,18 +103,40 @@ def forget(
         done = call("forget", ids=list(ids), dry_run=dry_run)
     else:
         done = call("forget_matching", dry_run=dry_run or not yes, **filters)
+        while yes and not dry_run and done["more"]:
+            rest = call("forget_matching", **filters)
+            done = _joined(done, rest)
+            if not _ids_in(rest):
+                break
         if _ids_in(done) and not (dry_run or yes):
-            if "withdrawn" in done:
-                session.warn(done)
+            session.drop_warnings("forget_matching")
+            session.warn({"warnings": other_warnings(done)})
             session.confirm(f"Permanently forget {_described(done)}?")
             done = _forget_confirmed(call, done, filters)
-    session.warn(done)
-    hidden = ("memory", "warnings") if done.get("left") else ("memory", "warnings", "left")
-    session.emit(done, outline({name: done[name] for name in done if name not in hidden}))
-    if done["dry_run"]:
-        session.say("Nothing was changed.")
-    if done.get("more"):
-        session.say("More entries match than one command forgets; repeat it for the rest.")
+    report(session, done)
+    if done.get("more") and yes and not dry_run:
+        raise StateError(
+            "more memories match, but this command could not erase them",
+            hint="see the warnings, then repeat the command",
+        )
+
+
+def _joined(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
+    """The results of two calls with one filter, as if a single call had done both."""
+    joined = earlier | later
+    for name in ("targets", "forgets", "pending_writes", "durability"):
+        if name in joined:
+            joined[name] = [*earlier.get(name, ()), *later.get(name, ())]
+    if "withdrawn" in joined:
+        joined["withdrawn"] = earlier.get("withdrawn", 0) + later.get("withdrawn", 0)
+    erased = set(_ids_in(joined))
+    for name in ("left", "copies"):
+        by_id = {entry["id"]: entry for done in (earlier, later) for entry in done.get(name, ())}
+        if name in joined:
+            joined[name] = [entry for id, entry in by_id.items() if id not in erased]
+    if warnings := [*other_warnings(earlier), *later.get("warnings", ())]:
+        joined["warnings"] = list(dict.fromkeys(warnings))
+    return joined
 
 
 def _forget_confirmed(
@@ -119,8 +144,8 @@ def _forget_confirmed(
 ) -> dict[str, Any]:
     """Forgets what was confirmed, and not what matches by the time of the answer."""
     if "withdrawn" not in plan:
-        report = {name: plan[name] for name in ("left", "warnings") if name in plan}
-        return plan | call("forget", ids=_ids_in(plan)) | report
+        leftovers = {name: plan[name] for name in ("left", "warnings") if name in plan}
+        return plan | call("forget", ids=_ids_in(plan)) | leftovers
     # A forget by id would also erase the copies in other namespaces.
     now = call("forget_matching", dry_run=True, **filters)
     if (_ids_in(now), now.get("withdrawn")) != (_ids_in(plan), plan["withdrawn"]):

@@ -15,6 +15,8 @@ from hive.memory.deltas.attributes import Attributes
 
 UNCONFIRMED_KEYS: Final = "the orderer did not confirm the keys of"
 """The start of a warning."""
+COPIES_LEFT: Final = "this forget leaves the same or a similar text in"
+"""The start of a warning."""
 DAMAGED_ENTRIES: Final = "damaged entries are left out: run `hive repair`"
 
 
@@ -314,6 +316,7 @@ class Forgotten(Acknowledged):
     forgets: list[Written]
     memory: NotRequired[Annotated[Memory, "What the key held, for a forget by key."]]
     left: NotRequired[Annotated[list[SubjectEntry], "Up to 100 related entries that remain."]]
+    copies: NotRequired[Annotated[list[Entry], "Other memories with an equal or similar text."]]
     pending_writes: NotRequired[
         Annotated[list[str], "Actions that it names, to erase their drafts."]
     ]

@@ -396,6 +396,10 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
             shown["text"] = shown["text"] if id in call.memories.writes else ""
     left = await plan.left.report([*targets, *writes])
     done = Forgotten(dry_run=dry_run, targets=entries, forgets=[], left=left)
+    gone = {held.delta.id for held in targets}
+    not_withdrawn = [held for held in targets if held.delta.id not in plan.withdrawn]
+    if copies := await plan.left.report_copies(not_withdrawn, gone):
+        done["copies"] = copies
     if writes:
         done["pending_writes"] = [each.delta.id.hex() for each in writes]
     if dry_run:

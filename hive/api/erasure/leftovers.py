@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
-from hive.api.calls.results import SubjectEntry
+from hive.api.calls.results import COPIES_LEFT, Entry, SubjectEntry
 from hive.api.erasure.pending import own_open_writes
 from hive.api.erasure.selection import (
     Match,
@@ -18,8 +18,10 @@ from hive.api.erasure.selection import (
     match_of,
     pending_matches,
 )
+from hive.api.erasure.similar import copies_left
 from hive.api.graph.evidence import evidence_need
 from hive.api.memories.versions import version_ids
+from hive.api.watches.entries import entry
 from hive.errors import ConfigError, StoreError
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -103,6 +105,23 @@ class Leftovers:
                 f"forget them can do so by id, starting with {ids}{advice}"
             )
         return left
+
+    async def report_copies(
+        self, targets: Sequence[Held], gone: Collection[DeltaId]
+    ) -> list[Entry]:
+        """The other memories that keep a target's text. It also adds a warning."""
+        call = self._call
+        found = await copies_left(call, targets, gone)
+        for held in found:
+            call.disclose(held.delta.header.namespace, [held.delta.id])
+        if found:
+            ids = " ".join(held.delta.id.hex()[:12] for held in found[:LEFT_COUNT_MAX])
+            which = "them" if len(found) <= LEFT_COUNT_MAX else f"the first {LEFT_COUNT_MAX}"
+            call.warnings.append(
+                f"{COPIES_LEFT} other memories ({len(found):,}), listed in `copies`. If they are "
+                f"about the same thing, erase {which} with `hive forget {ids}`"
+            )
+        return await paced_map(lambda held: entry(call, held), found)
 
     async def _add_referring(self, targets: Sequence[Held]) -> None:
         ids = [each.delta.id for each in targets]

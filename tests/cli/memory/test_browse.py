@@ -24,8 +24,7 @@ def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     assert not laptop.ask("recall", "valve", "--as-of", "2019-01-01")["hits"]
     assert "--yes" in laptop.type("forget", "--contains", "june").stderr
     forgotten = laptop.type("forget", "--contains", "june", "--yes").stdout
-    assert forgotten.count("state: forgotten") == 2
-    assert "state: live" not in forgotten
+    assert forgotten.startswith("Forgot 2 entries in ")
 
 
 def test_a_list_of_an_empty_namespace_names_those_with_memories(laptop):

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import shlex
 import shutil
 from pathlib import Path
 
 import pytest
 
+from hive import connect
 from tests.support.cli.shell import Laptop
 
 
@@ -65,3 +67,85 @@ def test_an_export_reports_its_residency_restrictions(
     assert "home/patients may be stored only in local" in made.stderr
     told = laptop.type("verify", bundle).stdout
     assert "bound to regions:\n  home/patients: local" in told
+
+
+def _readable(laptop: Laptop, part: str) -> list[str]:
+    versions = laptop.ask("list", "--count", "1000", "--include-superseded")["memories"]
+    return [version["id"] for version in versions if part in version["text"]]
+
+
+def _sync(laptop: Laptop, folder: Path, **notes: str) -> None:
+    shutil.rmtree(folder, ignore_errors=True)
+    folder.mkdir()
+    for name, text in notes.items():
+        (folder / f"{name}.md").write_text(f"{text}\n")
+    laptop.ask("import", str(folder), "--sync")
+
+
+REST = "\n\nDogs are welcome.\n\nLunch is at noon."
+DIABETES = "Weller is treated for diabetes and needs a break every two hours."
+
+
+@pytest.mark.parametrize(
+    ("before", "after"),
+    [
+        ({"team": f"Anne {DIABETES}{REST}"}, {"team": f"Ann {DIABETES}{REST}"}),
+        (
+            {"contacts": f"Ann {DIABETES}", "office": REST},
+            {"people": f"# Staff\n\nAnn {DIABETES}", "office": REST},
+        ),
+        (
+            {"a": "Ann Weller has diabetes.", "b": REST},
+            {"b": f"Ann Weller has diabetes. Bo keeps the keys of the depot and its van.{REST}"},
+        ),
+        (
+            {"a": "安娜患有糖尿病需要休息 diabetes", "b": REST},
+            {"b": f"安妮患有糖尿病需要休息 diabetes{REST}"},
+        ),
+    ],
+    ids=["corrected", "moved", "merged", "chinese"],
+)
+def test_a_forget_names_the_removed_copies_with_a_command_that_erases_them(
+    laptop: Laptop, tmp_path: Path, before: dict[str, str], after: dict[str, str]
+) -> None:
+    _sync(laptop, tmp_path / "notes", **before, old="The gate closes at ten.")
+    _sync(laptop, tmp_path / "notes", **after)
+    said = laptop.type("forget", _readable(laptop, "diabetes")[0]).stdout
+    if _readable(laptop, "diabetes"):
+        command = said.rpartition("hive ")[2]
+        assert laptop.type(*shlex.split(command)).exit_code == 0
+    assert not _readable(laptop, "diabetes")
+    assert all(_readable(laptop, other) for other in ("gate", "Dogs", "Lunch"))
+
+
+def test_a_forget_names_a_current_copy_of_imported_text_and_does_not_erase_it(
+    laptop: Laptop, tmp_path: Path
+) -> None:
+    _sync(laptop, tmp_path / "notes", team="Allergic to peanuts.")
+    (imported,) = _readable(laptop, "peanuts")
+    equal = laptop.ask("remember", "Allergic to peanuts.")["id"]
+    laptop.ask("remember", "Allergic to peanuts.", "--namespace", "home/other")
+    laptop.ask("remember", "Allergic to peanuts. And to cats.")
+    planned = laptop.ask("forget", imported, "--dry-run")
+    done = laptop.ask("forget", imported)
+    assert planned["copies"] == done["copies"]
+    assert [copy["id"] for copy in done["copies"]] == [equal]
+    assert done["copies_command"] == f"hive forget {equal[:12]}"
+    assert equal in _readable(laptop, "peanuts")
+
+
+def test_a_forget_by_filter_runs_until_nothing_matches_and_prints_the_first_few(
+    laptop: Laptop, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hive.api.erasure.forgetting.ITEM_COUNT_MAX", 12)
+    with connect(laptop.home) as hive:
+        for name in ("ann", "bo"):
+            items = [{"text": f"Visit {number}", "indexed": False} for number in range(30)]
+            ids = hive.call("remember_many", namespace=f"home/{name}", items=items)["ids"]
+        hive.update(ids[0], text="[removed]")
+    lines = laptop.type("forget", "-n", "home/ann", "--yes").stdout.splitlines()
+    assert (lines[0], len(lines)) == ("Forgot 30 memories in home/ann:", 12)
+    assert "and 20 more" in lines[-1]
+    done = laptop.ask("forget", "-n", "home/bo", "--yes")
+    assert (len(done["targets"]), done["more"], done.get("copies", [])) == (31, False, [])
+    assert not _readable(laptop, "Visit")

@@ -1,0 +1,90 @@
+"""What `hive forget` prints: a sentence and the first few entries. `--json` has all of them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Any, Final
+
+from hive.api.calls.results import COPIES_LEFT
+
+from ..common.output import line, unbroken
+from ..common.session import Session
+
+SHOWN_COUNT: Final = 10
+NAMESPACE_COUNT_MAX: Final = 3
+TEXT_WIDTH: Final = 72
+
+
+def other_warnings(done: dict[str, Any]) -> list[str]:
+    """A result's warnings without the one about copies, which the report replaces."""
+    return [text for text in done.get("warnings", ()) if not text.startswith(COPIES_LEFT)]
+
+
+def report(session: Session, done: dict[str, Any]) -> None:
+    session.drop_warnings("forget")
+    session.drop_warnings("forget_matching")
+    warnings = other_warnings(done)
+    session.warn({"warnings": warnings})
+    if "warnings" in done:
+        done = done | {"warnings": warnings}
+    if copies := done.get("copies"):
+        ids = " ".join(copy["id"][:12] for copy in copies)
+        done = done | {"copies_command": f"hive forget {ids}"}
+    session.emit(done, "\n".join(_lines(done)))
+    if copies and session.is_json:
+        session.say(f"warning: {COPIES_LEFT} other memories ({len(copies):,}): see `copies`")
+    if done["dry_run"]:
+        session.say("Nothing was changed.")
+    if done.get("more"):
+        session.say("More memories match. With --yes, the command forgets all of them.")
+
+
+def _lines(done: dict[str, Any]) -> list[str]:
+    lines = [_summary(done), *_listed(done["targets"])]
+    if pending := done.get("pending_writes"):
+        lines.append(f"Pending writes ({len(pending):,}):")
+        lines += _first([f"  {id[:16]}" for id in pending])
+    if count := done.get("withdrawn"):
+        lines.append(f"Withdrawn here, and kept in another namespace: {count:,}.")
+    if count := done.get("skipped"):
+        lines.append(f"Skipped, because this agent may not forget them: {count:,}.")
+    if left := done.get("left"):
+        lines.append(f"Related entries that remain ({len(left):,}):")
+        lines += _listed(left)
+    if copies := done.get("copies"):
+        lines.append(f"Other memories keep the same or a similar text ({len(copies):,}):")
+        lines += _listed(copies)
+        lines.append(f"If they are about the same thing, erase them: {done['copies_command']}")
+    return lines
+
+
+def _summary(done: dict[str, Any]) -> str:
+    targets = done["targets"]
+    if not targets:
+        return "No stored entry matches."
+    names = sorted({target["namespace"] for target in targets})
+    place = ", ".join(names) if len(names) <= NAMESPACE_COUNT_MAX else f"{len(names)} namespaces"
+    if all(target["kind"] == "memory" for target in targets):
+        noun = "memory" if len(targets) == 1 else "memories"
+    else:
+        noun = "entry" if len(targets) == 1 else "entries"
+    what = f"{len(targets):,} {noun} in {unbroken(place)}"
+    if done["dry_run"]:
+        return f"Would forget {what}:"
+    if count := sum(target["state"] == "forget_queued" for target in targets):
+        return f"Forgot {what}. For {count:,} of them, the forget is queued: see `hive outbox`."
+    return f"Forgot {what}:"
+
+
+def _listed(entries: Sequence[dict[str, Any]]) -> list[str]:
+    return _first(
+        [
+            f"  {entry['id'][:12]}  {line(entry.get('text') or entry['kind'], TEXT_WIDTH)}"
+            for entry in entries
+        ]
+    )
+
+
+def _first(lines: list[str]) -> list[str]:
+    more = len(lines) - SHOWN_COUNT
+    return lines if more <= 0 else [*lines[:SHOWN_COUNT], f"  and {more:,} more; --json lists all"]

@@ -1,0 +1,179 @@
+"""Finds other memories that have the text of a forget's targets, so that the forget can name them.
+
+An import cannot always tell that a paragraph was moved or reworded. It then removes one memory and
+adds another, and the removed one keeps the text in its history. Equal text can also be about two
+people, and erasure is final. So these memories are only reported, and the comparison is generous.
+
+Two kinds are found, among the own organisation's memories in the targets' namespaces:
+
+- Removed memories with similar words in any version. The graph index lists them.
+- Memories with exactly the text of an imported target. That takes a scan of the stored bodies.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterable, Sequence
+from itertools import chain, islice
+from typing import Final
+
+import trio
+
+from hive.api.calls.call import Call
+from hive.api.calls.pacing import paced_map
+from hive.api.erasure.filtering import queued_forget_of
+from hive.api.erasure.selection import MATCH_COUNT_MAX, PAGE_COUNT
+from hive.api.memories.versions import version_ids
+from hive.errors import StoreError
+from hive.graph.removals import removed_versions
+from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.log import Held, State
+from hive.memory.erasure.terms import text_in
+from hive.node.presentation import views
+from hive.node.runtime.followers.backlog import Need
+from hive.store.import_log import ImportLog
+from hive.store.lmdb.erasure.body_scan import scan_bodies
+from hive.wire.ids import DeltaId, RecordId
+
+COMPARISON_COUNT_MAX: Final = 64
+"""A text is compared with this many targets: those that share its rarest words."""
+_FEW_TEXTS: Final = 8
+"""Up to this many texts, searching a body's bytes for each is faster than decoding it."""
+_UNSPACED: Final = "\u0e00-\u0e7f\u3040-\u9fff"
+"""Thai, Japanese and Chinese have no spaces, so each of their characters counts as a word."""
+_WORD: Final = re.compile(rf"[{_UNSPACED}]|[^\W{_UNSPACED}]+")
+_HEADINGS: Final = re.compile(r"\A[^\n]*[^\n.!?]\n\n(?=.)")
+"""An import puts these before each paragraph of a section."""
+
+
+def _words(text: str) -> frozenset[str]:
+    return frozenset(_WORD.findall(_HEADINGS.sub("", text).casefold()))
+
+
+def _are_similar(one: frozenset[str], other: frozenset[str]) -> bool:
+    """They share most of their words, or one is nearly part of the other, as after a split."""
+    shared_count = len(one & other)
+    fewer, more = sorted((len(one), len(other)))
+    return 2 * shared_count > more or (shared_count > 2 and 5 * shared_count >= 4 * fewer)
+
+
+class SimilarTexts:
+    """Compares a text with many, at a bounded cost."""
+
+    def __init__(self, texts: Collection[str]) -> None:
+        self._texts = texts
+        self._by_word: dict[str, list[frozenset[str]]] = defaultdict(list)
+        for words in dict.fromkeys(map(_words, texts)):
+            for word in words:
+                self._by_word[word].append(words)
+
+    def matches(self, text: str) -> bool:
+        words = _words(text)
+        rarest_first = sorted((self._by_word.get(word, []) for word in sorted(words)), key=len)
+        candidates = islice(chain.from_iterable(rarest_first), COMPARISON_COUNT_MAX)
+        return text in self._texts or any(_are_similar(words, other) for other in candidates)
+
+
+async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[DeltaId]) -> list[Held]:
+    """One version of each memory that keeps a target's text. `gone` is all that is being erased."""
+    contents: dict[str, list[Content]] = defaultdict(list)
+    for held, content in zip(targets, await paced_map(_content, targets), strict=True):
+        if content and call.may_read(namespace := held.delta.header.namespace):
+            contents[namespace].append(content)
+    found = await _removed_with_similar_text(call, contents, gone) if contents else []
+    found += await _with_imported_text(call, contents, gone)
+    covered: set[DeltaId] = set()
+    copies: list[Held] = []
+    for held in found:
+        if held.delta.id in covered or queued_forget_of(call, held):
+            continue
+        if len(copies) == MATCH_COUNT_MAX:
+            call.warnings.append(f"only the first {MATCH_COUNT_MAX:,} copies are listed")
+            break
+        covered.update(await version_ids(call, held))
+        copies.append(held)
+    return copies
+
+
+def _content(held: Held) -> Content | None:
+    content = views.content_in(held.delta)
+    return content if content and content.text and not content.is_removal else None
+
+
+def _readable_text(call: Call, held: Held | None) -> str:
+    if held is None or held.state is not State.LIVE:
+        return ""
+    content = _content(call.node.retention.as_of_now(held))
+    return content.text if content else ""
+
+
+async def _removed_with_similar_text(
+    call: Call, contents: dict[str, list[Content]], gone: Collection[DeltaId]
+) -> list[Held]:
+    node = call.node
+    try:
+        removed = await node.graph.read_always(
+            lambda index: removed_versions(index.versions, list(contents), node.own.org.hex()),
+            need=Need(list(contents), lambda lane: lane.org == node.own.org),
+        )
+    except StoreError as error:  # a forget must work without the indexes
+        call.warnings.append(f"removed memories were not searched for copies: {error}")
+        return []
+
+    def matching(namespace: str, ids: Iterable[DeltaId]) -> list[Held]:
+        similar = SimilarTexts(dict.fromkeys(content.text for content in contents[namespace]))
+        stored = filter(None, (node.store.delta(id) for id in ids if id not in gone))
+        return [
+            held
+            for held in stored
+            if (text := _readable_text(call, held)) and similar.matches(text)
+        ]
+
+    found: list[Held] = []
+    for namespace, ids in removed.items():
+        found += await trio.to_thread.run_sync(matching, namespace, ids)
+    return found
+
+
+async def _with_imported_text(
+    call: Call, contents: dict[str, list[Content]], gone: Collection[DeltaId]
+) -> list[Held]:
+    """Such copies come from a second file, or from a folder that was moved or cloned."""
+    node = call.node
+    wanted = {
+        (namespace, content.text)
+        for namespace, in_namespace in contents.items()
+        for content in in_namespace
+        if content.source
+    }
+    if not (wanted and ImportLog(node.home.path).size_bytes()):
+        return []
+    is_candidate = _has_any_of({text for _, text in wanted})
+
+    def scan() -> list[Held]:
+        hits: list[Held] = []
+        row = 0
+        while True:
+            page = scan_bodies(node.store, row, PAGE_COUNT, is_candidate, checks_bodies=False)
+            if page.last_row <= row:
+                return hits
+            row = page.last_row
+            hits += (held for held in page.hits if held.delta.id not in gone)
+
+    def is_copy(held: Held) -> bool:
+        header = held.delta.header
+        is_own = node.trust.org_of(RecordId(header.leaf)) == node.own.org
+        return is_own and (header.namespace, _readable_text(call, held)) in wanted
+
+    hits = await trio.to_thread.run_sync(scan)
+    return list(filter(None, await paced_map(lambda held: held if is_copy(held) else None, hits)))
+
+
+def _has_any_of(texts: set[str]) -> Callable[[bytes], bool]:
+    """A quick test of a body. It may pass bodies that have a text only in part of a field."""
+    if len(texts) > _FEW_TEXTS:
+        first_fields = {text.partition("\0")[0] for text in texts}
+        return lambda body: not first_fields.isdisjoint(text_in(body).split("\0"))
+    pattern = re.compile(b"|".join(re.escape(text.encode()) for text in sorted(texts)))
+    return lambda body: pattern.search(body) is not None
