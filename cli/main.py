@@ -179,7 +179,7 @@ def _show_all(ctx: click.Context, option: click.Parameter, is_given: bool) -> No
 @click.group(
     cls=LazyGroup,
     context_settings=SETTINGS,
-    epilog='\b\nExample:\n  hive init --upgraded && hive remember "Ice melts" && hive recall melt',
+    epilog='\b\nExample:\n  hive init && hive remember "Ice melts" && hive recall melt',
 )
 @click.version_option(VERSION)
 @click.option(

@@ -35,7 +35,7 @@ from .summary import as_data, as_text
 TEXT_COUNT: Final = 3_000
 NEXT_STEPS: Final = """
 Next, with `hive` on your PATH (after the README's installation: source .venv/bin/activate):
-  hive init --upgraded                              # a memory of your own
+  hive init                                         # a memory of your own
   hive remember "Pump seven was replaced in May"
   hive recall "when was pump seven replaced?"
   hive demo --keep federation                       # this federation, left running"""

@@ -177,7 +177,7 @@ def retire(session: Session, namespace: str, dry_run: bool, yes: bool, wait_s: i
 
     This proposes a policy with `retired = true` and signs your organisation's approval. Once the
     other owners and approvers agree, every node purges the namespace, including its headers and
-    its read log, and refuses writes there. It needs `hive upgrade`.
+    its read log, and refuses writes there.
     """
     namespace = namespace.removesuffix("/*")
     found = session.call("policy_retire", namespace=namespace)

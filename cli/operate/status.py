@@ -49,6 +49,8 @@ def _identity(found: _Report) -> _Rows:
     yield "Federation", federation["id"]
     if federation["root"]:
         yield "", f"its root is at version {federation['root']}"
+    if federation.get("needs_upgrade"):
+        yield "Formats", "old, so a modified node can backdate writes; see `hive upgrade --dry-run`"
     custody = node["custody_class"]
     is_unlocked = custody == "file-unlock"
     yield "Keys", "in files, with their passphrase beside them" if is_unlocked else custody

@@ -20,7 +20,6 @@ from ..common.new_node import (
     DRY_RUN,
     INTO,
     LISTEN,
-    OLD_FORMATS_COST,
     OUTBOX,
     UP,
     UPGRADED,
@@ -202,8 +201,6 @@ def _found(
 
     passphrase = keyring_passphrase(session)
     made = initialise(session.home, passphrase=passphrase, upgraded=is_upgraded, **founding)
-    if not is_upgraded:
-        session.say(OLD_FORMATS_COST)
     if founding["bootstrap"]:
         session.say(
             "Note: this is a new federation, so --bootstrap reaches only nodes that join it. "

@@ -55,9 +55,7 @@ def install(
     if not dry_run:
         by_hand = "make the changes that --dry-run prints"
         if not undo:
-            by_hand += (
-                f", after `hive init --upgraded` if needed and `hive agent issue {setup.agent}`"
-            )
+            by_hand += f", after `hive init` if needed and `hive agent issue {setup.agent}`"
         for each in files:
             each.require_writable(by_hand)
         if not undo:

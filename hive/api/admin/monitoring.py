@@ -93,7 +93,9 @@ async def doctor(call: Call) -> View:
     await await_first_lease(call.node)
     await call.node.driver.ask(MeasureLag(may_connect=True))
     is_new = call.node.networking.first_catch_up.is_pending()  # it may not know of an upgrade yet
-    advice = [UPGRADE_ADVICE] if not is_new and call.node.governance.is_ready_to_upgrade() else []
+    governance = call.node.governance
+    should_upgrade = governance.are_old_formats_a_risk() and governance.is_ready_to_upgrade()
+    advice = [UPGRADE_ADVICE] if should_upgrade and not is_new else []
     advice += network_checks.release_advice(call.node)
     advice += partners.advice(call.node) + renewals.advice(call.node, call.now_ms)
     advice += custody.advice(call.node) + standby_roles.advice(call.node)

@@ -11,8 +11,8 @@ from hive.api.governance import enable_solo, propose, require_protocol
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
 from hive.api.policy.changes import Changes, changes
-from hive.api.policy.upgrade import require_ready_for_policy
-from hive.errors import ConfigError, NotPermitted, StateError
+from hive.api.policy.upgrade import protocol_for_policy
+from hive.errors import ConfigError, NotPermitted
 from hive.memory.deltas.delta import ACTION_OF
 from hive.policy import dead_rules, document
 from hive.policy.actions import PROPOSE, Action, approver_of
@@ -160,12 +160,9 @@ async def policy_propose(
         hint = "ask the node's operator to propose it"
         raise NotPermitted("this agent is not an approver of the namespace", hint=hint)
     policy = document.parse(action.proposal.source)
-    if policy.retired and not call.node.governance.is_upgraded:
-        raise StateError("earlier releases cannot retire a namespace", hint="run `hive upgrade`")
     changed = changes(call, action.proposal)
     await enable_solo(call.node)
-    await require_ready_for_policy(call, policy.protocol)
-    await require_protocol(call.node, policy.protocol)
+    await require_protocol(call.node, await protocol_for_policy(call, policy))
     await propose(call.node, PROPOSE, action.proposal.to_body())
     found = actions.view(call, action)
     if approve:

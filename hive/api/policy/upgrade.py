@@ -18,6 +18,7 @@ from hive.federation.governance_files import CharterFile
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, full_label
 from hive.node.trust import signing
+from hive.policy.model import Policy
 from hive.protocol.consensus.charter import verify_upgrade
 from hive.protocol.consensus.service import SubmitCharter
 from hive.protocol.consensus.upgrades import UPGRADE
@@ -137,15 +138,29 @@ def _require_ready(status: UpgradeStatus, without: Sequence[str]) -> None:
         )
 
 
-async def require_ready_for_policy(call: Call, protocol: int) -> None:
-    """A policy that needs the new formats switches them on, so it gets the check of `upgrade`."""
-    if protocol < NEW_FORMATS or call.node.governance.is_upgraded:
-        return
-    if obstacles := _obstacles(await upgrade_status(call), ()):
+async def protocol_for_policy(call: Call, policy: Policy) -> int:
+    """The protocol that the governance log must use before this policy is proposed.
+
+    A federation's first policy switches on the new formats if every node reads them, and otherwise
+    warns. A policy that needs them raises `StateError` instead.
+    """
+    needed = max(policy.protocol, NEW_FORMATS) if policy.retired else policy.protocol
+    is_first = not call.node.access.policies.prefixes
+    if call.node.governance.is_upgraded or (needed < NEW_FORMATS and not is_first):
+        return needed
+    obstacles = _obstacles(await upgrade_status(call), ())
+    if not obstacles:
+        return max(needed, NEW_FORMATS)
+    if needed >= NEW_FORMATS:
         raise StateError(
-            f"this policy needs protocol {protocol} throughout the federation, but {obstacles}",
+            f"this policy needs protocol {needed} throughout the federation, but {obstacles}",
             hint="run `hive upgrade`, then propose it again",
         )
+    call.warnings.append(
+        f"the federation keeps the old formats, because {obstacles}. Until you run `hive upgrade`, "
+        "a modified node can evade this policy by backdating a write or a forget"
+    )
+    return needed
 
 
 def _obstacles(status: UpgradeStatus, without: Sequence[str]) -> str:

@@ -184,6 +184,17 @@ class Governance:
         holders = core.access.holders.of(holding) if holding else orgs
         return sorted({name for org, name in orgs.items() if org in holders})
 
+    def are_old_formats_a_risk(self) -> bool:
+        """Whether the old formats are in use, and the node is not alone or has a policy.
+
+        A lone node without a policy loses nothing by them, and its first policy replaces them.
+        """
+        if self.is_upgraded:
+            return False
+        core, nodes = self._core, self._driver.peer.version_survey.nodes(clocks.read())
+        has_others = any(member.node != core.own.inception for member in nodes)
+        return bool(has_others or self.orgs_without(nodes) or core.policies.prefixes)
+
     def is_ready_to_upgrade(self) -> bool:
         """Whether the new formats are off although every known node was last seen to read them."""
         if self.is_upgraded:

@@ -26,8 +26,6 @@ def test_a_retired_namespace_leaves_the_disk_and_its_bundle_revives_nothing(tmp_
         hive.remember("a heron stays", namespace="acme/notes")
         first = hive.call("list", prefix=OLD)["memories"][0]["id"]
     laptop.ask("export", "-n", f"{OLD}/ann", "-o", bundle)
-    assert "hive upgrade" in laptop.type("policy", "retire", OLD, "--yes").output
-    laptop.ask("upgrade", "--yes")
     with connect(laptop.home) as hive:
         hive.call("policy_propose", source=f'namespace = "{OLD}"\naudit_reads = true', approve=True)
         hive.call("forget", ids=[first])

@@ -19,8 +19,13 @@ def org(tmp_path):
     return laptop
 
 
-def test_the_doctor_advises_the_upgrade_until_it_is_made(org):
-    assert "hive upgrade" in str(org.ask("doctor")["advice"])
+async def one_is_stopped(call, wait_s=0):
+    node = {"org": "bell", "name": "spare", "node": "00", "state": "no_answer"}
+    return {"nodes": [node], "orgs_without_known_nodes": []}
+
+
+def test_a_lone_node_is_not_told_of_the_formats_and_can_switch_them(org):
+    assert "upgrade" not in str(org.ask("doctor")["advice"]) + org.type("status").stdout
     status = org.ask("upgrade", "--dry-run")
     assert (status["ready"], status["upgraded"]) == (True, False)
     assert "--yes" in org.type("upgrade").output
@@ -41,10 +46,6 @@ def test_an_upgrade_charter_cannot_bypass_the_node_version_check(org):
 
 
 def test_a_policy_that_needs_new_formats_cannot_bypass_the_node_version_check(org, monkeypatch):
-    async def one_is_stopped(call, wait_s=0):
-        node = {"org": "bell", "name": "spare", "node": "00", "state": "no_answer"}
-        return {"nodes": [node], "orgs_without_known_nodes": []}
-
     audited = 'namespace = "acme/x"\naudit_reads = true'
     with connect(org.home) as hive:
         with monkeypatch.context() as patch:
@@ -54,6 +55,43 @@ def test_a_policy_that_needs_new_formats_cannot_bypass_the_node_version_check(or
         assert not hive.call("upgrade_status")["upgraded"]
         hive.call("policy_propose", source=audited)
         assert hive.call("upgrade_status")["upgraded"]
+
+
+@pytest.mark.parametrize("rule", ["refuse_credentials = true", "retired = true"])
+def test_a_first_policy_switches_the_formats(org, rule):
+    with connect(org.home) as hive:
+        proposed = hive.call("policy_propose", source=f'namespace = "acme/x"\n{rule}', approve=True)
+        assert proposed["state"] == "active"
+        assert "formats" not in str(proposed.get("warnings"))
+        assert hive.call("upgrade_status")["upgraded"]
+
+
+def test_a_first_policy_names_the_nodes_that_keep_the_old_formats(org, monkeypatch):
+    with connect(org.home) as hive:
+        with monkeypatch.context() as patch:
+            patch.setattr("hive.api.policy.upgrade.upgrade_status", one_is_stopped)
+            proposed = hive.call("policy_propose", source='namespace = "acme/x"', approve=True)
+        (warning,) = proposed["warnings"]
+        assert "bell/spare did not answer" in warning
+        assert "backdating" in warning
+        hive.call("policy_propose", source='namespace = "acme/y"', approve=True)
+        assert not hive.call("upgrade_status")["upgraded"]
+        assert "hive upgrade" in str(hive.call("doctor")["advice"])
+    assert "hive upgrade" in org.type("status").stdout
+
+
+@pytest.mark.integration
+def test_status_reports_the_old_formats_until_a_federations_first_policy(in_world):
+    async def needs_upgrade(world, name):
+        return (await world.call(name, "status"))["federation"]["needs_upgrade"]
+
+    async def scenario(world):
+        assert await needs_upgrade(world, "bell-1")
+        await world.call("acme-1", "policy_propose", source='namespace = "acme/x"', approve=True)
+        await world.settle()
+        assert not await needs_upgrade(world, "bell-1")
+
+    in_world(scenario, is_upgraded=False)
 
 
 def test_held_writes_and_forgets_are_listed_and_submitted_for_approval(org, monkeypatch):

@@ -155,11 +155,12 @@ def test_without_settings_a_node_listens_where_it_can_reach_the_inviter(inviter,
 
 
 @pytest.mark.parametrize("flag", ["", "--upgraded"])
-def test_the_cost_of_the_old_formats_is_stated(world, flag):
+def test_the_cost_of_the_old_formats_is_stated_when_a_partner_is_invited(world, flag):
     made = succeeds(world, "acme", f"init --listen 127.0.0.1:0 {flag}")
     world.up("acme")
-    for done in (made, succeeds(world, "acme", "invite bell --kind org")):
-        assert ("old formats" in done.stderr) == (not flag)
+    assert "formats" not in made.stderr
+    invited = succeeds(world, "acme", "invite bell --kind org")
+    assert ("old formats" in invited.stderr) == (not flag)
 
 
 def test_a_home_among_other_files_warns_only_if_the_variable_names_it(world):
