@@ -1,7 +1,6 @@
 """Everything that is kept only so that programs written against earlier releases still run.
 
-`hive/__init__.py` installs the import hook in `finder`. The importer calls `imports.adoption` for
-the histories of earlier releases. Nothing else imports this package.
+`hive/__init__.py` installs the import hook in `finder`. Nothing else imports this package.
 
 `Shortlist.best` in Postgres now scans its namespaces; `PostgresIndex.query` is the fast route. Two
 ways to use the inside of a peer have changed:

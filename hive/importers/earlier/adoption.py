@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from hive.compat.imports.matching import Match, Matcher
-from hive.compat.imports.stored import MarkedVersions
+from hive.importers.earlier.matching import Match, Matcher
+from hive.importers.earlier.stored import MarkedVersions
 from hive.importers.marks import Manifest, Marks, key_of, marks_of, undated_key_of
 from hive.importers.model import Caller, Document, Item
 from hive.importers.rows.change import Change

@@ -11,8 +11,8 @@ from dataclasses import replace
 from heapq import nlargest
 from typing import Final
 
-from hive.compat.imports.first_release import released_items
-from hive.compat.imports.passages import passage_mark
+from hive.importers.earlier.first_release import released_items
+from hive.importers.earlier.passages import passage_mark
 from hive.importers.marks import Marks
 from hive.importers.model import Caller, Document, Item
 from hive.importers.passages import possible_passages

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from hive.compat.imports.matching import Matcher
+from hive.importers.earlier.matching import Matcher
 from hive.importers.marks import Manifest
 from hive.importers.model import Document, Item
 from hive.importers.stored import Stored
