@@ -12,6 +12,7 @@ from tests.compatibility.release import (
     CURRENT,
     PROTOCOL_12,
     PROTOCOL_13,
+    RELEASE_0_10,
     Build,
     Federation,
     eventually,
@@ -19,6 +20,7 @@ from tests.compatibility.release import (
 
 from_0_8 = pytest.mark.parametrize("release", [PROTOCOL_12], indirect=True)
 from_0_9 = pytest.mark.parametrize("release", [PROTOCOL_13], indirect=True)
+from_0_10 = pytest.mark.parametrize("release", [RELEASE_0_10], indirect=True)
 
 
 @dataclass

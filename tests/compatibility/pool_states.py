@@ -1,4 +1,4 @@
-"""Has release 0.9 leave a pool of three full standbys, with a retirement and a staged write.
+"""Has a release leave a pool of three full standbys, with a retirement and a staged write.
 
 The pool's homes are `ann`, the first node, `two` and `three`. The standby `old` issued an agent and
 its tokens, and was then retired. That agent has written with an idempotency key, and holds a claim.

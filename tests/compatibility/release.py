@@ -42,6 +42,7 @@ RELEASES = {
     PROTOCOL_11: 11,
     PROTOCOL_12: 12,
     PROTOCOL_13: 13,
+    RELEASE_0_10: 13,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]

@@ -1,7 +1,8 @@
-"""Has release 0.9 leave both kinds of import history, and a search index with segments.
+"""Has a release leave import histories, and a search index with segments.
 
-The home `ann` has run IMPORTS, and then erased ERASED. Notes without `--source` left marks, and the
-other files left a history of rows. The namespace LARGE is indexed in several segments.
+The home `ann` has run IMPORTS, and then erased ERASED. In release 0.9, notes without `--source`
+left marks, and the other files a history of rows. Release 0.10 keeps one history for all files.
+The namespace LARGE is indexed in several segments.
 """
 
 from pathlib import Path

@@ -1,8 +1,8 @@
-"""A pool of release 0.9 is upgraded and rolled back node by node, behind the real HAProxy."""
+"""A released pool is upgraded and rolled back node by node, behind the real HAProxy."""
 
 import pytest
 
-from tests.compatibility.release import PROTOCOL_13
+from tests.compatibility.release import PROTOCOL_13, since
 from tests.support.custody.key_stores import require
 from tests.support.pool.processes import NAMES, real_pool
 from tests.support.pool.working_agents import Agents, new_tokens
@@ -21,9 +21,10 @@ def require_one_service(pool, step, orders):
             assert orders.setdefault(key, body["id"]) == body["id"]
 
 
-def test_a_rolling_upgrade_and_rollback_fail_no_call(build_of, tmp_path, pytestconfig):
+@pytest.mark.parametrize("commit", since(PROTOCOL_13))
+def test_a_rolling_upgrade_and_rollback_fail_no_call(commit, build_of, tmp_path, pytestconfig):
     require(pytestconfig, "haproxy")
-    old = build_of(PROTOCOL_13).path
+    old = build_of(commit).path
     with real_pool(tmp_path, old) as pool:
         token = pool.workload("web")
         assert pool.call(token, "claim", name="task", ttl_s=3_000)[0] == 200

@@ -1,4 +1,4 @@
-"""The import histories and index segments of release 0.9 work. `source_states.py` made them."""
+"""Released import histories and index segments work. `source_states.py` made them."""
 
 from pathlib import Path
 
@@ -6,36 +6,45 @@ import pytest
 
 from hive import connect
 from tests.compatibility.project_states import texts
-from tests.compatibility.release import PROTOCOL_13, keep_places, recorded, shift_clock, unpack
+from tests.compatibility.release import (
+    PROTOCOL_13,
+    keep_places,
+    recorded,
+    shift_clock,
+    since,
+    unpack,
+)
 from tests.compatibility.source_states import ERASED, FILES, IMPORTS, hits
 from tests.compatibility.walkthrough import hive
 
-pytestmark = pytest.mark.integration
-MADE = recorded(PROTOCOL_13, "sources")
+pytestmark = [pytest.mark.integration, pytest.mark.parametrize("commit", since(PROTOCOL_13))]
 
 
-@pytest.fixture(autouse=True)
-def _released_home(tmp_path, monkeypatch):
-    unpack(PROTOCOL_13, "sources", tmp_path)
+@pytest.fixture
+def made(commit, tmp_path, monkeypatch):
+    """Changes into the folder of the release's files, and returns what the release recorded."""
+    made = recorded(commit, "sources")
+    unpack(commit, "sources", tmp_path)
     monkeypatch.chdir(tmp_path)
-    shift_clock(monkeypatch.setattr, MADE["made_at"] + 1)
-    keep_places(monkeypatch.setattr, MADE)
+    shift_clock(monkeypatch.setattr, made["made_at"] + 1)
+    keep_places(monkeypatch.setattr, made)
+    return made
 
 
-def test_the_segments_give_the_same_hits_without_a_rebuild():
+def test_the_segments_give_the_same_hits_without_a_rebuild(made):
     def segments():
         return {file: file.stat().st_mtime_ns for file in Path("ann").rglob("*.segment")}
 
     released = segments()
     with connect("ann") as client:
-        assert hits(client) == MADE["hits"]
+        assert hits(client) == made["hits"]
         assert segments().items() & released.items()
 
 
-def test_both_kinds_of_history_continue_and_keep_erased_records_out():
+def test_both_kinds_of_history_continue_and_keep_erased_records_out(made):
     for line in IMPORTS:
         hive(f"{line} --home ann")
-    assert texts("ann") == MADE["memories"]
+    assert texts("ann") == made["memories"]
 
     def edit(text):
         return text.replace("at nine", "at ten").replace("is blue", "is green")
@@ -44,6 +53,6 @@ def test_both_kinds_of_history_continue_and_keep_erased_records_out():
         Path(name).write_text(edit(content))
     for line in IMPORTS:
         hive(f"{line} --sync --home ann")
-    assert sorted(texts("ann").values()) == sorted(map(edit, MADE["memories"].values()))
+    assert sorted(texts("ann").values()) == sorted(map(edit, made["memories"].values()))
     with connect("ann") as client:
         assert ERASED not in str(client.call("kg_links")["links"])

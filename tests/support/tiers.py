@@ -20,6 +20,7 @@ RELEASE_CASES = {
         "40568a65",
         "a83ebb2f",
         "ce3a4c55",
+        "e6d2c3bb",
     ],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
@@ -37,6 +38,7 @@ RELEASE_CASES = {
         "40568a65",
         "a83ebb2f",
         "ce3a4c55",
+        "e6d2c3bb",
     ],
     "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
         "eu-commons-",
@@ -65,6 +67,7 @@ RELEASE_CASES = {
         "40568a65",
         "a83ebb2f",
         "ce3a4c55",
+        "e6d2c3bb",
     ],
     "test_released_example_runs_unchanged": [
         "dcc2cc0-share_over_mcp",
@@ -79,6 +82,7 @@ RELEASE_CASES = {
         "40568a65",
         "a83ebb2f",
         "ce3a4c55",
+        "e6d2c3bb",
     ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
@@ -89,6 +93,7 @@ RELEASE_CASES = {
         "40568a65",
         "a83ebb2f",
         "ce3a4c55",
+        "e6d2c3bb",
     ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }
