@@ -5,6 +5,11 @@ They therefore count as given only if the transcript shows an answer, and only f
 
 A conversation's file has one word a line: `start` or `prompt:SIZE` for each event, with the size
 of the transcript at that time, and then the ids that the event got.
+
+Gemini CLI sends no start event after it has compressed a conversation, so the next prompt gets the
+opening memories. `/compress` has a hook, which writes the word `compressed` after `start`. The hook
+of an automatic compression runs before the host decides whether to compress, so only a summary in
+the transcript proves one. The prompt that got the opening keeps the word, in case it is withdrawn.
 """
 
 from __future__ import annotations
@@ -14,7 +19,7 @@ import hashlib
 import json
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
@@ -29,19 +34,95 @@ KEPT_S: Final = 30 * 86_400
 PROMPT_COUNT_MAX: Final = 8
 """A prompt's memories are withheld from this many further prompts."""
 TURN_BYTES_MAX: Final = 2**20
-_START, _PROMPT = "start", "prompt:"
+_START: Final = "start"
+_PROMPT: Final = "prompt:"
+_COMPRESSED: Final = "compressed"
+_SUMMARY: Final = re.compile(
+    rb'":\s*"(?:<state_snapshot>|Got it\. Thanks for the additional context!")'
+)
+"""A JSON value that is Gemini CLI's summary, or the fixed reply that it inserts after one."""
 _ANSWER: Final = re.compile(rb'"(?:role|type)":\s*"(?:assistant|gemini)"')
 _INTERRUPTION: Final = b'"[Request interrupted by user'
 
 
+class Given:
+    """The ids that a conversation has, and those that the current event adds."""
+
+    def __init__(self, words: list[str], event: Event) -> None:
+        self._event = event
+        self._opening, self._prompts = _parse(words)
+        self._added: list[str] = []
+        self.lacks_opening = _COMPRESSED in self._opening or self._has_new_summary()
+        if self._prompts and event.prompt is not None:
+            offset, ids = self._prompts[-1]
+            if _is_unanswered(event, offset):
+                self._prompts.pop()
+                self.lacks_opening |= _COMPRESSED in ids
+        if self.lacks_opening or event.has_lost_context:
+            self._opening, self._prompts = [], []
+
+    def __contains__(self, id: str) -> bool:
+        lists = (self._opening, self._added, *(ids for _, ids in self._prompts))
+        return any(id in ids for ids in lists)
+
+    def add(self, ids: Iterable[str], *, is_opening: bool) -> None:
+        """Ids of the opening are withheld until the context is lost, others for a few prompts."""
+        (self._opening if is_opening else self._added).extend(ids)
+
+    def words(self) -> list[str]:
+        """The content of the conversation's file after this event."""
+        prompts = list(self._prompts)
+        if self._event.prompt is not None:
+            marks = [_COMPRESSED] if self.lacks_opening else []
+            prompts.append((_transcript_bytes(self._event), [*marks, *self._added]))
+        elif self.lacks_opening or self._event.has_lost_context:
+            # The next search for a summary starts here.
+            prompts.append((_transcript_bytes(self._event), []))
+        words = [_START, *self._opening]
+        for size, ids in prompts[-PROMPT_COUNT_MAX:]:
+            words += [f"{_PROMPT}{size}", *ids]
+        return words
+
+    def _has_new_summary(self) -> bool:
+        """Whether Gemini CLI has compressed the conversation since the last prompt."""
+        if "gemini" not in self._event.senders or not _has_transcript(self._event):
+            return False
+        with open(self._event.transcript, "rb") as file:
+            file.seek(self._prompts[-1][0] if self._prompts else 0)
+            return any(map(_SUMMARY.search, file))
+
+
 @contextmanager
-def given_ids(session: Session, agent: str, event: Event) -> Iterator[list[str]]:
+def given_ids(session: Session, agent: str, event: Event) -> Iterator[Given]:
     """The ids that the conversation has, under a lock. Those that the caller adds are saved."""
+    with _words(session, agent, event) as words:
+        yield (given := Given(words, event))
+        words[:] = given.words()
+
+
+def lacks_opening(session: Session, agent: str, event: Event) -> bool:
+    """Whether the host has compressed the conversation, and no hook has given the opening since."""
+    if not (event.conversation and "gemini" in event.senders and _has_home(session)):
+        return False
+    with _words(session, agent, event) as words:
+        return Given(words, event).lacks_opening
+
+
+def record_compression(session: Session, agent: str, event: Event) -> None:
+    """The conversation has no memories any more, and its next prompt gets the opening."""
+    if _has_home(session):
+        with _words(session, agent, event) as words:
+            words[:] = [_START, _COMPRESSED]
+
+
+@contextmanager
+def _words(session: Session, agent: str, event: Event) -> Iterator[list[str]]:
+    """The words of the conversation's file, under a lock. The caller's changes are saved."""
     if not event.conversation:
         yield []
         return
     folder = session.home / "mcp" / "conversations"
-    if not (session.home / CONFIG_FILE).exists():  # with --url
+    if not _has_home(session):  # with --url
         folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "hive/hooks")
     name = hashlib.sha256(json.dumps([agent, event.conversation]).encode()).hexdigest()[:32]
     try:
@@ -54,22 +135,16 @@ def given_ids(session: Session, agent: str, event: Event) -> Iterator[list[str]]
     with file:
         fcntl.flock(file, fcntl.LOCK_EX)
         file.seek(0)
-        words = [] if event.has_lost_context else file.read().split()
-        opening, prompts = _parse(words)
-        if prompts and event.prompt is not None and _is_unanswered(event, prompts[-1][0]):
-            prompts.pop()
-        count = len(given := [*opening, *(id for _, ids in prompts for id in ids)])
-        yield given
-        if event.prompt is None:
-            opening += given[count:]
-        else:
-            prompts.append((_transcript_bytes(event), given[count:]))
+        is_new = not (words := file.read().split())
+        yield words
         file.truncate(0)
-        print(_START, *opening, sep="\n", file=file)
-        for size, ids in prompts[-PROMPT_COUNT_MAX:]:
-            print(f"{_PROMPT}{size}", *ids, sep="\n", file=file)
-    if not words:
+        file.writelines(f"{word}\n" for word in words)
+    if is_new:
         _remove_idle(folder, (folder / name).stat().st_mtime - KEPT_S)
+
+
+def _has_home(session: Session) -> bool:
+    return (session.home / CONFIG_FILE).exists()
 
 
 def _parse(words: list[str]) -> tuple[list[str], list[tuple[int, list[str]]]]:
@@ -87,9 +162,13 @@ def _transcript_bytes(event: Event) -> int:
     return os.path.getsize(event.transcript) if os.path.isfile(event.transcript) else 0
 
 
+def _has_transcript(event: Event) -> bool:
+    return os.path.isfile(event.transcript) and os.access(event.transcript, os.R_OK)
+
+
 def _is_unanswered(event: Event, offset: int) -> bool:
     """Whether the transcript shows that the turn from this offset was stopped."""
-    if not (os.path.isfile(event.transcript) and os.access(event.transcript, os.R_OK)):
+    if not _has_transcript(event):
         return False
     with open(event.transcript, "rb") as file:
         file.seek(offset)

@@ -6,7 +6,7 @@ import json
 import math
 import re
 import zlib
-from typing import Any, BinaryIO, Final
+from typing import TYPE_CHECKING, Any, BinaryIO, Final, NamedTuple
 
 from hive.errors import ConfigError, Refused
 from hive.node.layout import CONFIG_FILE
@@ -15,8 +15,12 @@ from hive.server.mcp.excerpts import BYTES_PER_TOKEN
 from ..common.session import Session
 from . import briefing
 from .event import Event as Event
-from .given import given_ids
+from .given import given_ids, lacks_opening
+from .hosts import COMPRESSION_EVENT
 from .senders import possible_senders
+
+if TYPE_CHECKING:
+    from hive.node.hosts.repositories import Repository
 
 START_EVENT, PROMPT_EVENT, END_EVENT = "SessionStart", "UserPromptSubmit", "SessionEnd"
 START_TOKENS, PROMPT_TOKENS = 1_500, 500
@@ -49,47 +53,104 @@ def read_event(stream: BinaryIO) -> Event:
     match event:
         case {"workspace_roots": [str(root), *_]}:
             given["cwd"] = root
+    name = given.get("hook_event_name", PROMPT_EVENT if "prompt" in given else START_EVENT)
+    is_compressing = name == COMPRESSION_EVENT and given.get("trigger") == "manual"
     return Event(
-        given.get("hook_event_name", PROMPT_EVENT if "prompt" in given else START_EVENT),
+        name,
         given.get("prompt"),
         given.get("conversation_id") or given.get("session_id", ""),
         given.get("cwd", ""),
         given.get("transcript_path", ""),
-        given.get("source") in ("clear", "compact"),
+        is_compressing or given.get("source") in ("clear", "compact"),
         possible_senders(event),
     )
+
+
+class _Section(NamedTuple):
+    """The node's answer for the start of a conversation, or for a prompt."""
+
+    is_opening: bool
+    memories: list[briefing.Memory]
+    query: str
+    title: str
+    budget_tokens: int
+    notice: str
 
 
 def memories_for(
     session: Session, event: Event, agent: str, url: str | None, budget_tokens: int, **asked: Any
 ) -> str:
     """The text for the model, without what the conversation has. `asked` goes to `context`."""
-    query, title = asked.get("topic", ""), briefing.HEADING
+    return _answer(session, event, agent, url, {event.prompt: budget_tokens}, asked)
+
+
+def project_memories_for(
+    session: Session, event: Event, agent: str, repository: Repository | None
+) -> str:
+    """The same for an installed hook. After a compression, a prompt also gets the opening."""
+    budgets: dict[str | None, int] = {}
+    if event.prompt is None or lacks_opening(session, agent, event):
+        budgets[None] = START_TOKENS
     if event.prompt is not None:
-        query, title = _HOOK_CONTEXT.sub("", event.prompt).strip(), briefing.PROMPT_HEADING
-        if len(query) > 2 * PROMPT_END_LENGTH:
-            query = f"{query[:PROMPT_END_LENGTH]}\n{query[-PROMPT_END_LENGTH:]}"
-        asked["prompt"] = query = query.encode(errors="replace").decode()
+        budgets[event.prompt] = PROMPT_TOKENS
+    return _answer(session, event, agent, None, budgets, {"repository": repository})
+
+
+def _answer(
+    session: Session,
+    event: Event,
+    agent: str,
+    url: str | None,
+    budgets: dict[str | None, int],
+    asked: dict[str, Any],
+) -> str:
+    """`budgets` has the tokens of each section, by its prompt. None is the opening."""
     try:
-        found, notice = briefing.fetch(session, agent, url, budget_tokens, **asked)
+        sections = [
+            _fetch(session, agent, url, prompt, budget_tokens, **asked)
+            for prompt, budget_tokens in budgets.items()
+        ]
     except Refused as error:
         if not error.is_node_removed:
             raise
         return briefing.notice_line(REMOVED_NOTICE)  # hosts do not show a hook's stderr
-    notice = briefing.notice_line(notice) if event.prompt is None else ""
-    budget_tokens -= math.ceil(len(notice) / BYTES_PER_TOKEN)
-    if event.prompt is None:  # first, or each resumed session would get the next best memories
-        found = briefing.fitting(found, query, budget_tokens, title)
     if not (url or (session.home / CONFIG_FILE).exists()):
         return ""
+    parts = []
     with given_ids(session, agent, event) as given:
-        found = [each for each in found if _key_of(each) not in given]
-        found = briefing.fitting(found, query, budget_tokens, title)
-        given += map(_key_of, found)
-    text = "\n".join(filter(None, (notice, briefing.text_of(found, query, title))))
+        for section in sections:
+            found = [each for each in section.memories if _key_of(each) not in given]
+            found = briefing.fitting(found, section.query, section.budget_tokens, section.title)
+            given.add(map(_key_of, found), is_opening=section.is_opening)
+            parts += [section.notice, briefing.text_of(found, section.query, section.title)]
+    text = "\n".join(filter(None, parts))
     if len(text) > OUTPUT_LENGTH_MAX:
         session.say(f"warning: some hosts show a model at most {OUTPUT_LENGTH_MAX:,} characters")
     return text
+
+
+def _fetch(
+    session: Session,
+    agent: str,
+    url: str | None,
+    prompt: str | None,
+    budget_tokens: int,
+    **asked: Any,
+) -> _Section:
+    if prompt is not None:
+        query = _HOOK_CONTEXT.sub("", prompt).strip()
+        if len(query) > 2 * PROMPT_END_LENGTH:
+            query = f"{query[:PROMPT_END_LENGTH]}\n{query[-PROMPT_END_LENGTH:]}"
+        query = query.encode(errors="replace").decode()
+        found, _ = briefing.fetch(session, agent, url, budget_tokens, prompt=query, **asked)
+        return _Section(False, found, query, briefing.PROMPT_HEADING, budget_tokens, "")
+    query = asked.get("topic", "")
+    found, notice = briefing.fetch(session, agent, url, budget_tokens, **asked)
+    notice = briefing.notice_line(notice)
+    budget_tokens -= math.ceil(len(notice) / BYTES_PER_TOKEN)
+    # Cut before the given ones are removed, or each resumed session would get the next best.
+    found = briefing.fitting(found, query, budget_tokens, briefing.HEADING)
+    return _Section(True, found, query, briefing.HEADING, budget_tokens, notice)
 
 
 def _key_of(memory: briefing.Memory) -> str:

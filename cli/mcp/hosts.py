@@ -17,9 +17,18 @@ HOSTS: Final = {
     "gemini": "Add this to ~/.gemini/settings.json",
     "opencode": "Add this to ~/.config/opencode/opencode.json",
     "vscode": "Add this to .vscode/mcp.json",
-    "windsurf": "Add this to ~/.codeium/windsurf/mcp_config.json",
+    "windsurf": "Add this to ~/.config/devin/mcp_config.json or, in older versions, to "
+    "~/.codeium/windsurf/mcp_config.json",
     "generic": "Add this to the host's MCP settings",
 }
+NOTES: Final = {
+    "vscode": "For the portable .mcp.json, which Copilot CLI also reads, use `hive mcp config "
+    "generic`.",
+    "windsurf": "Windsurf is now called Devin Desktop. If it does not list hive, use the file that "
+    "its MCP settings open.",
+}
+"""Printed after the settings."""
+COMPRESSION_EVENT: Final = "PreCompress"
 APPROVAL: Final = (
     "Without asking you, the model can store, change and erase memories wherever its agent may, "
     "also in commons, which other organisations of a federation read."
@@ -38,6 +47,8 @@ class Host(NamedTuple):
     """What the user must do unless approval is waived; empty if the host does not ask."""
     waiver: dict[str, Any]
     """The keys of the server's entry that waive approval."""
+    compression_event: str = ""
+    """Of a further hook, if the host sends no start event after it has compressed its context."""
 
 
 INSTALLABLE: Final = {
@@ -70,6 +81,7 @@ INSTALLABLE: Final = {
         "restart Gemini CLI, and trust your project's folder when it asks.",
         "allow each tool when it asks. `gemini -p` cannot ask: for that, repeat with --approve.",
         {"trust": True},
+        COMPRESSION_EVENT,
     ),
     "opencode": Host(
         "opencode",

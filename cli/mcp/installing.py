@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
 
-from .hosts import INSTALLABLE, program, settings, settings_paths
+from .hosts import COMPRESSION_EVENT, INSTALLABLE, program, settings, settings_paths
 from .settings_files import SettingsFile
 
 CLAUDE_RULE: Final = "mcp__hive"
@@ -58,11 +58,12 @@ def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:
     servers, hooks = (files[path] for path in paths)
     saved = SettingsFile(setup.home / "mcp" / f"replaced-{setup.host}.json")
     was_installed = _edit_server(servers, saved, setup, undo)
-    start, prompt, end = INSTALLABLE[setup.host].events
+    about = INSTALLABLE[setup.host]
+    start, prompt, end = about.events
     if setup.host == "opencode":
         _edit_plugin(hooks, setup, undo)
     else:
-        for event in filter(None, (start, prompt, end)):
+        for event in filter(None, (start, prompt, about.compression_event, end)):
             is_wanted = not undo and (setup.captures or event != end)
             _edit_hook(hooks, servers, event, setup, is_wanted)
     if setup.host == "cursor":
@@ -135,7 +136,9 @@ def _edit_hook(
         lists[places[0][0]][places[0][1]] = handler
     elif is_wanted:
         places.append((len(groups), 0))
-        groups.append(handler if is_flat else {"hooks": [handler]})
+        # Gemini CLI sends the trigger `auto` before every request to its model, and waits.
+        matcher = {"matcher": "manual"} if event == COMPRESSION_EVENT else {}
+        groups.append(handler if is_flat else matcher | {"hooks": [handler]})
     if is_wanted and setup.approves and setup.host == "codex":
         state = config.member("hooks", "state", f"{trust_key}:{places[0][0]}:{places[0][1]}")
         state["trusted_hash"] = _trust_hash(snake_case, handler)

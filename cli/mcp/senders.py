@@ -28,7 +28,11 @@ def possible_senders(event: Mapping[str, object]) -> frozenset[str]:
     if event.keys() <= _PLAIN_FIELDS:
         return frozenset(INSTALLABLE)
     name = event.get("hook_event_name")
-    hosts = [host for host, about in INSTALLABLE.items() if name and name in about.events]
+    hosts = [
+        host
+        for host, about in INSTALLABLE.items()
+        if name and name in (*about.events, about.compression_event)
+    ]
     if keepers := _transcript_keepers(event.get("transcript_path")):
         return keepers.intersection(hosts)
     return frozenset(host for host in hosts if _has_form_of(host, event))
@@ -64,7 +68,7 @@ def _has_form_of(host: str, event: Mapping[str, object]) -> bool:
             is_own = "turn_id" in event or event.get("transcript_path", "") is None
             return is_own or not further_fields
         case "gemini":
-            return further_fields <= {"timestamp"}
+            return further_fields <= {"timestamp", "trigger"}
     return not further_fields and "transcript_path" not in event
 
 

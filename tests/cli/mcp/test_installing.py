@@ -41,7 +41,7 @@ def test_an_install_can_be_repeated_and_undone_to_the_byte(user, host, is_new):
     install(user, host, **options)
     after = "".join(read(user).values())
     assert "--project" in after
-    assert after.count("mcp hook ") == {"opencode": 0, "cursor": 2}.get(host, 3)
+    assert after.count("mcp hook ") == {"opencode": 0, "cursor": 2, "gemini": 4}.get(host, 3)
     assert all(comment in after for comment in ("mine", "last") if comment in str(before))
     assert install(user, host, **options) == []
     install(user, host, undo=True)
