@@ -22,6 +22,15 @@ DIMENSIONS_MAX: Final = 16_384
 VECTOR_BYTES_MAX: Final = 40 * DIMENSIONS_MAX
 MAGNITUDE_MAX: Final = 1e9
 RETRY_AFTER_S_MAX: Final = 300
+_CHECK_URL: Final = "`embedder_url`, which usually ends in /v1"
+_ADVICE: Final = {
+    400: "check that `embedder_model` is an embedding model; llama-server also needs a "
+    "`--pooling` other than `none`",
+    404: f"check `embedder_model`, and {_CHECK_URL}",
+    405: f"check {_CHECK_URL}",
+    501: "the server has embeddings turned off; start llama-server with `--embeddings`",
+}
+"""By HTTP status. It is part of the message, because a recall's warning has no hint."""
 
 
 class Endpoint:
@@ -77,7 +86,8 @@ def parse_vectors(untrusted: bytes, count: int) -> Floats:
         vectors = np.array([by_index[at] for at in range(count)], dtype=np.float64)
     except (ValueError, LookupError, TypeError, AttributeError, OverflowError, RecursionError):
         raise ModelUnavailable(
-            "the endpoint did not return a list of equally long vectors"
+            "the endpoint did not return a list of equally long vectors in OpenAI's format; "
+            f"check {_CHECK_URL}"
         ) from None
     is_matrix = vectors.ndim == 2 and vectors.shape[1] <= DIMENSIONS_MAX
     if not (is_matrix and (np.abs(vectors) < MAGNITUDE_MAX).all() and vectors.any(axis=1).all()):
@@ -90,6 +100,10 @@ def _require_success(response: httpx2.Response) -> None:
     if (status := response.status_code) == 200:
         return
     message = f"the endpoint returned HTTP {status}"
+    if status in _ADVICE:
+        message += f"; {_ADVICE[status]}"
+    elif response.is_redirect:
+        message += f"; redirects are not followed, so check {_CHECK_URL}"
     if status in (400, 413, 422, 500):  # some servers answer a long text with 500
         rejected = InputRejected(message)
         rejected.may_be_transient = status == 500
@@ -98,8 +112,6 @@ def _require_success(response: httpx2.Response) -> None:
         raise ModelUnavailable(
             message, hint="check HIVE_EMBEDDER_KEY or `embedder_key_file`, then restart the node"
         )
-    if status == 404:
-        message += "; check `embedder_model`, and `embedder_url`, which usually ends in /v1"
     error = RateLimited(message) if status == 429 else ModelUnavailable(message)
     pause = response.headers.get("Retry-After", "")[:9]
     if pause.isdecimal():
