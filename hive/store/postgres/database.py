@@ -61,9 +61,12 @@ _SEARCH_PATH: Final = """
         FROM pg_extension WHERE extname = 'vector'), 'public'), {is_local})
 """
 # Set in each transaction, because a pooler may run it in any of its sessions.
+# `transaction_timeout` exists since Postgres 17. Setting it to 0 also stops its running timer.
 _SETTINGS: Final = f"""
     SET LOCAL statement_timeout = '60s'; SET LOCAL lock_timeout = '10s'; SET LOCAL jit = off;
     SET LOCAL idle_in_transaction_session_timeout = '60s';
+    SELECT set_config('transaction_timeout', '0', true)
+        WHERE current_setting('transaction_timeout', true) <> '0';
     SELECT set_config('synchronous_commit', 'on', true)
         WHERE current_setting('synchronous_commit') <> 'remote_apply';
     {_SEARCH_PATH.format(is_local="true")}
@@ -75,10 +78,11 @@ _OWNER: Final = f"""
         pg_postmaster_start_time(), 'owner'::regclass::oid,
         pg_relation_filenode('records'), pg_relation_filenode('governance'), ({TRIGGER_VERSIONS})
 """
-_KEEP_WHEN_IDLE: Final = """
-    SELECT set_config(name, '0', false) FROM pg_settings WHERE name = 'idle_session_timeout'
+_KEEP_CONNECTED: Final = """
+    SELECT set_config(name, '0', false) FROM pg_settings
+    WHERE name IN ('idle_session_timeout', 'transaction_timeout')
 """
-"""Otherwise the server closes the pool's spare connections, and the next read on one fails."""
+"""Otherwise the server closes the pool's spare connections, and one that runs a long `VACUUM`."""
 _STUCK_COMMITS: Final = """
     SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND datname = current_database()
     AND state_change < clock_timestamp() - make_interval(secs => %s)
@@ -299,7 +303,7 @@ class Database:
             if connection.execute(_STUCK_COMMITS, [COMMIT_S * 0.9]).rowcount:
                 raise _unconfirmed()
             if _is_direct(connection):
-                connection.execute(_KEEP_WHEN_IDLE)
+                connection.execute(_KEEP_CONNECTED)
             migrate(connection)
             if self.node:
                 connection.execute(

@@ -208,3 +208,21 @@ def test_the_server_does_not_time_out_idle_connections_of_the_pool(url):
     sql(url, "ALTER DATABASE node SET idle_session_timeout = '1min'")
     with closing(Database(url)) as database, database.connection() as connection:
         assert connection.execute("SHOW idle_session_timeout").fetchone() == ("0",)
+
+
+@pytest.mark.parametrize("is_behind_pooler", [False, True])
+def test_a_transaction_timeout_ends_no_work_of_the_node(url, monkeypatch, is_behind_pooler):
+    from hive.store.postgres.database import Database
+
+    with psycopg.connect(url) as connection:
+        if connection.info.server_version < 170_000:
+            pytest.skip("needs Postgres 17")
+    if is_behind_pooler:
+        monkeypatch.setattr(psycopg.ConnectionInfo, "backend_pid", 0)  # as a pooler announces it
+    sql(url, "ALTER DATABASE node SET transaction_timeout = '2s'")
+    with closing(Database(url)) as database:
+        with database.transaction(any_owner=True) as connection:
+            connection.execute("SELECT pg_sleep(2.1)")
+        with database.connection() as connection:  # as for VACUUM
+            (limit,) = connection.execute("SHOW transaction_timeout").fetchone()
+    assert limit == ("2s" if is_behind_pooler else "0")
