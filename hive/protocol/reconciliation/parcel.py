@@ -36,6 +36,7 @@ class Parcel:
         self._message_bytes = config.serve_message_bytes
         self._allowance = allowance
         self.forgotten: list[Delta] = []
+        """The deltas that are forgotten, or lack their body for another reason."""
         self._gathered: dict[Digest, list[Delta]] = {}
         self._groups: list[list[bytes]] = []
         self._open: dict[bytes, tuple[list[bytes], int]] = {}
@@ -71,7 +72,7 @@ class Parcel:
                 self._flush_log(chain)
         else:
             self._pack(self._org_of(delta.header), delta.to_bytes())
-        if held.state is State.FORGOTTEN:
+        if held.state is State.FORGOTTEN or not held.delta.body:
             self.forgotten.append(held.delta)
         namespace, self.unsent_count = delta.header.namespace, self.unsent_count + 1
         self.counts[namespace] = self.counts.get(namespace, 0) + 1

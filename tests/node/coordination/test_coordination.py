@@ -19,7 +19,11 @@ from hive.errors import (
     StoreError,
 )
 from hive.importers.exporting import export_lines
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.node.runtime.queries.aggregator import has_opendp
+from hive.protocol.commands import Author
 from simulations.nodes import homes
 from simulations.nodes.coordination.templates import NAMESPACE, coordinate
 from tests.node.test_own_authority import configure
@@ -572,3 +576,29 @@ def test_an_uncommitted_version_cites_nothing(run, never_committed):
         await call("remember", text="two", **put)
         assert not (await call("get", id=source)).get("cited_by")
         assert source not in str(await call("get", **put))
+
+
+def test_an_edit_of_a_forgotten_text_is_absent_on_a_node_that_gets_it_after_its_erasure(run):
+    @run
+    async def _(world):
+        first = await world.call("acme-1", "remember", text="old", key="k", namespace=NAMESPACE)
+        await world.settle()
+        await world.stop("cora-1")
+        await world.advance(10)
+        edit = await world.call("acme-1", "update", id=first["id"], tags=["red"])
+        await world.call("acme-1", "update", id=edit["id"], tags=["blue"])
+        await forget_only(world, "acme-1", first["id"])
+        await world.advance(3)
+        await world.settle()
+        assert [await value(world, node, NAMESPACE) for node in world.names] == [None] * 4
+        assert not world.node("cora-1").store.missing_bodies(1)
+        put = {"text": "new", "key": "k", "namespace": NAMESPACE, "if_absent": True}
+        await world.call("cora-1", "remember", **put)
+
+
+async def forget_only(world, name, id):
+    """Writes the forget of a node that knows no later version."""
+    node = world.node(name)
+    body = ForgetBody(bytes(SALT_BYTES), (bytes.fromhex(id),), "")
+    agent = node.agents.find(node.settings.agent)
+    await node.driver.ask(Author(agent, NAMESPACE, (Draft(Kind.FORGET, body),)))
