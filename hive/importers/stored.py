@@ -58,12 +58,16 @@ class StoredVersions:
         """The ids of versions that the project no longer uses.
 
         Those are in a namespace that it has left, or have a copy that is in its present one or was
-        updated. An edit of them would reach a former partner, or miss the copy.
+        updated. An edit of them would reach a former partner, or miss the copy. In a paused
+        namespace, a version without a private copy is still in use.
         """
         present, *former = self._target.namespaces
         if not former:
             return []
         left = set(self._target.left) - {self._target.namespace}
+        in_use = {
+            (item.source, item.text) for id, item, _ in stored if self._namespace_of[id] not in left
+        }
         superseded = {version.supersedes for version in stored}
         continued_in: dict[tuple[str, str], set[str]] = defaultdict(set)
         for id, item, _ in stored:
@@ -73,6 +77,7 @@ class StoredVersions:
             id
             for id, item, _ in stored
             if (namespace := self._namespace_of[id]) != present
+            if namespace not in self._target.paused or (item.source, item.text) in in_use
             if namespace in left or continued_in[item.source, item.text] - {namespace}
         ]
 

@@ -21,6 +21,8 @@ class Target(NamedTuple):
     """`namespace` and its counterparts in a project, the project's present one first."""
     left: list[str]
     """Those of `namespaces` that the project no longer shares."""
+    paused: list[str]
+    """Those of `left` that its hosts still read, because it has no copies of their memories."""
     record: str
     """The destination under which the marks are kept."""
     other_records: list[str]
@@ -42,6 +44,7 @@ class Target(NamedTuple):
             author,
             namespaces,
             left=found.get("left_namespaces", []),
+            paused=found.get("paused_namespaces", []),
             record=records[-1] if records else marks.name_of(destination(namespace, author)),
             other_records=records[:-1],
             former_authors=authors if len(names) > 1 else [],

@@ -78,6 +78,13 @@ def project_counterparts(call: Call, namespace: str) -> dict[str, bool]:
     return found
 
 
+def is_paused_in_project(call: Call, namespace: str) -> bool:
+    """Whether hosts still read a namespace that counts as left. Its memories may lack copies."""
+    node = call.node
+    projects = (project_of(node, entry, node.settings.namespace) for entry in node.projects.current)
+    return any(project.only_reads(namespace) for project in projects)
+
+
 class Authorship:
     """Selects an agent's entries in a namespace, and the re-issues of those of `former_authors`.
 
