@@ -78,6 +78,7 @@ class Relocated:
         `unlinked_copies` are pairs with one value, although neither names the other as its origin.
         """
         self.lives = lives
+        self._preference = preference
         self.versions = [
             Placed(namespace, version)
             for namespace, life in sorted(lives.items())
@@ -92,11 +93,7 @@ class Relocated:
         }
         self._expired = {value for id, value in self._values.items() if id in expired}
         latest = self._latest()
-        newest = max(
-            latest,
-            key=lambda placed: (self._values[placed.version.id], preference(placed.namespace)),
-            default=None,
-        )
+        newest = max(latest, key=self._rank, default=None)
         self.has_expired = newest is not None and self._is_expired(newest.version)
         self.namespace = newest.namespace if newest and not self.has_expired else ""
         """Where the memory is read and updated; empty once it has ended."""
@@ -112,6 +109,9 @@ class Relocated:
         """Whether only withdrawals have erased it here, so that its author may still have it."""
         has_ended = self._forgotten or self.has_expired
         return not has_ended and all(version.is_forgotten for _, version in self.versions)
+
+    def _rank(self, placed: Placed) -> tuple[_Value, int]:
+        return self._values[placed.version.id], self._preference(placed.namespace)
 
     def _is_expired(self, version: Version) -> bool:
         return self._values[version.id] in self._expired
@@ -238,6 +238,12 @@ class Relocated:
             for head in life.heads
             if head not in self.heads
         ]
+
+    def best_left_behind(self, is_read: Callable[[str], bool]) -> str:
+        """The namespace with the newest copy for a reader that lacks the current one; or empty."""
+        readable = (placed for placed in self.left_behind() if is_read(placed.namespace))
+        best = max(readable, key=self._rank, default=None)
+        return best.namespace if best else ""
 
     def to_erase(self) -> list[Placed]:
         """The stored versions that an erasure in another namespace ends.

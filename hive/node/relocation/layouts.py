@@ -47,6 +47,10 @@ class Layout(NamedTuple):
             return Role.EARLIER
         return Role.WRITTEN if root else None
 
+    def reads(self, namespace: str) -> bool:
+        """Whether its hosts read a namespace."""
+        return self.role_of(namespace) not in (None, Role.LEFT)
+
     def sources(self, *, is_stop: bool) -> list[str]:
         """From where a new binding takes memories. A stop leaves private ones where they are."""
         shared = list(filter(self.sharing.has_just_left, self.closed))

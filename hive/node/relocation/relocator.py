@@ -41,7 +41,7 @@ from hive.node.relocation.decision_markers import DecisionMarkers
 from hive.node.relocation.layouts import Layout, layout_of
 from hive.node.relocation.returns import Returns
 from hive.node.relocation.state import Hidden, RelocationState, connect, placeholder
-from hive.node.relocation.unbound import concerned_ids, possibly_ended
+from hive.node.relocation.unbound import concerned_ids, possibly_changed
 from hive.node.relocation.writer import Relocating, RelocationWriter
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.ports import Row
@@ -322,7 +322,9 @@ class Relocator:
         if not self._may_lack_bindings():
             return False
         row = self._node.store.last_row()
-        ids = await possibly_ended(self._node.store, self._unbound_row)
+        ids = await possibly_changed(
+            self._node.store, self._unbound_row, self._node.projects.restored_ms
+        )
         await self._review(ids)
         self._unbound_row = row
         return bool(ids)
@@ -439,17 +441,28 @@ class Relocator:
         return all(self._node.retention.may_erase(held.delta.header) for held in ended)
 
     def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
-        """After a stop, each machine makes the private copies that it finds missing."""
+        """After a stop or a restore, a machine makes the private copies that it finds missing."""
         if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
             return True
         header = held.delta.header
         is_in_source = layout.sharing.takes_back_from(layout.root_of(header.namespace))
+        is_in_source |= layout == copies.layout and self._is_lost(layout, header.namespace)
         if not (layout.is_private and is_in_source):
             return False
         had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
         if had_copy or layout.is_joint(header.namespace):
             return False
         return planning.is_by_person(self._node, finder, header)
+
+    def _is_lost(self, layout: Layout, namespace: str) -> bool:
+        """Whether the project was shared in this namespace only after a backup that was restored.
+
+        Call it for a namespace with a copy of one of the project's memories.
+        """
+        node = self._node
+        predates_restore = layout.sharing.changed_ms < node.projects.restored_ms
+        is_unknown = not (self.covers(namespace) or node.facades.access.is_private(namespace))
+        return predates_restore and is_unknown
 
     def _record(self, copies: Copies, *, has_failed: bool = False) -> None:
         state = self._state
@@ -474,7 +487,9 @@ class Relocator:
         if (layout := copies.layout) is None:
             return
         is_at_home = layout.root_of(memory.namespace) == layout.home
-        if not layout.root_of(memory.namespace):  # another project has updated its private copy
+        shown = ""
+        if not layout.root_of(memory.namespace):  # updated by another project, or before a restore
+            shown = memory.best_left_behind(layout.reads)
             is_at_home = any(layout.root_of(name) == layout.home for name, _ in left_behind)
         for namespace, version in left_behind:
             if not layout.sharing.has_decision and layout.role_of(namespace) is Role.LEFT:
@@ -483,9 +498,12 @@ class Relocator:
                 namespace
             )
             is_obsolete = is_vacated and is_at_home and self._is_readable(layout.home)
+            is_obsolete &= namespace != shown
             if layout.is_offered_from(namespace) and memory.is_current(version.id):
                 is_obsolete = False  # a script or an agent may read only that namespace
             beside = namespace if is_obsolete or not memory.heads else memory.namespace
+            if shown and memory.heads and beside != namespace != shown and layout.reads(namespace):
+                beside = shown  # hosts do not read the namespace with the current version
             kind = int(copies.deltas[version.id].delta.header.kind)
             state.hidden[version.id] = Hidden(namespace, beside, kind)
             if version.key_digest and memory.heads and not memory.is_current(version.id):

@@ -22,8 +22,8 @@ from hive.protocol.ports import Row, StoreReader
 _PAGE_COUNT: Final = 128
 
 
-async def possibly_ended(store: StoreReader, after: Row | None) -> list[bytes]:
-    """The entries whose end may apply to a copy: among the rows after one, or else among all."""
+async def possibly_changed(store: StoreReader, after: Row | None, restored_ms: int) -> list[bytes]:
+    """The entries that may end or replace a copy: among the rows after one, or else among all."""
     ids: list[bytes] = []
     if after is None:
         pairs = store.restored_pairs(_PAGE_COUNT)
@@ -37,8 +37,9 @@ async def possibly_ended(store: StoreReader, after: Row | None) -> list[bytes]:
     while after < last and (page := store.rows_after(after, _PAGE_COUNT)):
         for held in page:
             header = held.delta.header
-            is_expiring_update = header.kind == Kind.SUPERSEDE and expires_at_ms(header)
-            if header.kind == Kind.FORGET or is_expiring_update or is_relocated(header):
+            is_update = header.kind == Kind.SUPERSEDE
+            is_due = is_update and (expires_at_ms(header) or header.hlc >> 16 < restored_ms)
+            if header.kind == Kind.FORGET or is_due or is_relocated(header):
                 ids += concerned_ids(held)
         after = Row(page[-1].row)
         await trio.lowlevel.checkpoint()

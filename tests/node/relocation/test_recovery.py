@@ -1,10 +1,18 @@
 """Erasure and privacy of relocated memories hold after a lost disk and after an expulsion."""
 
 import pytest
+import trio
 
 from hive.api.admin.own_entries import read_own_entries
 from hive.api.calls.call import OPERATOR, Call, SharedState
+from hive.client.client import Client
 from hive.errors import Conflict
+from hive.importers.files import read_all
+from hive.importers.marks import Marks, marks_file
+from hive.importers.writing import Importer
+from hive.node.relocation.writer import RelocationWriter
+from simulations.nodes.life_cycle.properties import WorldLink
+from simulations.nodes.session import Report, Session
 from tests.support.hosts.team import come_to_rest
 
 
@@ -45,6 +53,56 @@ def test_a_memory_stays_one_if_the_original_of_its_shared_update_is_lost(team):
         await come_to_rest(world)
         assert await bob.seen() == await ann.seen() == []
         assert not await ann.has_on_disk("zqnew")
+
+
+@pytest.mark.parametrize("can_copy", [True, False])
+def test_a_memory_is_listed_once_if_it_was_updated_where_the_backup_never_shared(
+    team, monkeypatch, can_copy
+):
+    @team
+    async def scenario(world, ann, bob):
+        first = await bob.store("old")
+        await ann.share_with(bob)
+        await bob.back_up()
+        await bob.call("project_bind", namespace="commons/shop")
+        await bob.call("update", id=first, text="new")
+        await world.settle()
+        if not can_copy:
+            monkeypatch.setattr(RelocationWriter, "_may_sign", lambda *_: False)
+        await bob.restore(lost_disk=True)
+        await come_to_rest(world)
+        assert await bob.seen() == ["new" if can_copy else "old"]
+        assert await ann.texts("acme") == ["old"]
+
+
+def test_an_import_after_a_restore_finds_its_rows_in_the_paused_namespace(team, tmp_path):
+    @team
+    async def scenario(world, ann, bob):
+        async def load(*rows):
+            file = tmp_path / "notes.csv"
+            file.write_text("\n".join(("id,text", *rows)))
+            client = Client(WorldLink(Session(world, Report()), bob.node))
+            place = {"namespace": await bob.namespace(), "sync": True}
+
+            def run():
+                with Marks(marks_file(world.machines[bob.node].home.path)) as marks:
+                    Importer(client, marks, read_all({file: file.name})[0], **place).run()
+
+            await trio.to_thread.run_sync(run)
+
+        await load("1,before sharing")
+        await ann.share_with(bob)
+        await bob.back_up()
+        await load("1,before sharing", "2,after the backup")
+        await world.settle()
+        await bob.restore(lost_disk=True)
+        await come_to_rest(world)
+        await load("1,before sharing", "2,after the backup")
+        assert await bob.seen() == ["after the backup", "before sharing"]
+        await load("1,before sharing", "2,zqprivate edit")
+        await come_to_rest(world)
+        assert await bob.seen() == ["before sharing", "zqprivate edit"]
+        assert not world.files_containing(ann.node, "zqprivate")
 
 
 def test_a_forget_after_an_expulsion_holds_for_hosts_and_for_a_move(team):
