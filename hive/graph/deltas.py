@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Final, Protocol
@@ -41,15 +41,17 @@ class Deltas(Protocol):
 class StoredDeltas:
     """A delta that a revocation or fork cut off appears as void and without its body."""
 
-    def __init__(self, store: StoreReader) -> None:
+    def __init__(self, store: StoreReader, as_shown: Callable[[Held], Held] = lambda held: held):
+        """`as_shown` is that of `HiddenDeltas`, for readers whose results are not stored."""
         self._store = store
+        self._as_shown = as_shown
         self._org_of = lru_cache(maxsize=1_024)(partial(org_in, store.record))
 
     def delta(self, id: DeltaId) -> Held | None:
         held = self._store.delta(id)
         if held is None and (kept := self._store.cut_off(id)):
             return Held(0, replace(kept.delta, body=b""), State.VOID)
-        return held
+        return held and self._as_shown(held)
 
     def ids_with_prefix(self, prefix: bytes, count_max: int) -> Sequence[DeltaId]:
         return self._store.ids_with_prefix(prefix, count_max)
@@ -59,7 +61,7 @@ class StoredDeltas:
         if (kept := self._store.cut_off(id)) is None:
             return None
         place = kept.delta.header.namespace, self.org(kept.delta)
-        reissues = filter(None, map(self._store.delta, self._store.reissues_of(id)))
+        reissues = filter(None, map(self.delta, self._store.reissues_of(id)))
         return next(
             (x for x in reissues if (x.delta.header.namespace, self.org(x.delta)) == place), None
         )

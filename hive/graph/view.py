@@ -165,6 +165,8 @@ class View:
             sql += f" AND +{table}.space < {len(self._spaces)}"
         if self._index.hidden_rows:
             sql += f" AND +{table}.row NOT IN hidden_rows"
+        if self._index.hidden.targets:
+            sql += f" AND +{table}.id NOT IN hidden_ids"
         if self._hidden:
             sql += f" AND {table}.id NOT IN ({self._hidden})"
         if cases := [f"WHEN {space} THEN {ms:d}" for space, ms in self._spaces.items() if ms]:

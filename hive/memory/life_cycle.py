@@ -19,6 +19,9 @@ steps 2 and 3, `without_uncommitted` takes back the effects of the versions that
 A committed version whose key it has since replaced or removed is *displaced*. That is still its
 organisation's latest version, so its id finds it, but it is superseded and no listing shows it.
 
+A forget that is not in its log on this node yet only *hides* its target. `with_hidden` and
+`without_hidden` treat that version as forgotten in one answer, and no index stores the result.
+
 Only one organisation's deltas in one namespace may be given together
 (`hive.memory.deltas.authority`). `hive.memory.relocation` joins the results of several namespaces.
 """
@@ -367,6 +370,19 @@ def without_uncommitted(
     return [*found.values(), *kept]
 
 
+def edits_of_forgotten(family: Iterable[Version], ids: Container[bytes]) -> list[DeltaId]:
+    """The other versions of a family whose text a forget of these ids also covers."""
+    marked = (x._replace(body=BodyState.FORGOTTEN) if x.id in ids else x for x in family)
+    return [version.id for version in resolve(marked) if version.has_body and version.is_forgotten]
+
+
+def with_hidden(versions: Iterable[Version], hidden: frozenset[bytes]) -> Iterable[Version]:
+    """Marks hidden versions as forgotten. They keep their bodies, so a forget still erases them."""
+    if not hidden:
+        return versions
+    return (x._replace(is_forgotten=True) if x.id in hidden else x for x in versions)
+
+
 class Life:
     """One memory at one time.
 
@@ -530,6 +546,15 @@ def without_displaced(wanted: RecallFilter, displaced: frozenset[bytes]) -> Reca
         return wanted
     replaced = displaced | wanted.corrections.replaced
     return replace(wanted, corrections=wanted.corrections._replace(replaced=replaced))
+
+
+def without_hidden(wanted: RecallFilter, hidden: frozenset[bytes]) -> RecallFilter:
+    """The filter with which an index leaves out hidden versions, also in a read of the past."""
+    if not hidden:
+        return wanted
+    known = wanted.corrections.forgotten
+    forgotten = known | hidden if known else hidden
+    return replace(wanted, corrections=wanted.corrections._replace(forgotten=forgotten))
 
 
 def validity_at(now_ms: int, from_ms: int, until_ms: int, ending: Invalidation | None) -> str:

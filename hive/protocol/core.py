@@ -22,6 +22,7 @@ from hive.protocol.state.confirmed_clock import ConfirmedClock
 from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.formats import Formats
 from hive.protocol.state.freshness import Freshness
+from hive.protocol.state.hidden import HiddenDeltas
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.protocol.state.stalls import Stalls
@@ -123,6 +124,7 @@ class Core:
     clock: ConfirmedClock = field(default_factory=ConfirmedClock)
     timeout_clock: TimeoutClock = field(default_factory=TimeoutClock)
     stalls: Stalls = field(default_factory=Stalls)
+    hidden: HiddenDeltas = field(default_factory=HiddenDeltas)
     tokens: Tokens = field(default_factory=Tokens)
     connected: dict[PeerId, None] = field(default_factory=dict)
     """The peers with an open link, in the order in which they connected."""

@@ -6,9 +6,10 @@ failed store. A missing record or predecessor is requested from the delta's send
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Final, assert_never
 
+from hive.memory.deltas.run import Run
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.authoring import Authoring
 from hive.protocol.commands import Command, Import, Imported
@@ -60,8 +61,10 @@ class Dispatcher(Component):
         authoring: Authoring,
         fork_proofs: ForkProofs,
         replication: Replication,
+        admitted: Callable[[Sequence[Run], PeerId | None], None] = lambda runs, sender: None,
     ) -> None:
         super().__init__(write_queue.core)
+        self._admitted = admitted
         self.ingress, self.write_queue, self.authoring = ingress, write_queue, authoring
         self.fork_proofs, self.replication = fork_proofs, replication
         self._review_at_us = 0
@@ -116,7 +119,7 @@ class Dispatcher(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return earliest(self.ingress.missing.deadline)
+        return earliest(self.ingress.missing.deadline, self.ingress.early.deadline)
 
     def ticked(self, now: Now) -> Effects:
         return [*self.dispatch(self.ingress.ticked(now), now), *self._review_held_back(now)]
@@ -178,6 +181,8 @@ class Dispatcher(Component):
                 self.replication.forgotten(forgets)
                 return [self.write_queue.store(output.token, output.writes)]
             case DeltasAdmitted():
+                self.ingress.early.admitted(output.runs)
+                self._admitted(output.runs, output.sender)
                 pushed = self.replication.push(output, now)
                 return [*pushed, Admitted(output.runs, output.sender)]
             case DeltaRefused():

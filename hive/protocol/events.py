@@ -180,7 +180,7 @@ class SendFrame:
     receiver: PeerId
     payload: bytes
     is_relayed: bool = False
-    """It passes on what another node has committed, so it does not wait for this node's commit."""
+    """It passes on only what is committed, here or elsewhere, so it waits for no commit."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -83,5 +83,8 @@ POOLS: Final = 13
 WORKLOAD_SALTS: Final = 13
 """The first version whose nodes follow a change of the workload seed."""
 
-OWN: Final = Versions(4, 13)
+EARLY_FORGETS: Final = 14
+"""The first version whose nodes exchange forgets ahead of their logs."""
+
+OWN: Final = Versions(4, 14)
 """The versions that this code speaks."""

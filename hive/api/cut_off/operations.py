@@ -260,7 +260,8 @@ async def _matching(
 
 
 def _entry(call: Call, kept: CutOff) -> CutOffEntry:
-    delta, header = kept.delta, kept.delta.header
+    delta = call.node.retention.as_shown(as_held(kept)).delta
+    header = delta.header
     leaf, reissue = call.node.trust.chain_of(RecordId(header.leaf)), restored_as(call, delta)
     return {
         "id": delta.id.hex(),

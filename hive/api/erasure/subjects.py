@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from dataclasses import replace
 from typing import Annotated, Any, Final, TypedDict, TypeVar
 
 import trio
@@ -403,6 +404,7 @@ async def _entries(
     call: Call, selection: Selection, extend: Callable[[Match, SubjectEntry], T]
 ) -> list[T]:
     def entry(match: Match) -> T:
+        match = replace(match, held=call.node.retention.as_shown(match.held))
         return extend(match, entry_of(call, match, is_replaced=match.id in selection.replaced))
 
     return await paced_map(entry, selection.matches)

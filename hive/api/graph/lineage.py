@@ -282,9 +282,9 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
     id, depth, held = relative
     if held is None:
         return {"id": id.hex(), "depth": depth, "state": "unavailable", "parents": []}
-    line, text = call.node.render.log_entry(held), ""
-    if call.node.retention.as_of_now(held) is not held:
-        line["state"] = "expired"
+    now = call.node.retention.as_of_now(held)
+    line = call.node.render.log_entry(now) | views.ended_state(held, now)
+    text = ""
     if line["state"] == "live" and (body := views.body_of(held.delta)):
         text = body.reason if isinstance(body, InvalidateBody) else searchable_text(body)
     return {

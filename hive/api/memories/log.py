@@ -92,9 +92,7 @@ async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
     held = call.find(id)
     now = call.node.retention.as_of_now(held)
-    return cast(
-        "Shown", call.node.render.delta(now) | ({} if now is held else {"state": "expired"})
-    )
+    return cast("Shown", call.node.render.delta(now) | views.ended_state(held, now))
 
 
 @operation(agents=True, read_only=True, needs=RECALL)

@@ -70,10 +70,15 @@ class RemoteEvidence:
 
             graph.index.versions.uncommitted = self._call.node.graph.uncommitted
             graph.index.versions.displaced = self._call.node.graph.displaced
+            is_hidden = self._call.node.retention.is_hidden
             if erased:
-                gone = (x for x in erased.versions if not x.has_body or erased.has_expired(x))
-                graph.index.versions.put_all([each.id for each in gone])
-            await self._add(graph, (), known)
+                gone = [
+                    version.id
+                    for version in erased.versions
+                    if not version.has_body or erased.has_expired(version) or is_hidden(version.id)
+                ]
+                graph.index.versions.put_all(gone)
+            await self._add(graph, (), [delta for delta in known if not is_hidden(delta.id)])
             result, missing = await trio.to_thread.run_sync(run)
             missing = dict.fromkeys(typed, "") | missing
             for _ in range(ROUND_COUNT_MAX):

@@ -18,9 +18,7 @@ E = TypeVar("E", bound=Entry)
 def entry(call: Call, held: Held) -> Entry:
     """A delta as a line of the log."""
     now = call.node.retention.as_of_now(held)
-    return cast(
-        "Entry", call.node.render.log_entry(now) | ({} if now is held else {"state": "expired"})
-    )
+    return cast("Entry", call.node.render.log_entry(now) | views.ended_state(held, now))
 
 
 def change_of(call: Call, event: Event) -> Change:
@@ -44,12 +42,12 @@ def change_of(call: Call, event: Event) -> Change:
         change["event"] = event.name
         change["reason"] = event.reason
     if event.about:
-        change["about"] = _with_link_text(entry(call, event.about), event.about)
-    return _with_link_text(change, event.held) if event.name == "link" else change
+        change["about"] = _with_link_text(call, entry(call, event.about), event.about)
+    return _with_link_text(call, change, event.held) if event.name == "link" else change
 
 
-def _with_link_text(line: E, held: Held) -> E:
-    body = views.body_of(held.delta)
+def _with_link_text(call: Call, line: E, held: Held) -> E:
+    body = views.body_of(call.node.retention.as_of_now(held).delta)
     if isinstance(body, LinkBody | LinkBodyV2):
         text = searchable_text(body)
         line["text"], line["is_cut"] = text[: views.LINE_TEXT_MAX], len(text) > views.LINE_TEXT_MAX

@@ -234,7 +234,8 @@ class Feed:
             return change_of(call, event)
         delta = event.held.delta
         is_uncommitted = delta.id in call.node.graph.uncommitted
-        source = event, call.node.retention.has_ended(delta.header), is_uncommitted
+        is_withheld = call.node.retention.as_of_now(event.held) is not event.held
+        source = event, is_withheld, is_uncommitted
         known = self._examined.rendered.get(event.held.row)
         if known is None or known[0] != source:
             known = source, change_of(call, event)

@@ -76,9 +76,8 @@ def build_recall(node: NodeParts) -> None:
 def build_life_cycle(node: NodeParts) -> None:
     """The graph index, and the services that hold, order or relocate versions of memories."""
     core = node.peer.core
-    node.graph = GraphIndexer(
-        None if node.store.is_read_only else node.home.graph, node.store, node.trust, node.log
-    )
+    folder = None if node.store.is_read_only else node.home.graph
+    node.graph = GraphIndexer(folder, node.store, node.trust, node.log, core.hidden)
     node.claim_names = ClaimNames(node.home.path, node.log, core.policies.is_retired)
     node.key_outcomes = Outcomes(node.store)
     node.key_order = KeyOrder(node)

@@ -1,4 +1,4 @@
-"""Says which deltas have expired. Reads must hide them even before their bodies are removed."""
+"""Says which deltas have expired or are hidden. Reads must not show their stored bodies."""
 
 from __future__ import annotations
 
@@ -42,8 +42,19 @@ class Retention:
         return lambda held: is_recallable(self._core, self._expiry, held, namespaces)
 
     def as_of_now(self, held: Held) -> Held:
-        """Returns `held` itself, or a copy without the body if the delta has expired."""
-        return views.as_of_now(self, held)
+        """Returns `held` itself, or a copy without the body if it has expired or is hidden."""
+        return views.as_of_now(self, self.as_shown(held))
+
+    def as_shown(self, held: Held) -> Held:
+        """Like `as_of_now`, for the reads that also report expired bodies."""
+        return self._core.hidden.as_shown(held)
+
+    def is_hidden(self, id: bytes) -> bool:
+        return id in self._core.hidden
+
+    def hidden_ids(self) -> frozenset[bytes]:
+        """The stored deltas that early forgets hide; see `HiddenDeltas`."""
+        return self._core.hidden.targets | self._core.hidden.edits
 
     def expired_up_to_ms(self, namespace: str) -> int:
         """The newest write time in a namespace that is past the retention period; 0 if none."""

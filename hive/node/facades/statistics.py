@@ -110,6 +110,13 @@ class Statistics:
         """The namespaces that lack deltas of those organisations. For the event loop only."""
         return self._peer.ingress.held_back.incomplete_namespaces(self._peer.core.reader.has)
 
+    def overflowed_namespaces(self) -> list[str]:
+        """The namespaces with forgets that did not fit into the table of early forgets."""
+        return self._peer.early_forgets.overflowed_namespaces()
+
+    def has_neighbour_without_early_forgets(self) -> bool:
+        return self._peer.forget_exchange.has_older_neighbour
+
     def store_shares(self) -> list[StoreShare]:
         """Each organisation's use of the store, largest first."""
         totals = self._core.quotas.totals()

@@ -29,7 +29,7 @@ class Lives:
 
     async def of(self, id: bytes, *, whole: bool = False) -> Life:
         """The memory that has this version. Any other id gives a `Life` without versions."""
-        if (held := self._graph.deltas.delta(DeltaId(id))) is None:
+        if (held := self._graph.stored_deltas.delta(DeltaId(id))) is None:
             return Life((), 0)
         count = ALL if whole else 0
         await self._order.settle([namespace := held.delta.header.namespace])

@@ -62,7 +62,7 @@ def findings(node: Node) -> list[Finding]:
     return [
         Code.BEHIND.finding(
             cause="This node has a backlog of other nodes' writes. Reads here may lack recent "
-            "memories, and may return recently forgotten ones.",
+            "memories.",
             remedy="It catches up by itself once the load falls. If this lasts, check its CPU, "
             "disk and network, narrow its `interest`, or have writers use `remember_many`.",
             detail=f"{backlog.waiting_count:,} writes or batches wait at peers; the oldest "

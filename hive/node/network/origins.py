@@ -14,6 +14,7 @@ from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantB
 from hive.protocol.consensus.messages import Submit, WantClose
 from hive.protocol.core import Core
 from hive.protocol.dissemination.messages import FLOW_LABELS, IHave, Push
+from hive.protocol.erasure.forget_exchange import LABELS as FORGET_LABELS
 from hive.protocol.messages import MESSAGE_BYTES, Deltas, Records, RevocationList, WantRevocations
 from hive.protocol.reconciliation.messages import Served
 from hive.trust.records import RevocationRecord
@@ -32,7 +33,7 @@ _BULK: Final = (*_FIRST_ENVELOPE, IHave.LABEL, BranchHeads.LABEL)
 _ROUTINE: Final = (Submit.LABEL, WantClose.LABEL, WantBranches.LABEL, BranchHeads.LABEL)
 _GOSSIP: Final = (Push.LABEL, IHave.LABEL)
 _REPLY: Final = (Deltas.LABEL, Served.LABEL)
-_PRIORITY: Final = (*FLOW_LABELS, RevocationList.LABEL, WantRevocations.LABEL)
+_PRIORITY: Final = (*FLOW_LABELS, *FORGET_LABELS, RevocationList.LABEL, WantRevocations.LABEL)
 _REVOCATION: Final = RevocationRecord.LABEL.encode()
 _LEAF_IN_RUN: Final = (5, 4)
 _LEAF_IN_HEADER: Final = 6
@@ -55,6 +56,11 @@ def origin_of(core: Core, untrusted: bytes, sender_org: bytes) -> bytes:
     except StoreError:  # ingress reads the same record and reports the error
         return UNKNOWN
     return DIRECT if org == sender_org else org or UNKNOWN
+
+
+def has_deltas(untrusted: bytes) -> bool:
+    """Whether a frame holds deltas for the store: a push, or a reconciliation reply."""
+    return label_of_untrusted(untrusted) in _FIRST_ENVELOPE
 
 
 def ends_reply(untrusted: bytes) -> bool:
@@ -89,7 +95,7 @@ def overtaken_count(untrusted: bytes, newest_first: Iterable[bytes]) -> int:
 
 
 def is_priority(untrusted: bytes) -> bool:
-    """Whether a frame overtakes a backlog: flow control, and whatever may spread a revocation.
+    """Whether a frame overtakes a backlog: flow control, early forgets and revocations.
 
     Records are searched for the label instead of decoded. A false match is only handled sooner.
     """

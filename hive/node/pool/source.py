@@ -211,7 +211,7 @@ class Source:
             held = node.store.delta(request.ids[count])
             count += 1
             if held and not is_damaged(held.delta):
-                found.append((held.row, held.delta))
+                found.append((held.row, node.retention.as_of_now(held).delta))
                 size += len(held.delta.body)
         deltas = [delta for _, delta in sorted(found)]
         if peer not in self._membership.peers or not self._may_hold(peer, deltas):

@@ -199,6 +199,11 @@ def as_of_now(expiry: Expiries, held: Held) -> Held:
     return replace(held, delta=replace(held.delta, body=b"")) if is_over else held
 
 
+def ended_state(held: Held, now: Held) -> View:
+    """The `state` that a view of `now` needs, if `as_of_now` took the body of an expired delta."""
+    return {"state": "expired"} if now is not held and now.state is State.LIVE else {}
+
+
 def admitted_at_ms(delta: Delta) -> int:
     """The time in the writer node's receipt; 0 without a receipt."""
     return parse_receipt_untrusted(delta.receipt).receipt.admitted_at_ms if delta.receipt else 0

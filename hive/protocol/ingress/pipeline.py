@@ -24,8 +24,9 @@ from hive.memory.proofs.fork import fork_proof
 from hive.protocol import refusals
 from hive.protocol.commands import Stage
 from hive.protocol.ingress.batches import Committer, IngressBatch, forgets_in, split_run
-from hive.protocol.ingress.checks import Ingress
+from hive.protocol.ingress.checks import STEPS, Ingress
 from hive.protocol.ingress.deferred import DeferredConfig, DeferredQueue
+from hive.protocol.ingress.early_forgets import EarlyForgets
 from hive.protocol.ingress.held_back import HeldBack
 from hive.protocol.ingress.local_batches import LocalBatches
 from hive.protocol.ingress.missing_records import MissingRecords
@@ -54,6 +55,7 @@ from hive.protocol.ingress.verdicts import (
 from hive.protocol.machine import Token, Verify
 from hive.protocol.ports import Forget, PutBody, PutForget, Truncate, Write
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.hidden import HiddenDeltas
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
@@ -63,6 +65,8 @@ RELEASED_COUNT_MAX: Final = 32
 neighbours' probes unanswered."""
 _POLICY: Final = RecordId(b"policy")
 """Deltas that wait for the governance log are deferred under this key."""
+_KEPT_OUT: Final = (refusals.GAP, refusals.BEING_CUT, refusals.OVER_QUOTA)
+"""The reasons for which a verified delta cannot join its log yet."""
 _OUTSIDE: Final = (refusals.OUTSIDE_RESIDENCY, refusals.OUTSIDE_POLICY_REGIONS)
 
 
@@ -70,8 +74,13 @@ class IngressPipeline:
     """The single entry point for deltas, from peers and from local authors."""
 
     def __init__(
-        self, ingress: Ingress, config: DeferredConfig, next_token: Callable[[], Token]
+        self,
+        ingress: Ingress,
+        config: DeferredConfig,
+        next_token: Callable[[], Token],
+        early: EarlyForgets | None = None,
     ) -> None:
+        self.early = early or EarlyForgets(ingress.view, STEPS, HiddenDeltas())
         self._ingress = ingress
         self._view = ingress.view
         self._next_token = next_token
@@ -168,6 +177,7 @@ class IngressPipeline:
         """Handles a write that became durable."""
         self._end_body_write(token)
         self._view.store.settle(token)
+        self.early.stored()
 
     def store_failed(self, token: Token) -> None:
         """Drops the deltas of a failed write, and their successors. Peers will resend them."""
@@ -191,6 +201,7 @@ class IngressPipeline:
     def ticked(self, now: Now) -> list[Output]:
         """Rechecks the deltas that waited for a time that has now come."""
         self._released += self.waiting.release_due(now.wall_us)
+        self.early.review(now)
         return [*self.missing.due(now.monotonic_us), *self._drain(now)]
 
     # Step 10: verifying each signature once.
@@ -267,6 +278,8 @@ class IngressPipeline:
                 if isinstance(verdict, Voided) and verdict.reason is refusals.BEYOND_POLICY_CUT:
                     writes.append(self._committer.hold(judgement))
                 admitted.setdefault(judgement.arrival.sender, []).append(run)
+                if state is State.LIVE and run.first.kind == Kind.FORGET:
+                    self.early.storing(judgement)
             if not isinstance(verdict, Passed):
                 outputs += self._on_verdict(judgement, verdict)
         return [*done, *self._store_admitted(batch.token, writes, admitted), *outputs]
@@ -290,6 +303,8 @@ class IngressPipeline:
 
     def _on_verdict(self, judgement: Judgement, verdict: Verdict) -> list[Output]:
         sender = judgement.arrival.sender
+        if isinstance(verdict, Waiting | Refusal) and verdict.reason in _KEPT_OUT:
+            self.early.add(judgement, judgement.now)
         match verdict:
             case Waiting(reason=refusals.GAP) if self._is_blocked(judgement):
                 return self._hold_back(judgement, Refusal(refusals.OVER_QUOTA), is_next=False)

@@ -263,7 +263,7 @@ class Holder(Component):
         is_erased = binding_forgets(self.core.reader, delta) or self._expiry.is_hidden(header)
         return (
             self.core.reader.has(delta.id)
-            and not (is_erased and delta.body)
+            and not (delta.body and (is_erased or delta.id in self.core.hidden))
             and self.core.access.may_reside(asker, header.namespace, header.residency)
         )
 

@@ -60,8 +60,9 @@ class Verification:
         """Whether this node knows of a fork or forget that the holder may have missed."""
         core, header = self._core, delta.header
         leaf = core.trust.chain_of(RecordId(header.leaf))
+        forgets = *core.reader.forgets_of(delta.id), *core.hidden.forgets.get(delta.id, {}).values()
         return (
             leaf is None
             or core.quarantine.excludes(header.chain, header.sequence, leaf.generation)
-            or any(one.binds(header, core.trust.org_of) for one in core.reader.forgets_of(delta.id))
+            or any(forget.binds(header, core.trust.org_of) for forget in forgets)
         )

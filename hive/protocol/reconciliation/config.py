@@ -8,6 +8,7 @@ from dataclasses import field
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Header
+from hive.memory.deltas.log import Held
 from hive.protocol.limits.load_state import Load
 from hive.protocol.messages import DELTA_COUNT_MAX, MESSAGE_BYTES
 from hive.protocol.reconciliation.messages import (
@@ -207,6 +208,8 @@ class ReconcilerPorts:
     """The organisation of a delta's author."""
     notices: Callable[[PeerId, Sequence[Delta]], list[bytes]] = lambda peer, served: []
     """Extra frames to send to a peer along with the forgotten deltas served to it."""
+    as_shown: Callable[[Held], Held] = lambda held: held
+    """A stored delta as it may be served; see `HiddenDeltas.as_shown`."""
     gives_way: Callable[[], bool] = lambda: False
     """Whether long comparisons should slow down for the node's other work."""
     load_in: Callable[[str | None], Load] = lambda namespace: Load.QUIET

@@ -121,7 +121,9 @@ class Reconciler:
         self._fetcher = Fetcher(config, reader, self._stalls, self._holds)
         party_of = ports.owner_of or (lambda header: header.author)
         self.bodies = Bodies(config, self._replica, self._fetcher, stream, party_of)
-        self._server = Server(config, self._replica, ports.owner_of or (lambda header: b""))
+        self._server = Server(
+            config, self._replica, ports.owner_of or (lambda header: b""), ports.as_shown
+        )
         self._offers = Offers(config, self._org_of)
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)
         self._peers: dict[PeerId, int] = {}

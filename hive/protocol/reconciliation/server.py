@@ -47,8 +47,10 @@ class Server:
         config: ReconciliationConfig,
         replica: Replica,
         org_of: Callable[[Header], bytes] = lambda header: b"",
+        as_shown: Callable[[Held], Held] = lambda held: held,
     ) -> None:
         self._parcel = partial(Parcel, config, org_of=org_of)
+        self._as_shown = as_shown
         self._config = config
         self._replica = replica
         self._rate = Rate.of(config.serve_refill_bytes_per_s, burst=config.serve_burst_bytes)
@@ -153,7 +155,7 @@ class Server:
             count = min(2 * count, DELTA_COUNT_MAX)
             if not page:
                 break
-            for held in page:
+            for held in map(self._as_shown, page):
                 if not parcel.add(held):
                     self.throttled_count += 1
                     return max(piece.first, held.delta.header.sequence)
@@ -179,7 +181,7 @@ class Server:
             for forget in reader.forgets_of(id):
                 if (forgetting := reader.delta(forget.forgetting)) is not None:
                     yield forgetting
-        yield held
+        yield self._as_shown(held)
 
     def _allowance(self, peer: PeerId, now_us: MonotonicUs) -> int:
         """The bytes that one answer to the peer may have now."""

@@ -56,6 +56,11 @@ class PendingStore:
         self.damaged: BoundedMap[DeltaId, bool] = BoundedMap(DAMAGED_COUNT_MAX)
         """Damaged deltas, which ingress accepts again, each with whether it needs a body."""
 
+    @property
+    def reader(self) -> StoreReader:
+        """The durable data, without the overlay."""
+        return self._reader
+
     def mark_damaged(self, id: DeltaId, *, needs_body: bool) -> None:
         """The next valid copy of this delta replaces the stored one."""
         self.damaged.put(id, needs_body)

@@ -16,6 +16,7 @@ import trio
 
 from hive.errors import HiveError, extra_hint
 from hive.lazy_dataclass import dataclass
+from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.waiting import delays_s
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import StoreFollower
@@ -24,7 +25,7 @@ from hive.protocol.aggregates.messages import Figures
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import Row
 from hive.trust.capability import covers_namespace
-from hive.wire.ids import RecordId
+from hive.wire.ids import DeltaId, RecordId
 
 if TYPE_CHECKING:
     from hive.privacy.table import RecordTable
@@ -72,6 +73,8 @@ class Aggregator(StoreFollower):
     async def compute(self, job: Compute) -> Figures:
         """Computes an aggregate over the current store, and adds freshly drawn noise."""
         void = await self.uncommitted_rows(list(job.namespaces)) if self.uncommitted_rows else []
+        hidden = map(DeltaId, self._facades.retention.hidden_ids())
+        void += filter(None, await paced_map(self._reader.row_of, hidden))
         async with self._lock:
             table = await self._table(job.prefix, job.grant.unit)
             await self.catch_up()

@@ -1,0 +1,56 @@
+"""Keeps the targets of early forgets out of the graph's answers, without changing its file.
+
+The ids are in a temporary table, which SQLite holds in memory. So hiding works on a full disk, and
+ends with the process.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+
+from hive.graph.versions import VersionTable
+from hive.memory.life_cycle import edits_of_forgotten
+
+
+class HiddenIds:
+    """Part of a `GraphIndex`."""
+
+    def __init__(self, db: sqlite3.Connection, versions: VersionTable) -> None:
+        self._db = db
+        self._versions = versions
+        self._change_count = 0
+        self.targets: frozenset[bytes] = frozenset()
+        """The ids in the table `hidden_ids`."""
+        self.edits: frozenset[bytes] = frozenset()
+        """The versions that repeat the text of a target."""
+        self.ids: frozenset[bytes] = frozenset()
+        """The targets and the edits."""
+        db.execute("CREATE TEMP TABLE hidden_ids (id BLOB PRIMARY KEY) WITHOUT ROWID")
+
+    def is_current(self, targets: frozenset[bytes]) -> bool:
+        """Whether `update` would change nothing."""
+        if not (targets or self.targets):
+            return True
+        return targets is self.targets and self._change_count == self._db.total_changes
+
+    def update(self, targets: frozenset[bytes]) -> bool:
+        """Sets the targets, and finds their edits again. Returns whether `ids` has changed."""
+        db = self._db
+        db.execute("SAVEPOINT hide")  # it leaves an open bulk transaction as it is
+        db.executemany("DELETE FROM hidden_ids WHERE id = ?", zip(self.targets - targets))
+        db.executemany("INSERT OR IGNORE INTO hidden_ids VALUES (?)", zip(targets - self.targets))
+        db.execute("RELEASE hide")
+        sql = """SELECT DISTINCT target.family FROM hidden_ids CROSS JOIN versions target USING (id)
+            WHERE EXISTS (SELECT 1 FROM versions edit WHERE edit.family = target.family
+                AND edit.hlc > target.hlc AND edit.text_id = target.text_id)"""
+        families = [self._versions.newest(family) for (family,) in db.execute(sql).fetchall()]
+        edits = frozenset(id for family in families for id in edits_of_forgotten(family, targets))
+        has_changed = targets != self.targets or edits != self.edits
+        if has_changed:
+            self.edits = edits
+            self.ids = targets | edits
+            flagged = db.execute("SELECT number FROM families WHERE is_flagged")
+            self._versions.changed.update(family for (family,) in flagged)
+        self.targets = targets
+        self._change_count = db.total_changes
+        return has_changed

@@ -1,0 +1,157 @@
+"""A forget ahead of its log hides its target, erases nothing, and can be undone."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from hive.memory.deltas.log import State
+from hive.memory.proofs.fork import fork_proof
+from hive.protocol import events as ev
+from hive.protocol.erasure.forget_exchange import Forgets
+from hive.protocol.ingress import early_forgets
+from hive.protocol.messages import Deltas, Forks, Records, WantDeltas
+from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, revoked, tell
+from tests.support.protocol.peer_federation import EU, found
+
+COMMONS = "commons/notes"
+
+
+class Scene:
+    """A node that stores the first of ann's three memories. cora is of another organisation."""
+
+    def __init__(self) -> None:
+        self.federation = found("acme", "bell", "corp", threshold=1)
+        self.world, self.node = observer(self.federation)
+        self.agent, self.ann = self._writer("acme", "ann")
+        _, self.cora = self._writer("corp", "cora")
+        self.log = log(self.ann, "Dora lives in Linz", "two", "three", namespace=COMMONS)
+        self.target = self.log[0]
+        self.store(self.target)
+
+    def _writer(self, org_name, name):
+        org = self.federation.orgs[org_name]
+        agent = org.agent(name, not_before_ms=AT_MS - HOUR_MS)
+        writer = org.node(f"{org_name}-1", EU, AT_MS - HOUR_MS)
+        self.tell(Records((agent.to_bytes(), writer.to_bytes())))
+        return agent, pen(self.federation, agent, writer)
+
+    def tell(self, *messages):
+        tell(self.world, self.node, messages)
+
+    def store(self, *deltas):
+        self.tell(*(Deltas((delta.to_bytes(),)) for delta in deltas))
+
+    def offer(self, *forgets):
+        self.tell(Forgets((), tuple(forget.to_bytes() for forget in forgets)))
+
+    def forget(self, *targets, author=None, after=None, **changes):
+        ids = (target.id for target in targets)
+        return (author or self.ann).forget(
+            *ids, after=after or self.log[-1], admitted_at_ms=AT_MS, namespace=COMMONS, **changes
+        )
+
+    def is_hidden(self, delta):
+        return delta.id in self.node.peer.core.hidden
+
+    def has_body(self, delta):
+        return bool(self.node.store.delta(delta.id).delta.body)
+
+
+@pytest.mark.parametrize("way", ["offer", "store"])
+def test_it_hides_until_its_log_arrives_and_then_erases(way):
+    scene = Scene()
+    forget = scene.forget(scene.target)
+    getattr(scene, way)(forget)
+    assert scene.is_hidden(scene.target)
+    assert scene.has_body(scene.target)
+    assert scene.node.store.forgets_of(scene.target.id) == ()
+
+    scene.store(*scene.log[1:], forget)
+    scene.world.run(1)
+    assert scene.node.store.delta(scene.target.id).state is State.FORGOTTEN
+    assert not scene.node.peer.core.hidden
+    assert scene.node.peer.early_forgets.deadline is None
+
+
+def test_it_hides_a_target_that_arrives_later():
+    scene = Scene()
+    scene.offer(scene.forget(scene.log[1]))
+    scene.store(scene.log[1])
+    assert scene.is_hidden(scene.log[1])
+    assert not scene.is_hidden(scene.target)
+
+
+def test_a_hidden_body_is_not_served_to_peers():
+    scene = Scene()
+
+    def served():
+        request = ev.FrameReceived(PEERS[1], WantDeltas((scene.target.id,)).to_body())
+        effects = scene.node.peer.handle(request, scene.world.now(scene.node))
+        return b"".join(effect.payload for effect in effects if isinstance(effect, ev.SendFrame))
+
+    assert b"Linz" in served()
+    scene.offer(scene.forget(scene.target))
+    assert scene.target.header.commitment in served()
+    assert b"Linz" not in served()
+
+
+@pytest.mark.parametrize("fault", ["signature", "body", "epochs", "sealed", "organisation"])
+def test_an_invalid_one_hides_nothing(fault):
+    scene = Scene()
+    forget = scene.forget(scene.target)
+    if fault == "signature":
+        forget = replace(forget, proof=replace(forget.proof, signature=bytes(64)))
+    elif fault == "body":
+        forget = replace(scene.forget(scene.log[1]), body=forget.body)
+    elif fault == "epochs":
+        forget = scene.forget(scene.target, receipt_changes={"epochs": (1, 2)})
+    elif fault == "sealed":
+        seal = revoked(scene.federation.orgs["acme"], scene.agent, scene.target)
+        scene.tell(Records((seal.to_bytes(),)))
+    else:
+        (own,) = log(scene.cora, "one", namespace=COMMONS)
+        forget = scene.forget(scene.target, author=scene.cora, after=own)
+    scene.offer(forget)
+    assert not scene.is_hidden(scene.target)
+    assert scene.has_body(scene.target)
+
+
+@pytest.mark.parametrize("cause", ["seal", "fork", "other branch"])
+def test_what_it_hid_is_readable_again_once_it_is_cut_off(cause):
+    scene = Scene()
+    forget = scene.forget(scene.target)
+    scene.offer(forget)
+    assert scene.is_hidden(scene.target)
+    (twin,) = log(scene.ann, "four", after=scene.log[-1], namespace=COMMONS)
+    if cause == "seal":
+        seal = revoked(scene.federation.orgs["acme"], scene.agent, scene.target)
+        scene.tell(Records((seal.to_bytes(),)))
+    elif cause == "fork":
+        scene.tell(Forks((fork_proof(forget, twin).to_bytes(),)))
+    else:
+        scene.store(*scene.log[1:], twin)
+    scene.world.run(1)
+    assert not scene.is_hidden(scene.target)
+    assert scene.has_body(scene.target)
+
+
+def test_a_flood_evicts_only_its_own_forgets_and_is_reported(monkeypatch):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 4)
+    scene = Scene()
+    early = scene.node.peer.early_forgets
+    scene.offer(scene.forget(scene.target))
+    coras = log(scene.cora, *"abcdefghi", namespace=COMMONS)
+    scene.store(*coras[:-1])
+    flood = [coras[-1]]
+    for target in coras[:-1]:
+        flood.append(scene.forget(target, author=scene.cora, after=flood[-1]))
+    scene.offer(*flood[1:])
+    assert len(early.deltas()) == 4
+    assert scene.is_hidden(scene.target)
+    assert early.overflowed_namespaces() == [COMMONS]
+
+    scene.store(*flood)
+    scene.world.run(1)
+    assert early.overflowed_namespaces() == []
