@@ -11,8 +11,13 @@ from hive.node.facades.all import Facades
 from hive.node.hosts.former_trees import former_trees
 from hive.node.hosts.project_table import ProjectEntry
 from hive.node.hosts.projects import Projects
+from hive.node.network.first_catch_up import FirstCatchUp
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
+
+
+class _Networking(Protocol):
+    first_catch_up: FirstCatchUp
 
 
 class Binding(Protocol):
@@ -21,6 +26,9 @@ class Binding(Protocol):
     facades: Facades
     projects: Projects
     store: LmdbStore
+
+    @property
+    def networking(self) -> _Networking: ...
 
 
 def facts_of(node: Binding, personal: str) -> Facts:
@@ -31,7 +39,7 @@ def facts_of(node: Binding, personal: str) -> Facts:
         is_used=partial(_is_used, node),
         restored_ms=node.projects.restored_ms,
         has_departed=node.facades.departure.is_out,
-        awaits_machines=node.projects.is_catching_up,
+        awaits_machines=node.networking.first_catch_up.awaits_own_org,
         awaits_partner=access.confirmation.awaits_partner,
     )
 

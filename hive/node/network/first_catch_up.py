@@ -64,6 +64,7 @@ class FirstCatchUp:
         that may never be true of all at once."""
         self._fetched_from_pending: list[PeerId] = []
         """The same for the peers that are catching up too."""
+        self._has_own_orgs_data = False
         self._progress: tuple[int, bool] = (0, False)
         self._progressed_us = 0
 
@@ -82,6 +83,13 @@ class FirstCatchUp:
     def is_new(self) -> bool:
         """Whether the catch-up of a node that has just joined is pending."""
         return not self.is_after_restore and self.is_pending()
+
+    def awaits_own_org(self) -> bool:
+        """Whether a new node may still lack writes that its organisation's linked nodes have.
+
+        Private namespaces are complete from then on, even while it still fetches from partners.
+        """
+        return self.is_new() and not self._has_own_orgs_data
 
     def awaited(self) -> list[str]:
         """After a restore: the nodes or partners that could supply what is still missing.
@@ -192,10 +200,20 @@ class FirstCatchUp:
         if not has_source or self._facades.governance.status().is_catching_up:
             return False
         is_stored = not self._facades.statistics.queues().delta_count
+        self._has_own_orgs_data |= is_stored and self._has_fetched_from_own_org(linked)
         is_complete = is_stored and self._fetched_from == linked
         if is_orphan and linked:  # a partner may yet introduce the inviter's successor
             is_complete = False
         return is_complete or now_us - self._progressed_us >= STALLED_US
+
+    def _has_fetched_from_own_org(self, linked: list[PeerId]) -> bool:
+        network = self._facades.network
+        own = [
+            peer
+            for peer in linked
+            if (contact := network.contact(peer)) and network.is_of_own_org(contact)
+        ]
+        return bool(own) and all(peer in self._fetched_from for peer in own)
 
     def _is_source(self, peer: PeerId) -> bool:
         """A partner's node is no source for private namespaces. An organisation's first node, the

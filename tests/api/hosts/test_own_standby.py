@@ -6,8 +6,9 @@ import pytest
 
 from hive.errors import HiveError
 from hive.node import config
+from hive.node.facades.network import Network
 from simulations.nodes import homes, operators
-from tests.support.hosts.team import Clone, come_to_rest
+from tests.support.hosts.team import PAIR, Clone, come_to_rest
 
 pytestmark = pytest.mark.integration
 
@@ -268,6 +269,26 @@ def test_a_retired_machines_late_write_is_not_restored_where_sharing_has_stopped
         await laptop.call("cut_off_restore", all=True)
         await world.advance(5)
         assert await laptop.seen() == ["shop"]
+
+
+def test_a_new_machine_follows_a_start_while_it_still_fetches_from_a_partner(in_world):
+    async def scenario(world):
+        shared = await Clone(world, "acme-1").share_with(Clone(world, "bell-1"))
+        partner = world.node("bell-1").own.peer
+        has_fetched_from = Network.has_fetched_from
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(
+                Network,
+                "has_fetched_from",
+                lambda network, peer: peer != partner and has_fetched_from(network, peer),
+            )
+            await operators.enrol_standby(world.machines["acme-1"], world.add("acme-2"))
+            await world.settle()
+            await world.advance(3)
+            assert world.node("acme-2").networking.first_catch_up.is_new()
+            assert await Clone(world, "acme-2").namespace() == shared
+
+    in_world(scenario, names=PAIR)
 
 
 def without_origin(world, node, name, history=""):
