@@ -165,7 +165,7 @@ RESIDENCY_UNLAWFUL = _reason(
     5,
     Fault.AUTHOR,
     "The delta's signed regions do not match the namespace's residency policy.",
-    "Use the same `residency` setting on this node and the writing node, then write again.",
+    "Use the same `residency` setting on this node and the writing node.",
 )
 NOT_A_HOLDER = _reason(
     "not_a_holder",

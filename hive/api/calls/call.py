@@ -611,7 +611,7 @@ class Call:
                 drafts = _for_task(self.caller.task, namespace, drafts)
             if drafts:
                 if pool := self.node.pool:
-                    pool.require_same_regions(namespace)
+                    pool.require_allowed_region(namespace)
                 found = await require_admissible(
                     self.node,
                     self.chain,

@@ -9,7 +9,6 @@ traits show that it has the same. So a `Hello` that comes alone withdraws the ea
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import asdict, fields, replace
 from functools import lru_cache
 
@@ -17,6 +16,7 @@ from hive.errors import ConfigError, MalformedFrame
 from hive.node.config import NodeConfig
 from hive.node.pool.channel import Channel
 from hive.node.pool.traits import differences
+from hive.policy.regions import intersect
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
 from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import Hello, Phase, Settings
@@ -42,12 +42,10 @@ class MemberSettings:
         members = self._membership.peers
         return [settings for peer, settings in self._current.items() if peer in members]
 
-    def agree_on_regions(self, namespace: str, peers: Iterable[PeerId]) -> bool:
-        return all(
-            other.rules().regions(namespace) == self._own.rules().regions(namespace)
-            for other in map(self.of, peers)
-            if other.residency != self._own.residency
-        )
+    def regions(self, namespace: str) -> tuple[str, ...]:
+        """The regions that the members with other `residency` rules all allow. Empty means all."""
+        others = (other for other in self.of_others() if other.residency != self._own.residency)
+        return intersect(other.rules().regions(namespace) for other in others)
 
     def differences(self) -> list[str]:
         """Names each member that differs from this node, and those settings."""

@@ -25,6 +25,7 @@ from hive.node.pool.spreading import Spreading
 from hive.node.pool.table import NO_TERM, PoolTable, Term
 from hive.node.pool.voting import Voting, now_us
 from hive.node.pool.watchdog import Watchdog
+from hive.policy.regions import admits
 from hive.protocol.pool.election import LEASE_US
 from hive.protocol.pool.messages import Fetch, LastTakeover, Locate, Phase, WantDeltas
 from hive.protocol.ports import DropMeta
@@ -77,6 +78,7 @@ class Pool:
         self._unused_marks: list[DropMeta] = []
         self.router: object = None
         """Belongs to `hive.api.pool`."""
+        node.access.pool_regions = self.voting.settings.regions
         node.networking.listener.take_frame = self.channel.take
         self.channel.listen(LastTakeover, self.source.note_takeover)
         self.channel.serve(Fetch, self.source.fetch)
@@ -151,17 +153,16 @@ class Pool:
             raise PoolUnavailable(f"pool {self.name}: {obstacle.cause}")
         await self.changed.wait(deadline)
 
-    def require_same_regions(self, namespace: str) -> None:
+    def require_allowed_region(self, namespace: str) -> None:
         """Refuses a write that a member's `residency` would keep it from ever storing."""
         if self._node.access.policies.of(namespace).sets_residency:
             return
-        followers = self.source.followers
-        live = self.membership.live(now_us())
-        peers = (peer for peer in live if peer in followers and followers[peer].is_following)
-        if not self.voting.settings.agree_on_regions(namespace, peers):
+        region = self._node.own.region
+        if not admits(self.voting.settings.regions(namespace), region):
             raise StateError(
-                f"the nodes of pool {self.name} have different `residency` rules for {namespace}",
-                hint="write again once all of them run with the same rules",
+                f"a node of pool {self.name} has a `residency` rule that keeps {namespace} out of "
+                f"the pool's region, {region}",
+                hint="correct that rule, or write on a node in one of its regions",
             )
 
     def ordering(self, namespace: str, term: Term) -> PoolOrdering:

@@ -168,7 +168,7 @@ def region_is_admissible(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def residency_matches_policy(judgement: Judgement, view: View) -> Verdict | None:
-    if view.access.has_expected_regions(judgement.header):
+    if view.access.has_expected_regions(judgement.header, judgement.leaf):
         return None
     return Refusal(refusals.RESIDENCY_UNLAWFUL, ", ".join(judgement.header.residency))
 
@@ -647,8 +647,8 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(5, "not retired", namespace_is_not_retired),
     Step(5, "policy known", policy_is_known),
     Step(5, "own region", region_is_admissible),
-    Step(5, "residency by law", residency_matches_policy),
     Step(5, "records", records_are_resolved),
+    Step(5, "residency by law", residency_matches_policy),
     Step(5, "capability", leaf_covers),
     Step(5, "own organisation", organisation_may_hold),
     Step(6, "receipt present", receipt_is_there),

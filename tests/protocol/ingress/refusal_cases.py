@@ -295,19 +295,15 @@ def a_record_of_somebody_else(gate: Gate) -> bool:
     return succeeds(gate, pen.write(author=victim.record.inception))
 
 
-@case(
-    "outside_residency",
-    "own region",
-    "residency by law",
-    also="no residency rule names these regions either",
-)
+@case("outside_residency", "own region")
 def a_delta_whose_author_signed_that_it_stays_elsewhere(gate: Gate) -> bool:
     return succeeds(gate, gate.pen().write(residency=("us",)))
 
 
 @case("residency_unlawful", "residency by law")
-def regions_that_no_residency_rule_names(gate: Gate) -> bool:
-    return succeeds(gate, gate.pen().write(residency=("eu",)))
+def a_partners_regions_that_no_residency_rule_names(gate: Gate) -> bool:
+    gate.own.org = gate.bell.record.record.inception
+    return succeeds(gate, gate.pen().write(namespace="commons", residency=("eu",)))
 
 
 @case("not_a_holder", "own organisation")
