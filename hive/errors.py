@@ -98,12 +98,14 @@ class Refused(RemoteError):
     """Ingress refused a delta or record; `step` is the ingress step and `reason` its name.
 
     If a call with several writes was refused part of the way, `ids` has those that were stored.
+    `message` replaces the standard text, which names only the step, the reason and the `detail`.
     """
 
-    def __init__(self, reason: str, step: int, *, detail: str = "", hint: str = "") -> None:
-        super().__init__(
-            f"refused at step {step}: {reason}" + (f" ({detail})" if detail else ""), hint=hint
-        )
+    def __init__(
+        self, reason: str, step: int, *, detail: str = "", hint: str = "", message: str = ""
+    ) -> None:
+        standard = f"refused at step {step}: {reason}" + (f" ({detail})" if detail else "")
+        super().__init__(message or standard, hint=hint)
         self.reason = reason
         self.step = step
         self.is_retryable = reason in RETRYABLE_REFUSALS

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
 import click
 
-from .output import outline
+from .output import first_few, unbroken, whose
 from .session import Session
 
 if TYPE_CHECKING:
@@ -28,10 +29,10 @@ def emit_made(session: Session, made: Made, *, has_peers: bool = False, **more: 
         "custody_class": made.custody_class,
         **more,
     }
-    session.emit(data, outline(data))
+    session.emit(data, "\n".join(map(unbroken, _described(data))))
     context = click.get_current_context(silent=True)
     if context and context.params.get("custody"):
-        session.say("This custody class is the node key's. `hive keys list` shows the other keys.")
+        session.say("`hive keys list` shows where each key is kept.")
     if "pid" in more:
         step = "`hive remember` to store a memory" if made.agent else "`hive doctor`"
         session.say(f"The node runs until `hive down`. Next: {step}.")
@@ -43,3 +44,13 @@ def emit_made(session: Session, made: Made, *, has_peers: bool = False, **more: 
         )
     else:
         session.say("Next: run `hive up`, then add an agent; `hive doctor` shows how.")
+
+
+def _described(made: Mapping[str, Any]) -> Iterator[str]:
+    node = whose(made["node"], made["org"])
+    yield f"Created the node {node} (region {made['region']}) in {made['home']}."
+    agent = f" Commands act as the agent {made['agent']}." if made["agent"] else ""
+    yield f"Its namespaces are: {first_few(made['namespaces']) or 'none'}.{agent}"
+    yield f"federation: {made['federation']}"
+    if "pid" in made:
+        yield f"{made['node']} is up: udp {made['udp']}, tls {made['tls']}, process {made['pid']}"

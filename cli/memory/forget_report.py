@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
@@ -13,6 +14,14 @@ from ..common.session import Session
 SHOWN_COUNT: Final = 10
 NAMESPACE_COUNT_MAX: Final = 3
 TEXT_WIDTH: Final = 72
+_NOUNS: Final = {
+    "memory": ("memory", "memories"),
+    "supersede": ("update", "updates"),
+    "link": ("link", "links"),
+    "entity": ("entity", "entities"),
+}
+"""The singular and the plural for each kind of entry."""
+_OTHER_NOUN: Final = ("other entry", "other entries")
 
 
 def other_warnings(done: dict[str, Any]) -> list[str]:
@@ -64,16 +73,23 @@ def _summary(done: dict[str, Any]) -> str:
         return "No stored entry matches."
     names = sorted({target["namespace"] for target in targets})
     place = ", ".join(names) if len(names) <= NAMESPACE_COUNT_MAX else f"{len(names)} namespaces"
-    if all(target["kind"] == "memory" for target in targets):
-        noun = "memory" if len(targets) == 1 else "memories"
-    else:
-        noun = "entry" if len(targets) == 1 else "entries"
-    what = f"{len(targets):,} {noun} in {unbroken(place)}"
+    what = f"{_counted(targets)} in {unbroken(place)}"
     if done["dry_run"]:
         return f"Would forget {what}:"
     if count := sum(target["state"] == "forget_queued" for target in targets):
         return f"Forgot {what}. For {count:,} of them, the forget is queued: see `hive outbox`."
     return f"Forgot {what}:"
+
+
+def _counted(targets: Sequence[dict[str, Any]]) -> str:
+    """Counts the targets by kind, as in "1 memory and 2 updates"."""
+    counts = Counter(_NOUNS.get(target["kind"], _OTHER_NOUN) for target in targets)
+    *first, last = (
+        f"{counts[noun]:,} {noun[counts[noun] != 1]}"
+        for noun in (*_NOUNS.values(), _OTHER_NOUN)
+        if counts[noun]
+    )
+    return f"{', '.join(first)} and {last}" if first else last
 
 
 def _listed(entries: Sequence[dict[str, Any]]) -> list[str]:

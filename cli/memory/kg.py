@@ -365,7 +365,9 @@ def _ask(
         answer["reach"] = min((page["reach"] for page in pages), key=lambda each: each["complete"])
     parts = overview_tables(answer)
     if found:
-        parts.append(f"{render(found)}\ndigest {answer['digest']}")
+        # Two nodes compare digests to check that they see the same past.
+        digest = f"\ndigest {answer['digest']}" if arguments["as_of"] else ""
+        parts.append(render(found) + digest)
     if answer.get("crowded_out"):
         parts.append(f"Also from other organisations:\n{link_table(answer['crowded_out'])}")
     session.emit(answer, "\n\n".join(parts))

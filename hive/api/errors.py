@@ -73,8 +73,7 @@ def _exception(plain: Mapping[str, Any]) -> HiveError:
         return errors.NotYetDurable(message, hint=hint, ids=plain.get("ids", ()))
     if cls is not Refused:
         return cls(message, hint=hint)
-    refused = Refused(plain["reason"], plain["step"], hint=hint)
-    refused.args = (message,)
+    refused = Refused(plain["reason"], plain["step"], hint=hint, message=message)
     refused.ids = list(plain.get("ids", ()))
     return refused
 

@@ -25,6 +25,7 @@ from hive.memory.deltas.log import Held
 from hive.node.coordination.outcomes import removal_record
 from hive.node.coordination.requests import Ordering, is_coordinated
 from hive.node.coordination.table import KeyTable
+from hive.node.memories.admission import missing_right
 from hive.node.monitoring.writes import with_nodes
 from hive.node.presentation import views
 from hive.policy.decisions import ALLOW, DENY
@@ -32,7 +33,7 @@ from hive.protocol.commands import Author, Declined, Subscribe
 from hive.protocol.coordination.messages import Verb
 from hive.protocol.coordination.table import NO_VALUE
 from hive.protocol.durability.commands import AwaitDurable, Durable
-from hive.protocol.refusals import LAW_DENIED, NOT_COVERED, Refusal
+from hive.protocol.refusals import LAW_DENIED, Refusal
 from hive.trust.capability import FORGET_ANY
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, RecordId
@@ -230,7 +231,7 @@ def require_immediate(call: Call, namespace: str, kind: Kind) -> None:
     if not call.allows(ACTION_OF[kind], namespace):
         if call.caller.task:
             raise call.caller.task.refusal(f"write a {kind.name.lower()} delta in {namespace}")
-        raise refused(Declined(Refusal(NOT_COVERED, f"{call.chain.name} in {namespace}")))
+        raise missing_right(call.node, call.chain, ACTION_OF[kind], namespace)
     if (decision := decide(call, kind, namespace)).effect == DENY:
         raise refused(Declined(Refusal(LAW_DENIED, decision.reason)))
     if decision.effect != ALLOW:

@@ -34,6 +34,7 @@ from hive.protocol.refusals import (
     Refusal,
 )
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.identity.issuing import names_of
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId
 
@@ -107,6 +108,31 @@ def error_of(refusal: Refusal) -> Refused:
     return Refused(reason.code, reason.step, detail=refusal.detail, hint=reason.remedy)
 
 
+def missing_right(node: Admitting, agent: Chain, action: int, namespace: str) -> Refused:
+    """The error for a write that no capability of the agent covers."""
+    right = ",".join(names_of(action))
+    return Refused(
+        NOT_COVERED.code,
+        NOT_COVERED.step,
+        message=f"{agent.name} may not write to {namespace}: it lacks the right `{right}` there "
+        f"({NOT_COVERED.code})",
+        hint=how_to_grant(node, agent.org, right, namespace),
+    )
+
+
+def how_to_grant(node: Admitting, org: bytes, right: str, namespace: str) -> str:
+    """A hint with the command that gives a right to an agent of the organisation `org`."""
+    if org not in node.facades.access.holders.owners(namespace):
+        return (
+            f"Your organisation does not own {namespace}. "
+            "`hive capabilities` lists where this agent may write."
+        )
+    return (
+        "An agent keeps the rights that it was issued with. "
+        f"Create one that has this right with `hive agent issue NAME --allow {namespace}={right}`."
+    )
+
+
 def is_denial(error: Exception) -> bool:
     """Whether a right or a rule caused an error, as opposed to an outage, a limit or a conflict."""
     return (
@@ -160,7 +186,7 @@ def require_rights(
 
     for kind in dict.fromkeys(kinds):
         if not agent.allows(ACTION_OF[kind], namespace, region, now_ms):
-            raise error_of(Refusal(NOT_COVERED, f"{agent.name} in {namespace}"))
+            raise missing_right(node, agent, ACTION_OF[kind], namespace)
         if access.policies.is_retired(namespace):
             raise error_of(Refusal(NAMESPACE_RETIRED, namespace))
         if has_policy and (decision := decide(kind)).effect == DENY:

@@ -24,7 +24,7 @@ def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     assert not laptop.ask("recall", "valve", "--as-of", "2019-01-01")["hits"]
     assert "--yes" in laptop.type("forget", "--contains", "june").stderr
     forgotten = laptop.type("forget", "--contains", "june", "--yes").stdout
-    assert forgotten.startswith("Forgot 2 entries in ")
+    assert forgotten.startswith("Forgot 1 memory and 1 update in ")
 
 
 def test_a_list_of_an_empty_namespace_names_those_with_memories(laptop):

@@ -30,18 +30,28 @@ def test_the_log_marks_truncated_texts(laptop: Laptop) -> None:
 
 
 def test_a_text_or_tag_cannot_forge_an_output_line(laptop: Laptop) -> None:
-    words = ("Otters\norg name: acme", "--tag", "x\norg name: bell")
+    words = ("Otters\nWritten by  me of acme", "--tag", "x\nWritten by  me of bell")
     shown = laptop.type("show", laptop.ask("remember", *words)["id"]).stdout
-    named = [line for line in shown.splitlines() if line.lstrip().startswith("org name:")]
-    assert named == ["org name: home"]
-    assert "    | org name: acme" in shown
+    named = [line for line in shown.splitlines() if line.startswith("Written by")]
+    assert named == ["Written by  me of home, on the node laptop of home"]
+    assert "    Written by  me of acme" in shown
 
 
-def test_a_write_to_an_ungranted_namespace_names_the_failed_check(laptop: Laptop) -> None:
+def test_a_write_to_an_ungranted_namespace_names_the_missing_right(laptop: Laptop) -> None:
     done = laptop.type("remember", "Hello", "--namespace", "elsewhere")
     assert done.exit_code == 3
-    assert "error: refused at step 5: not_covered" in done.stderr
-    assert "hint: " in done.stderr
+    assert "error: me may not write to elsewhere: it lacks the right `remember`" in done.stderr
+    assert "does not own elsewhere" in done.stderr
+
+
+def test_the_command_in_a_refusals_hint_grants_the_right(laptop):
+    laptop.ask("agent", "issue", "bot", "--allow", "home/notes=remember")
+    link = ("kg", "link", "Pump", "made_by", "Acme", "--namespace", "home/notes")
+    refused = laptop.type(*link, "--agent", "bot")
+    assert "bot may not write to home/notes: it lacks the right `link`" in refused.stderr
+    laptop.ask(*refused.stderr.split("`")[-2].replace("NAME", "linker").split()[1:])
+    id = laptop.ask(*link, "--agent", "linker")["id"]
+    assert laptop.type("show", id).stdout.startswith("    Pump made_by Acme\n")
 
 
 def test_text_that_starts_with_a_dash_gets_a_double_dash_hint(laptop: Laptop) -> None:

@@ -200,4 +200,4 @@ def test_a_command_works_with_stdin_and_stderr_closed(tmp_path: Path) -> None:
         str(home),
     ]
     made = subprocess.run(words, stdout=subprocess.PIPE, timeout=TIMEOUT_S, check=False)
-    assert (made.returncode, b"node: laptop" in made.stdout) == (0, True)
+    assert (made.returncode, b"the node laptop" in made.stdout) == (0, True)
