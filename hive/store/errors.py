@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import errno
 import os
+import shutil
 from collections.abc import Sequence
+from pathlib import Path
 from typing import Final
 
 import lmdb
@@ -41,7 +43,7 @@ FAILED_HINT: Final = (
     "free space on the disk if it is full; otherwise check the system log for disk errors and, if "
     "they persist, copy the home to another disk and run `hive repair` there"
 )
-"""LMDB reports the same error for a partial write to a full disk and for a failing disk."""
+"""A disk quota that cuts a write short gives the same error as a failing disk."""
 MEMORY_HINT: Final = (
     "the store reserves address space for its maximum size: lower `map_mib_max` in config.toml, "
     "or raise the process's limit (`ulimit -v`, or LimitAS in a systemd unit)"
@@ -54,6 +56,8 @@ _DAMAGE: Final = (
     lmdb.VersionMismatchError,
 )
 _DISK_FULL: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+_FULL_BELOW_BYTES: Final = 1 << 20
+"""A file system that has refused a write can still report a few free blocks."""
 _CLOSED: Final = (errno.EROFS, errno.EACCES, errno.EPERM)
 
 
@@ -62,11 +66,15 @@ def full() -> StoreFull:
     return StoreFull("the store has reached its size limit", hint=FULL_HINT)
 
 
-def fault_of(error: Exception) -> StoreError:
-    """Translates an LMDB or operating system error into a `StoreError`."""
+def fault_of(error: Exception, written: Path | None = None) -> StoreError:
+    """Translates an LMDB or operating system error into a `StoreError`.
+
+    `written` is the folder of a failed write. LMDB reports a write that filled the disk as `EIO`.
+    """
     if isinstance(error, lmdb.MapFullError):
         return full()
-    if _is_one_of(_DISK_FULL, error):
+    is_cut_short = _is_one_of((errno.EIO,), error) and written is not None and has_no_room(written)
+    if is_cut_short or _is_one_of(_DISK_FULL, error):
         return DiskFull("the disk is full", hint=DISK_HINT)
     if _is_one_of(_CLOSED, error):
         return StoreError(f"the store cannot be written: {error}", hint=CLOSED_HINT)
@@ -75,6 +83,15 @@ def fault_of(error: Exception) -> StoreError:
     if isinstance(error, _DAMAGE):
         return StoreDamaged(f"the store is damaged: {error}", hint=DAMAGED_HINT)
     return StoreError(f"the store failed: {error}", hint=FAILED_HINT)
+
+
+def has_no_room(folder: Path) -> bool:
+    """Whether the folder's volume is full, which explains an I/O error there. False if unknown."""
+    try:
+        volume = shutil.disk_usage(folder)
+    except OSError:
+        return False
+    return volume.total > 0 and volume.free < _FULL_BELOW_BYTES
 
 
 def _is_one_of(numbers: Sequence[int], error: Exception) -> bool:

@@ -14,7 +14,7 @@ from typing import Final
 
 import trio
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, StoreError
 from hive.memory.queries.cursor_form import cursor_form, tuple_form
 from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
@@ -33,6 +33,8 @@ class Cursors:
 
     def __init__(self) -> None:
         self._creating = trio.Lock()
+        self._new_secret = b""
+        """Serves reads until the store has taken it, which a full disk delays."""
 
     async def key(self, node: Node, *scope: object) -> bytes:
         """The keys of one query, concatenated. The first seals a cursor, and any opens one."""
@@ -54,8 +56,12 @@ class Cursors:
             if secret is None and node.store.is_read_only:
                 secret = digest("hive/cursor-secret", software_key(node.keyring.signer(NODE)).seed)
             elif secret is None:
-                secret = clocks.entropy(KEY_BYTES)
-                await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
+                secret = self._new_secret or clocks.entropy(KEY_BYTES)
+                self._new_secret = secret
+                try:
+                    await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
+                except StoreError as error:
+                    node.log.write("debug", "cursor_secret_not_stored", reason=str(error))
         return secret
 
 

@@ -13,6 +13,7 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.expiry import without_expiry
 from hive.node import clocks
 from hive.node.facades.governance import Governance
+from hive.node.memories.admission import error_of
 from hive.node.runtime.driver import Driver
 from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, OrgBinding, Party, Proposal, WriteRef
 from hive.protocol.commands import Declined
@@ -20,6 +21,7 @@ from hive.protocol.consensus.service import Decided, Propose
 from hive.protocol.peer import Peer
 from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, DropWrite, HeldDraft, HeldWriteV2
 from hive.protocol.ports import StoreReader
+from hive.protocol.refusals import STORE_FAILED, STORE_FULL
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.records import chain_digest
 from hive.trust.verification.chain import Chain
@@ -99,6 +101,8 @@ async def request_approval(
     )
     if isinstance(stored, Declined):
         refusal = stored.refusal
+        if refusal.reason in (STORE_FAILED, STORE_FULL):  # as for a write that needs no approval
+            raise error_of(refusal)
         raise StateError(refusal.detail or refusal.reason.cause, hint=refusal.reason.remedy)
     answer = await node.driver.ask(Propose(PROPOSE, proposal.to_body()))
     assert isinstance(answer, Decided)

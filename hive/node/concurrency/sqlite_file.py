@@ -2,6 +2,7 @@
 
 The file is in WAL mode with one connection for reads and one for writes, so a read never waits for
 an fsync. It is created by the first write. A read-only home is served from a copy in memory.
+So are reads while the disk is too full to open the file, which needs room for the WAL's index.
 """
 
 from __future__ import annotations
@@ -17,11 +18,21 @@ from typing import Any, Final, TypeAlias
 import trio
 
 from hive.errors import StoreError
+from hive.store.errors import DiskFull, fault_of, has_no_room
 
 Statement: TypeAlias = tuple[str, Iterable[Sequence[object]]]
 """SQL, and the parameters of each execution."""
 
 _PRAGMAS: Final = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA fullfsync = ON;"
+_DAMAGE: Final = (sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR)
+"""A table with other columns than the schema's gives `SQLITE_ERROR`."""
+_DISK: Final = (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
+"""A full disk gives these too, for example `SQLITE_IOERR_SHMSIZE` when a file is opened."""
+_FULL_HINT: Final = "free some disk space"
+_ACCESS_HINT: Final = (
+    "check the file's ownership and permissions, that no other program has it open, and the system "
+    "log for disk errors"
+)
 _TRIAL: Final[Sequence[Statement]] = (
     ("BEGIN IMMEDIATE", [()]),
     ("CREATE TABLE trial (unused)", [()]),
@@ -30,7 +41,7 @@ _TRIAL: Final[Sequence[Statement]] = (
 
 
 class SqliteFile:
-    """Every method raises `StoreError` with `hint` if the file is damaged or inaccessible."""
+    """Every method can raise `StoreError`. It has `hint` only if the file is damaged."""
 
     def __init__(self, path: Path, schema: str, hint: str) -> None:
         self._path, self._schema, self._hint = path, schema, hint
@@ -38,20 +49,34 @@ class SqliteFile:
         self._connections: list[sqlite3.Connection] = []
         """Empty until first use; then the writer first and the reader last."""
         self._one_thread = trio.CapacityLimiter(1)
-        self._write_failure = ""
+        self._copies: list[sqlite3.Connection] = []
+        """The copy in memory, while the disk is too full to open the file."""
+        self._write_failure: StoreError | None = None
         """Why a write failed, until a trial of `check_progress` succeeds."""
         weakref.finalize(self, _close_all, self._connections)
+        weakref.finalize(self, _close_all, self._copies)
 
     def close(self) -> None:
         """Closes the connections. The next use opens the file again."""
         _close_all(self._connections)
+        _close_all(self._copies)
 
     def query(self, sql: str, *parameters: object) -> list[Any]:
         """The rows of a query; none if the file does not exist."""
         with self._errors():
             if not self._connections and not self._path.exists():
                 return []
-            return self._open()[-1].execute(sql, parameters).fetchall()
+            return self._reader().execute(sql, parameters).fetchall()
+
+    def _reader(self) -> sqlite3.Connection:
+        """The copy stays current, because the first write that opens the file closes the copy."""
+        if not self._copies:
+            try:
+                with self._errors():
+                    return self._open()[-1]
+            except DiskFull:
+                self._copies.append(self._copy_in_memory())
+        return self._copies[0]
 
     async def write(self, *statements: Statement) -> None:
         """Runs one transaction, durable on return."""
@@ -62,7 +87,7 @@ class SqliteFile:
                 self._open()
             await trio.to_thread.run_sync(self.write_now, *statements, limiter=self._one_thread)
         except StoreError as error:
-            self._write_failure = str(error)
+            self._write_failure = error
             raise
 
     async def check_progress(self) -> None:
@@ -72,10 +97,10 @@ class SqliteFile:
         """
         async with self._one_thread:
             failure = self._write_failure
-            self._write_failure = ""
+            self._write_failure = None
         if failure:
             await self.write(*_TRIAL)
-            raise StoreError(failure, hint=self._hint)
+            raise StoreError(str(failure), hint=failure.hint)
 
     def write_now(self, *statements: Statement) -> None:
         """Like `write`, in the calling thread. In a read-only home it changes only the copy."""
@@ -98,40 +123,64 @@ class SqliteFile:
     def _open(self) -> list[sqlite3.Connection]:
         if self._connections:
             return self._connections
+        if self.is_read_only:
+            self._connections.append(self._copy_in_memory())
+            return self._connections
         opened: list[sqlite3.Connection] = []
         try:
-            if self.is_read_only:
-                opened.append(sqlite3.connect(":memory:", check_same_thread=False))
-                self._copy_into(opened[0])
-            else:
-                # Closing any descriptor of an existing file would drop this process's locks on it.
-                with suppress(FileExistsError):
-                    self._path.touch(0o600, exist_ok=False)
-                opened += (sqlite3.connect(self._path, check_same_thread=False) for _ in range(2))
+            # Closing any descriptor of an existing file would drop this process's locks on it.
+            with suppress(FileExistsError):
+                self._path.touch(0o600, exist_ok=False)
+            opened += (sqlite3.connect(self._path, check_same_thread=False) for _ in range(2))
             opened[0].executescript(f"{_PRAGMAS} BEGIN; {self._schema} COMMIT;")
         except (OSError, sqlite3.Error):
             _close_all(opened)
             raise
         self._connections += opened
+        _close_all(self._copies)
         return self._connections
 
-    def _copy_into(self, memory: sqlite3.Connection) -> None:
-        if self._path.exists():
-            has_log = self._path.with_name(f"{self._path.name}-wal").exists()
-            uri = f"{self._path.absolute().as_uri()}?{'mode=ro' if has_log else 'immutable=1'}"
-            with closing(sqlite3.connect(uri, uri=True)) as source:
-                source.backup(memory)
+    def _copy_in_memory(self) -> sqlite3.Connection:
+        memory = sqlite3.connect(":memory:", check_same_thread=False)
+        try:
+            if self._path.exists():
+                with closing(self._connect_without_writing()) as source:
+                    source.backup(memory)
+            memory.executescript(f"BEGIN; {self._schema} COMMIT;")
+        except (OSError, sqlite3.Error):
+            memory.close()
+            raise
+        return memory
+
+    def _connect_without_writing(self) -> sqlite3.Connection:
+        uri = self._path.absolute().as_uri()
+        if not self._path.with_name(f"{self._path.name}-wal").exists():
+            return sqlite3.connect(f"{uri}?immutable=1", uri=True)
+        if self.is_read_only:
+            return sqlite3.connect(f"{uri}?mode=ro", uri=True)
+        source = sqlite3.connect(self._path)
+        source.execute("PRAGMA locking_mode = EXCLUSIVE")  # keeps the WAL's index in memory
+        return source
 
     @contextmanager
     def _errors(self) -> Iterator[None]:
         try:
             yield
         except (OSError, sqlite3.Error) as error:
-            is_full = getattr(error, "sqlite_errorcode", 0) == sqlite3.SQLITE_FULL
-            hint = "free some disk space" if is_full else self._hint
-            raise StoreError(
-                f"the node's {self._path.name} is unusable: {error}", hint=hint
-            ) from None
+            raise sqlite_fault(error, self._path, self._hint) from None
+
+
+def sqlite_fault(error: OSError | sqlite3.Error, path: Path, damage_hint: str) -> StoreError:
+    """Translates an error of the SQLite file at `path`. Only damage gets `damage_hint`."""
+    code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # without the extended code
+    if isinstance(error, OSError):
+        is_full = isinstance(fault_of(error, path.parent), DiskFull)
+    else:
+        is_full = code == sqlite3.SQLITE_FULL or (code in _DISK and has_no_room(path.parent))
+    if is_full:
+        return DiskFull(f"the disk is full, so {path.name} cannot be written", hint=_FULL_HINT)
+    hint = damage_hint if code in _DAMAGE else _ACCESS_HINT
+    return StoreError(f"the node's {path.name} is unusable: {error}", hint=hint)
 
 
 def _close_all(connections: list[sqlite3.Connection]) -> None:

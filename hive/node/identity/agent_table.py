@@ -33,7 +33,7 @@ CREATE TABLE IF NOT EXISTS uses (inception BLOB PRIMARY KEY, at_ms INTEGER NOT N
 CREATE TABLE IF NOT EXISTS notes (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
 """
 _HINT: Final = (
-    f"fix its permissions, or stop the node and delete {AGENTS_FILE}*: "
+    f"stop the node and delete {AGENTS_FILE}*: "
     "the next start finds the agents with derived keys in the store"
 )
 _SELECT: Final = "SELECT name, inception, custody, origin FROM agents"

@@ -274,7 +274,7 @@ class HeldWrites(Component):
         if entry := self._clearing.pop(token, None):
             self.held[entry.write.proposal.id] = entry
         request = self._storing.pop(token, None)
-        return [Reply(request, Declined(Refusal(refusals.STORE_FAILED)))] if request else []
+        return [Reply(request, Declined(refusal))] if request else []
 
     # Performing approved writes.
 

@@ -225,7 +225,7 @@ class LmdbStore(LmdbReader):
                 with self._file.env.begin(write=True) as txn:
                     yield Reindex(txn, self.tables)
             except lmdb.Error as error:
-                raise fault_of(error) from None
+                raise fault_of(error, self.directory) from None
             self._heads.clear()
             self._digests.committed(None)
 
@@ -235,7 +235,7 @@ class LmdbStore(LmdbReader):
             with self.view() as (txn, tables):
                 copy_entries(txn, tables, directory, self.config.map_bytes)
         except (lmdb.Error, OSError) as error:
-            raise fault_of(error) from None
+            raise fault_of(error, directory) from None
 
     def replace_file(self, folder: Path, file: OpenFile) -> None:
         """Switches to the synced, open copy in `folder`. Needs `commit_lock`; raises `OSError`."""
@@ -274,7 +274,7 @@ class LmdbStore(LmdbReader):
                         id_index.merge_buffers(txn, self.tables)
             except lmdb.Error as error:
                 self._has_disk_failed |= isinstance(error, lmdb.PanicError)
-                self.write_failure = fault_of(error)
+                self.write_failure = fault_of(error, self.directory)
 
     def _save_digests(self) -> None:
         """If this fails, the next process hashes the whole time index."""
@@ -290,7 +290,7 @@ class LmdbStore(LmdbReader):
                     saved_digests.save(txn, self.tables, records)
         except lmdb.Error as error:
             self._has_disk_failed |= isinstance(error, lmdb.PanicError)
-            self.write_failure = fault_of(error)
+            self.write_failure = fault_of(error, self.directory)
 
     def _commit(self, batches: Sequence[Sequence[Write]]) -> None:
         if (journal := self.journal) is not None:
@@ -314,10 +314,9 @@ class LmdbStore(LmdbReader):
             raise
         except (lmdb.Error, OSError) as error:
             self._has_disk_failed = isinstance(error, lmdb.PanicError)
-            self.write_failure = fault_of(
-                error
-            )  # not the raised one: its traceback holds the batch
-            raise fault_of(error) from None
+            self.write_failure = fault_of(error, self.directory)
+            # A second error, because the traceback of a raised one holds the batch.
+            raise fault_of(error, self.directory) from None
         except (ArithmeticError, LookupError, TypeError, ValueError, struct.error) as error:
             raise StateError(
                 f"a write cannot be stored: {error}", hint="report this as a bug"
@@ -392,7 +391,7 @@ def open_environment(
             lib_version=0,  # the integrity checks read the page format of LMDB 0.9
         )
     except (lmdb.Error, OSError) as error:
-        raise fault_of(error) from None
+        raise fault_of(error, directory) from None
     try:
         tables = open_tables(env, is_writable=not is_readonly)
         if not is_readonly:
@@ -400,7 +399,7 @@ def open_environment(
         return env, tables
     except lmdb.Error as error:
         env.close()
-        raise fault_of(error) from None
+        raise fault_of(error, directory) from None
     except BaseException:
         env.close()
         raise

@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 import trio
 
-from hive.errors import QuorumNotMet
+from hive.errors import QuorumNotMet, Refused
 from tests.api.erasure.erasure_world import BOTH, EDITS, FORGETS, SECRET, WRITES, scenario
 
 
@@ -156,3 +156,17 @@ def test_a_draft_whose_proposal_never_reached_the_log_is_erased_too():
         with pytest.raises(QuorumNotMet):
             await two.write(SECRET, WRITES)
         assert not await two.traces()
+
+
+@pytest.mark.integration
+def test_a_full_disk_refuses_a_write_that_needs_approval_like_any_other():
+    @scenario
+    async def _(world, one, two):
+        id = await one.write(SECRET, EDITS)
+        world.fill_disk("acme-1")
+        with pytest.raises(Refused, match=r"store_failed \(the disk is full") as raised:
+            await one.update(id=id, tags=["reviewed"])
+        assert raised.value.is_retryable
+        world.repair_disk("acme-1")
+        await world.advance(2)
+        assert await one.request("update", id=id, tags=["reviewed"])

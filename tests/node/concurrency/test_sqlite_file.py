@@ -6,6 +6,7 @@ from contextlib import closing
 
 import pytest
 
+from hive.errors import StoreError
 from hive.node.concurrency.sqlite_file import SqliteFile
 
 SCHEMA = "CREATE TABLE IF NOT EXISTS notes (text);"
@@ -21,6 +22,18 @@ def test_a_second_opener_leaves_the_first_ones_lock(tmp_path):
         other = subprocess.run([sys.executable, "-Sc", TAKE_LOCK, path], capture_output=True)
     assert b"BlockingIOError" in other.stderr
     assert path.stat().st_mode & 0o777 == 0o600
+
+
+@pytest.mark.parametrize("is_damaged", [False, True])
+def test_only_a_damaged_file_gets_the_advice_to_delete_it(tmp_path, is_damaged):
+    path = tmp_path / "notes.sqlite"
+    if is_damaged:
+        path.write_bytes(b"garbage" * 999)
+    else:
+        path.mkdir()  # SQLite cannot open it, as with wrong permissions
+    with pytest.raises(StoreError) as raised:
+        SqliteFile(path, SCHEMA, "delete it").query("SELECT * FROM notes")
+    assert ("delete" in raised.value.hint) == is_damaged
 
 
 @pytest.mark.integration

@@ -125,7 +125,7 @@ def rewrite(
                 store.replace_file(folder, new)
                 return before, data.stat().st_size
     except (lmdb.Error, OSError) as error:
-        raise fault_of(error) from None
+        raise fault_of(error, store.directory) from None
 
 
 def spare_bytes(store_bytes: int) -> int:
