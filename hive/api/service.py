@@ -96,7 +96,7 @@ class Api:
 
     def authenticate(self, token: str) -> Caller:
         """The agent that a bearer token names; raises `Unauthenticated`."""
-        self.node.identity.removal.require_member()
+        self._require_accepting()
         if (token := token.strip()).startswith(TASK_TOKEN_PREFIX):
             return self._task_caller(token)
         found = self._shared.tokens.require(token_hash(token))
@@ -107,9 +107,14 @@ class Api:
         await self._await_revocations()
         if token.count(".") != 2:
             return self.authenticate(token)
-        self.node.identity.removal.require_member()
+        self._require_accepting()
         found = await self.node.workloads.authenticate(token.strip())
         return Caller(found.agent, expires_at_ms=found.expires_at_ms, rule=found.rule)
+
+    def _require_accepting(self) -> None:
+        """Raises on a node that would not hear of a token's revocation."""
+        self.node.identity.removal.require_member()
+        self.node.standbys.revocations.require_current()
 
     async def _await_revocations(self) -> None:
         """A token, or this node itself, may have been revoked while the node was away."""

@@ -371,7 +371,7 @@ async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
     outcomes = await node.admit(envelopes)
     if STORE_FAILED.code in outcomes or STORE_FULL.code in outcomes:
         raise StoreError(
-            "the change could not be written to disk, so a restart of this node would undo it",
+            "the change could not be written to disk, so a restart of this node may undo it",
             hint="free disk space and repeat the command, or run it on a standby",
         )
     refused = [outcome for outcome in outcomes if outcome != "admitted"]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Offset
@@ -10,6 +10,7 @@ from hive.api.calls.call import Call, Caller, find_agent
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
 from hive.api.standby_delivery import find_with_standbys
+from hive.errors import StoreError
 from hive.node.credentials.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
 from hive.node.standbys.agents.tokens import SharedTokens
 from hive.wire.ids import Inception
@@ -104,11 +105,39 @@ async def token_list(
 @operation(destructive=True)
 async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> RevokedToken:
     """Revoke a token. Open connections and waiting calls that use it fail too."""
-    token = await find_with_standbys(call, lambda: call.shared.tokens.remove(id))
-    unreached = await call.node.standbys.deliver(SharedTokens.name, [_key(token)])
+    tokens = call.shared.tokens
+
+    async def find() -> StoredToken:
+        return tokens.find(id)
+
+    token = await find_with_standbys(call, find)
+    hashes = [token["sha256"]]
+    failure = None
+    try:
+        await tokens.revoke(hashes)
+    except StoreError as error:
+        failure = error
+    unreached = await call.node.standbys.deliver_revoked_tokens(hashes)
+    if failure:
+        raise _not_stored(call, failure, unreached)
     if names := ", ".join(unreached):
         call.warnings.append(f"{names} not reached: the token may work there until it reconnects")
     return {**_info(token), "unreached": unreached}
+
+
+def _not_stored(call: Call, failure: StoreError, unreached: Sequence[str]) -> StoreError:
+    """Says where the token has ended, although this node could not store its revocation."""
+    facts = [f"the revocation is not stored on this node: {failure}"]
+    if call.node.address:
+        facts.append("This node refuses the token, and retries the write until it stops")
+    if reached := [
+        each.name for each in call.node.standbys.members() if each.name not in unreached
+    ]:
+        facts.append(f"Stored on: {', '.join(reached)}")
+    if unreached:
+        facts.append(f"Not reached: {', '.join(unreached)}")
+    hint = f"{failure.hint}; then repeat this command if `hive token list` still shows the token"
+    return StoreError(". ".join(facts), hint=hint)
 
 
 def _key(token: StoredToken) -> bytes:

@@ -26,6 +26,7 @@ def build_exchange(node: NodeParts) -> None:
         Channel(node.facades, node.signers, node.admit, node.identity.router.exchange),
         node.identity.relays,
         lambda: node.networking.org_peers.addresses(node.tls_address),
+        node.tokens,
         node.admit,
         node.log,
     )

@@ -5,13 +5,16 @@ store and is not backed up: restoring a backup must not revive a revoked token.
 
 A deleted token's hash stays in `revoked`, so that no standby can bring it back. A trigger puts it
 there, so this also holds for a revocation by an earlier release after a rollback.
+
+A revocation takes effect in memory before it is written, because a node with a full or hung disk
+still serves reads. It is reported to the standbys from there, and its write is retried.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cached_property
 from pathlib import Path
 from typing import Final, TypedDict, cast, get_type_hints
@@ -21,7 +24,8 @@ import trio
 from hive.custody.keyfile import remove_durably
 from hive.errors import NotFound, StateError, StoreError, Unauthenticated
 from hive.node import clocks
-from hive.node.concurrency.sqlite_file import SqliteFile
+from hive.node.concurrency.signal import Signal
+from hive.node.concurrency.sqlite_file import SqliteFile, sqlite_fault
 from hive.protocol.limits.bounded import BoundedMap
 
 TABLE_FILE: Final = "tokens.sqlite"
@@ -31,6 +35,7 @@ TOKEN_PREFIX: Final = "hive_"
 TOKEN_COUNT_MAX: Final = 1_048_576
 CACHED_COUNT_MAX: Final = 16_384
 """Enough for the connected agents, whose tokens are all checked after each revocation."""
+RETRY_S: Final = 1
 ID_DIGITS: Final = 12
 ECHO_MAX: Final = 64
 _SCHEMA: Final = """
@@ -79,12 +84,18 @@ class TokenTable:
 
     def __init__(self, home: Path) -> None:
         self._released = home / TOKENS_FILE
-        hint = f"fix its permissions, or delete {TABLE_FILE}* and create the tokens again"
+        hint = f"delete {TABLE_FILE}* and create the tokens again"
         self._unmigrated = SqliteFile(home / TABLE_FILE, _SCHEMA, hint)
         self._recent: BoundedMap[str, StoredToken] = BoundedMap(CACHED_COUNT_MAX)
         self._count: int | None = None
-        self._revoking: set[str] = set()
-        """The hashes of stored tokens whose deletion is in progress or has failed."""
+        self._unsaved: dict[str, None] = {}
+        """The hashes of the revoked tokens whose revocation is not durable yet."""
+        self._unsaved_changed = Signal()
+        self._saving = trio.Lock()
+        self.save_failure: StoreError | None = None
+        """Why the last write of revocations failed; None if it succeeded."""
+        self.on_revoked: Callable[[Sequence[str]], None] = lambda hashes: None
+        """Gets the hashes of newly revoked tokens, before they are written."""
         self.removed_count = 0
         self._writing = trio.Lock()
 
@@ -107,10 +118,11 @@ class TokenTable:
                 remove_durably(self._released)  # or a crash could revive a token revoked later
         except FileNotFoundError:
             pass
-        except (OSError, ValueError, OverflowError, RecursionError):
+        except OSError as error:
+            raise sqlite_fault(error, self._released, "") from None
+        except (ValueError, OverflowError, RecursionError):
             raise StoreError(
-                f"the node's {TOKENS_FILE} is damaged or unreadable",
-                hint="fix its permissions, or delete it and create the tokens again",
+                f"the node's {TOKENS_FILE} is damaged", hint="delete it and create the tokens again"
             ) from None
         return file
 
@@ -141,12 +153,16 @@ class TokenTable:
 
     def revoked(self) -> Iterator[str]:
         """The hashes of all revoked tokens, read a page at a time."""
+        unsaved = dict(self._unsaved)
+        yield from unsaved
         after = ""
         while rows := self._file.query(f"SELECT sha256 FROM revoked {_NEXT_PAGE}", after):
-            yield from (sha256 for (sha256,) in rows)
+            yield from (sha256 for (sha256,) in rows if sha256 not in unsaved)
             after = rows[-1][0]
 
     def is_revoked(self, sha256: str) -> bool:
+        if sha256 in self._unsaved:
+            return True
         return bool(self._file.query("SELECT 1 FROM revoked WHERE sha256 = ?", sha256))
 
     def expiring(self, now_ms: int, count: int) -> list[StoredToken]:
@@ -157,7 +173,7 @@ class TokenTable:
     def require(self, sha256: str) -> StoredToken:
         """The valid token with this hash; raises `Unauthenticated`."""
         found = self._recent.get(sha256)
-        if found is None and sha256 not in self._revoking:
+        if found is None and sha256 not in self._unsaved:
             for found in self._select("WHERE sha256 = ?", sha256):
                 self._recent.put(sha256, found)
         if found is None or is_expired(found):
@@ -192,40 +208,77 @@ class TokenTable:
             self._count = sum(count for (count,) in self._file.query("SELECT count(*) FROM tokens"))
         return self._count
 
-    async def remove(self, id: str) -> StoredToken:
-        """Deletes a token durably, given its id or the token itself."""
+    def find(self, id: str) -> StoredToken:
+        """The stored token, given its id or the token itself. Raises `NotFound`."""
         start = token_hash(id) if id.startswith(TOKEN_PREFIX) else id.lower()
         is_valid = start.isascii() and (len(start) == ID_DIGITS or id.startswith(TOKEN_PREFIX))
-        async with self._writing:
-            rows = self._select("WHERE sha256 BETWEEN ?1 AND ?1 || 'g'", start) if is_valid else ()
-            if not rows:
-                shown = start[: ID_DIGITS if is_valid else ECHO_MAX]
-                raise NotFound(f"no token with id {shown!r}", hint="see `hive token list`")
-            await self.revoke([rows[0]["sha256"]])
+        rows = self._select("WHERE sha256 BETWEEN ?1 AND ?1 || 'g'", start) if is_valid else ()
+        if not rows:
+            shown = start[: ID_DIGITS if is_valid else ECHO_MAX]
+            raise NotFound(f"no token with id {shown!r}", hint="see `hive token list`")
         return rows[0]
+
+    async def remove(self, id: str) -> StoredToken:
+        """Deletes a token durably, given its id or the token itself."""
+        token = self.find(id)
+        await self.revoke([token["sha256"]])
+        return token
 
     async def revoke(self, hashes: Sequence[str]) -> None:
         """Revokes tokens durably, also those that this node has not received yet.
 
-        This process refuses them even if the write fails or hangs, because a node with a full disk
-        still serves reads. They then stay listed, so a standby's next pull repeats the write.
+        They stay refused if the write fails.
         """
-        self._revoking.update(filter(self.get, hashes))
-        self._drop_cached(hashes)
-        rows = [(sha256,) for sha256 in hashes]
-        await self._file.write(
-            ("DELETE FROM tokens WHERE sha256 = ?", rows),
-            ("INSERT OR IGNORE INTO revoked VALUES (?)", rows),
-        )
-        self._drop_cached(hashes)  # one may have arrived and been used during the write
-        self._revoking.difference_update(hashes)
-        self._count = None
+        self.refuse(hashes)
+        await self.save()
 
-    def _drop_cached(self, hashes: Sequence[str]) -> None:
-        """Also makes the open watches check their tokens."""
+    def refuse(self, hashes: Sequence[str]) -> None:
+        """Revokes tokens in memory. They stay listed until `save` has deleted them."""
         for sha256 in hashes:
             self._recent.pop(sha256)
-        self.removed_count += len(hashes)
+        new = [sha256 for sha256 in hashes if not self.is_revoked(sha256)]
+        if len(self._unsaved) >= TOKEN_COUNT_MAX:  # a standby offers the others again
+            new = list(filter(self.get, new))
+        if new:
+            self._unsaved.update(dict.fromkeys(new))
+            self.removed_count += len(new)  # makes the open watches check their tokens
+            self._unsaved_changed.notify()
+            self.on_revoked(new)
+
+    async def save(self) -> None:
+        """Writes the revocations that are only in memory. Raises `StoreError`."""
+        async with self._saving:
+            rows = [(sha256,) for sha256 in self._unsaved]
+            if not rows:
+                return
+            try:
+                await self._file.write(
+                    ("DELETE FROM tokens WHERE sha256 = ?", rows),
+                    ("INSERT OR IGNORE INTO revoked VALUES (?)", rows),
+                )
+            except StoreError as error:
+                self.save_failure = error
+                raise
+            finally:
+                self._unsaved_changed.notify()
+            for (sha256,) in rows:
+                del self._unsaved[sha256]
+            self.save_failure = None
+            self._count = None
+
+    async def keep_saving(self) -> None:
+        """Writes each revocation, and retries until the disk takes it."""
+        while True:
+            await self._unsaved_changed.until(lambda: self._unsaved)
+            try:
+                await self.save()
+            except StoreError:  # a health check reports `save_failure`
+                await trio.sleep(RETRY_S)
+
+    async def wait_until_saved(self, deadline: float) -> bool:
+        """Waits for `keep_saving`. False if its write has failed, or hangs past the deadline."""
+        await self._unsaved_changed.until(lambda: self.save_failure or not self._unsaved, deadline)
+        return not self._unsaved
 
 
 def _require_tokens(untrusted: object) -> None:

@@ -190,7 +190,7 @@ INVENTORY: Final = (
         "The role of standby issuer",
         Scope.OWN,
         Backup.COPIED,
-        Restore.REVERTED,
+        Restore.KEPT,
         Move.DROPPED,
         Erasure.NO_TEXT,
         meta=("standby-issuer", "standby-role", "invite-chains"),

@@ -171,6 +171,7 @@ def _read_checks(node: Node) -> list[Finding]:
     """The checks that can stop reads."""
     found = [*fleet.outage_findings(node), *postgres.findings(node), *search.outage_findings(node)]
     found += pool.outage_findings(node)
+    found += shared_state.outage_findings(node)
     if node.retirement.gate.is_closed:
         found.append(stopping(Code.STOPPING.finding(gate.CAUSE, gate.REMEDY), READS, WRITES))
     elif node.stop.is_set():

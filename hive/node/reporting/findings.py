@@ -158,6 +158,8 @@ class Code(Enum):
     STORE_FAILED = Row("store_failed", step=refusals.STORE_FAILED.step, dependency="disk")
     STORE_FULL = Row("store_full", step=refusals.STORE_FULL.step, alert="HiveStoreFilling")
     TCP_FALLBACK = Row("tcp_fallback", step=0, is_scraped=False)
+    TOKEN_REVOCATIONS_BLOCKED = Row("token_revocations_blocked")
+    TOKEN_REVOCATIONS_UNSAVED = Row("token_revocations_unsaved")
     UDP_BUFFER_SMALL = Row("udp_buffer_small", step=0, is_scraped=False)
     VERSIONS_APART = Row("versions_apart", step=0, is_scraped=False)
     VOID_RECORD = Row("void_record", step=8)

@@ -112,8 +112,9 @@ class Channel:
         trust = self._facades.trust
         own = self._facades.own
         for envelope in () if trust.signed(untrusted.node_record) else untrusted.records:
-            is_known = trust.signed(parse_untrusted(envelope).id) is not None
-            if not is_known and "admitted" not in await self._admit([envelope]):
+            id = parse_untrusted(envelope).id
+            is_valid = trust.signed(id) or "admitted" in await self._admit([envelope])
+            if not (is_valid or trust.signed(id)):  # on a full disk it is admitted only in memory
                 break  # this bounds the work that a stranger can cause
         peer = trust.chain_of(untrusted.node_record)
         if not (

@@ -63,6 +63,8 @@ class Remote:
         self.scope = trio.CancelScope()
         self.failure = ""
         """Why the last attempt did not reach the peer; empty if it did."""
+        self.is_answering = False
+        """Whether the last attempt had a session. With a `failure`, the exchange was refused."""
         self.has_pulled = False
         self._pulled_on: Session | None = None
         self._settling_round = 0
@@ -137,13 +139,17 @@ class Remote:
     async def _attempt(self, exchange: Callable[[Session], Awaitable[bool]]) -> bool:
         """Tries the open session and then a new one, because the peer may have restarted."""
         for is_last in (False, True) if self._session else (True,):
+            session = None
             try:
-                is_stored = await exchange(await self._connect())
+                session = await self._connect()
+                is_stored = await exchange(session)
             except (HiveError, OSError) as error:
                 self._session = None
                 if is_last:
+                    self.is_answering = session is not None
                     self._note_failure(error)
             else:
+                self.is_answering = True
                 self.failure = ""
                 return is_stored
         return False
@@ -174,7 +180,7 @@ class Remote:
             unsent = self._unsent.get(kind, {})
             keys = list(unsent)
             while keys:
-                self._replica.require_standby(session.peer)
+                self._replica.require_peer(session.peer)
                 page, count = self._replica.page(session, kind, keys)
                 sent = keys[:count]
                 del keys[:count]
@@ -207,7 +213,7 @@ async def pull(
         deadline_s = first_s if isinstance(request, Compare) else PULL_DEADLINE_S
         return await channel.ask(session, request, deadline_s)
 
-    replica.require_standby(session.peer)
+    replica.require_peer(session.peer)
     return await replica.pull(session.peer, ask)
 
 

@@ -62,6 +62,10 @@ class Replica:
 
     # Access.
 
+    def require_peer(self, peer: Chain) -> None:
+        """Raises `NotPermitted` unless this node may exchange these kinds with the peer."""
+        self.require_standby(peer)
+
     def require_standby(self, peer: Chain) -> None:
         """Raises `NotPermitted` unless both this node and the peer are full standbys."""
         trust = self._facades.trust
@@ -180,7 +184,7 @@ class Replica:
 
     async def merge(self, peer: Chain, page: Rows) -> bool:
         """Stores a peer's rows. False if that failed."""
-        self.require_standby(peer)
+        self.require_peer(peer)
         if (kind := self.kinds.get(page.kind)) is None:
             return False
         rows = [Row(*fields) for fields in page.rows]

@@ -6,6 +6,7 @@ import resource
 import shutil
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import closing
 from pathlib import Path
 from typing import Any
 
@@ -15,11 +16,14 @@ import pytest
 from hive.client.client import Client, connect
 from hive.custody.folder import SUFFIX
 from hive.custody.passphrase import from_text
-from hive.errors import ConfigError, HiveError, Refused, StoreError
+from hive.errors import ConfigError, HiveError, Refused, StoreError, Unauthenticated
 from hive.node.config import write
+from hive.node.credentials.tokens import TABLE_FILE, StoredToken, TokenTable
 from hive.node.home import NODE, Home, initialise
+from hive.protocol.ports import PutMeta
+from hive.store.errors import DiskFull
 from hive.store.lmdb.schema import meta_key
-from hive.store.lmdb.store import DATA_FILE
+from hive.store.lmdb.store import DATA_FILE, LmdbStore
 from tests.support.node.node_processes import FailedToStart, Process
 from tests.support.node.node_world import eventually, living, run, until
 
@@ -126,6 +130,54 @@ def test_a_disk_quota_refuses_writes_and_the_node_resumes_once_there_is_space(
         goes_on(client, kept)
     assert process.stop() == 0
     assert "Traceback" not in process.stderr
+
+
+def leave_free(disk: Path, free_bytes: int) -> Path:
+    ballast = disk / "ballast"
+    ballast.write_bytes(bytes(shutil.disk_usage(disk).free - free_bytes))
+    return ballast
+
+
+def test_a_commit_that_fills_the_disk_reports_a_full_disk(small_disk: Path) -> None:
+    with LmdbStore(small_disk / "store") as store:
+        leave_free(small_disk, 100_000)
+        with pytest.raises(DiskFull):
+            store.apply([PutMeta("note", bytes(500_000))])
+        assert isinstance(store.write_failure, DiskFull)
+
+
+@pytest.mark.parametrize("was_killed", [False, True])
+def test_tokens_are_read_and_revoked_on_a_disk_too_full_to_open_their_file(
+    small_disk: Path, tmp_path: Path, was_killed: bool
+) -> None:
+    kept, revoked = (
+        StoredToken(
+            sha256=digit * 64, agent="a", inception="", label="", created_at_ms=0, expires_at_ms=0
+        )
+        for digit in "ab"
+    )
+
+    async def main() -> None:
+        with closing(TokenTable(tmp_path)) as table:
+            await table.add(kept, revoked)
+            if not was_killed:
+                table.close()
+            for name in (TABLE_FILE, f"{TABLE_FILE}-wal") if was_killed else (TABLE_FILE,):
+                shutil.copy(tmp_path / name, small_disk)
+        ballast = leave_free(small_disk, 0)
+        with closing(TokenTable(small_disk)) as table:
+            assert table.require(revoked["sha256"]) == revoked
+            with pytest.raises(DiskFull) as raised:
+                await table.revoke([revoked["sha256"]])
+            assert "delete" not in raised.value.hint
+            with pytest.raises(Unauthenticated):
+                table.require(revoked["sha256"])
+            assert table.require(kept["sha256"]) == kept
+            ballast.unlink()
+            await table.save()
+            assert table.all() == [kept]
+
+    run(main)
 
 
 def test_a_full_file_system_refuses_writes_and_the_node_resumes_once_there_is_space(

@@ -5,11 +5,31 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from hive.node.node import Node
-from hive.node.reporting.findings import Code, Finding
+from hive.node.reporting.findings import READS, WRITES, Code, Finding, sentence, stopping
 from hive.wire.ids import peer_id
 
 
+def outage_findings(node: Node) -> list[Finding]:
+    error = node.standbys.revocations.obstacle()
+    if error is None or node.identity.removal.own:
+        return []
+    found = Code.TOKEN_REVOCATIONS_BLOCKED.finding(
+        "This node cannot learn which tokens were revoked, so it accepts none.",
+        sentence(error.hint),
+        str(error),
+        severity="error",
+    )
+    return [stopping(found, READS, WRITES)]
+
+
 def findings(node: Node) -> Iterator[Finding]:
+    if failure := node.tokens.save_failure:
+        yield Code.TOKEN_REVOCATIONS_UNSAVED.finding(
+            "This node refuses revoked tokens, but cannot store their revocation. After a restart "
+            "they would work again, unless a standby has the revocation.",
+            f"{sentence(failure.hint)} The node tries again every second.",
+            str(failure),
+        )
     if node.identity.removal.own:  # its standbys are right to refuse it
         return
     for kind, error in list(node.standbys.errors.items()):

@@ -23,14 +23,16 @@ class SharedTokens(Kind):
         self._table = table
 
     def rows(self) -> Iterator[Row]:
+        """A token whose revocation is not saved yet appears twice. Its later row counts."""
         yield from map(_row_of, self._table.scan())
         for sha256 in self._table.revoked():
             yield Row(bytes.fromhex(sha256), _REVOKED)
 
     def read(self, key: bytes) -> Row | None:
-        if token := self._table.get(key.hex()):
-            return _row_of(token)
-        return Row(key, _REVOKED) if self._table.is_revoked(key.hex()) else None
+        if self._table.is_revoked(key.hex()):
+            return Row(key, _REVOKED)
+        token = self._table.get(key.hex())
+        return _row_of(token) if token else None
 
     async def merge(self, rows: Sequence[Row]) -> None:
         if revoked := [row.key.hex() for row in rows if row.value == _REVOKED]:

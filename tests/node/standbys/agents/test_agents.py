@@ -6,7 +6,6 @@ from contextlib import closing
 import pytest
 
 from hive.client.signing.key_file import AgentKey
-from hive.errors import StoreError
 from hive.node.node import running
 from hive.node.standbys import replica
 from simulations.benchmarks.fixtures.softhsm import temporary_token
@@ -242,10 +241,7 @@ def test_a_returning_standby_gets_only_what_it_lacks_in_several_pages(monkeypatc
         assert await world.call(STANDBY, "token_list") == await world.call(FIRST, "token_list")
 
 
-def test_a_standby_that_cannot_store_a_revocation_is_named_and_catches_up(monkeypatch):
-    async def fail(hashes):
-        raise StoreError("the disk is full")
-
+def test_a_standby_that_cannot_store_a_revocation_is_named_and_catches_up():
     @with_standby
     async def scenario(world):
         async def codes():
@@ -254,13 +250,13 @@ def test_a_standby_that_cannot_store_a_revocation_is_named_and_catches_up(monkey
             ]
 
         token = await issue(world, FIRST, "scribe")
-        with monkeypatch.context() as patch:
-            patch.setattr(world.node(STANDBY).tokens, "revoke", fail)
-            assert (await world.call(FIRST, "token_revoke", id=token))["unreached"] == [STANDBY]
-            assert "standby_state_failed" in await codes()
+        world.fill_disk(STANDBY, "tokens.sqlite")
+        assert (await world.call(FIRST, "token_revoke", id=token))["unreached"] == [STANDBY]
+        assert {"standby_state_failed", "token_revocations_unsaved"} <= {*await codes()}
+        world.repair_disk(STANDBY)
         await world.advance(31)
         assert not await works(world, STANDBY, token)
-        assert "standby_state_failed" not in await codes()
+        assert not {"standby_state_failed", "token_revocations_unsaved"} & {*await codes()}
 
 
 @pytest.mark.parametrize("is_standby_off", [False, True])
