@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter
+from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter, Snapshot
 from hive.memory.queries.where import compile_where, flatten
 from hive.protocol.reach.kinds import WhereQuestion
 from hive.search.backend import Query
@@ -53,6 +53,7 @@ CASES = {
     "valid_at_ms": Case(2 * YEAR_MS, {PLAIN, NEW}, {"valid_at": "1972-01-01"}),
     "include_superseded": Case(True, {PLAIN, SPECIAL, OLD, NEW}, {"include_superseded": True}),
     "hidden": Case(frozenset([id_of(NEW)]), {PLAIN, SPECIAL, OLD}, None),
+    "snapshot": Case(Snapshot(last_row=3), {PLAIN, SPECIAL, OLD}, None),
     "without_kind": Case("fact", {PLAIN, NEW}, None),
     "corrections.forgotten": Case(frozenset([id_of(NEW)]), {PLAIN, SPECIAL}, None),
     "corrections.replaced": Case(frozenset([id_of(NEW)]), {PLAIN, SPECIAL}, None),
@@ -99,6 +100,8 @@ def test_each_backend_honours_every_field_in_every_query():
         ]
     )
     index = stored.index
+    by_time = replace(NO_FILTER, snapshot=Snapshot(last_hlc=5 << 16))
+    assert {stored.texts[id] for id in index.select(["n"], by_time, 10)} == CASES["snapshot"].found
     for field in FIELDS:
         wanted, found = filter_of(field), CASES[field].found
         assert {stored.texts[id] for id in index.select(["n"], wanted, 10)} == found, field

@@ -25,6 +25,17 @@ class Corrections(NamedTuple):
 
 
 NO_CORRECTIONS: Final = Corrections()
+UNBOUNDED: Final = 2**63 - 1
+
+
+class Snapshot(NamedTuple):
+    """The deltas of a store up to a row or up to a timestamp; see `hive.api.memories.paging`."""
+
+    last_row: int = UNBOUNDED
+    last_hlc: int = UNBOUNDED
+
+    def has(self, row: int, hlc: int) -> bool:
+        return row <= self.last_row and hlc <= self.last_hlc
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -59,6 +70,8 @@ class RecallFilter:
     """Also match versions that an update replaced."""
     hidden: frozenset[bytes] = frozenset()
     """Ids of deltas to treat as never written."""
+    snapshot: Snapshot | None = None
+    """Set by a listing, to treat the deltas outside it as never written."""
     corrections: Corrections = NO_CORRECTIONS
     """Set by the node for its own index; see `hive.graph.corrections`."""
 

@@ -44,6 +44,8 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         "valid": filter.valid_at_ms,
         "as_of": None if filter.as_of_ms is None else (filter.as_of_ms + 1) << 16,
         "hidden": sorted(filter.hidden),
+        "last_row": filter.snapshot and filter.snapshot.last_row,
+        "last_hlc": filter.snapshot and filter.snapshot.last_hlc,
         "left_out": sorted(filter.corrections.left_out(filter)),
         "current": sorted(filter.corrections.current),
         "ends_ms": dict(filter.corrections.ends_ms),  # for `Shortlist.fetch`
@@ -53,7 +55,13 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         return [sql for name, sql in clauses.items() if values[name] not in (None, [])]
 
     def written(alias: str) -> list[str]:
-        return given(as_of=f"{alias}.hlc < %(as_of)s", hidden=f"{alias}.id <> ALL(%(hidden)s)")
+        return given(
+            as_of=f"{alias}.hlc < %(as_of)s",
+            hidden=f"{alias}.id <> ALL(%(hidden)s)",
+            # As an expression, the row keeps the planner on the index that has the page's order.
+            last_row=f"{alias}.row_id + 0 <= %(last_row)s",
+            last_hlc=f"{alias}.hlc <= %(last_hlc)s",
+        )
 
     def unamended(*more: str) -> str:
         clauses = [AMENDS, *written("r"), *more]

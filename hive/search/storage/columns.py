@@ -18,7 +18,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.filters import UNBOUNDED, RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import Catalogue, Integers, Mask, sole_org_in
 from hive.search.storage.contents import DELTA_ID_BYTES, ContentArrays, Contents, Scalar, grown
@@ -117,7 +117,7 @@ class BaseColumns(ABC):
     def matching(self, filter: RecallFilter) -> NDArray[np.bool_]:
         """The live memories that pass the filter."""
         fixes = filter.corrections
-        live = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
+        live = self._written(filter)
         found = self.catalogue.matching(live, filter)
         if fixes.current and not filter.include_superseded:
             versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
@@ -128,7 +128,7 @@ class BaseColumns(ABC):
 
     def times(self, filter: RecallFilter, slots: Integers | None = None) -> Integers:
         """`Catalogue.times`, by the invalidations that the filter does not hide."""
-        known = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
+        known = self._written(filter)
         times = self.catalogue.times(self.catalogue.written_by(filter.as_of_ms, known), slots)
         if ends_ms := dict(filter.corrections.ends_ms):
             times = times.copy()
@@ -138,6 +138,16 @@ class BaseColumns(ABC):
             for at, id in zip(places.tolist(), ids, strict=True):
                 times[2, at] = min(times[2, at], ends_ms[id])
         return times
+
+    def _written(self, filter: RecallFilter) -> Mask:
+        """The live rows, without those that the filter treats as never written."""
+        live = self.live & ~self._among(filter.hidden) if filter.hidden else self.live
+        if snapshot := filter.snapshot:
+            if snapshot.last_row != UNBOUNDED:
+                live = live & (self.rows <= snapshot.last_row)
+            if snapshot.last_hlc != UNBOUNDED:
+                live = live & (self.catalogue.stamps <= snapshot.last_hlc)
+        return live
 
     def _among(self, ids: Collection[bytes]) -> Mask:
         found = np.zeros(self.count, dtype=np.bool_)
