@@ -18,3 +18,4 @@ class Event(NamedTuple):
     has_lost_context: bool = False
     senders: frozenset[str] = frozenset(INSTALLABLE)
     """The hosts that may have sent it."""
+    is_resuming: bool = False

@@ -6,10 +6,17 @@ They therefore count as given only if the transcript shows an answer, and only f
 A conversation's file has one word a line: `start` or `prompt:SIZE` for each event, with the size
 of the transcript at that time, and then the ids that the event got.
 
-Gemini CLI sends no start event after it has compressed a conversation, so the next prompt gets the
-opening memories. `/compress` has a hook, which writes the word `compressed` after `start`. The hook
-of an automatic compression runs before the host decides whether to compress, so only a summary in
-the transcript proves one. The prompt that got the opening keeps the word, in case it is withdrawn.
+Gemini CLI loses the opening memories in three ways, and its next prompt then gets them again:
+
+- `/compress` has a hook, which writes the word `lost` after `start`.
+- The hook of an automatic compression runs before the host decides whether to compress, so only a
+  summary in the transcript proves one.
+- A resumed conversation lacks every message that starts with a hook's output, so the start event
+  writes `lost` too. It prints nothing, because `gemini -p` would put that in front of the prompt,
+  and the next resume would drop both.
+
+The prompt that got the opening keeps the word `lost`, in case it is withdrawn. An opening that came
+with a prompt survives a resume, and has the word `resent`.
 """
 
 from __future__ import annotations
@@ -36,7 +43,8 @@ PROMPT_COUNT_MAX: Final = 8
 TURN_BYTES_MAX: Final = 2**20
 _START: Final = "start"
 _PROMPT: Final = "prompt:"
-_COMPRESSED: Final = "compressed"
+_LOST: Final = "lost"
+_RESENT: Final = "resent"
 _SUMMARY: Final = re.compile(
     rb'":\s*"(?:<state_snapshot>|Got it\. Thanks for the additional context!")'
 )
@@ -52,12 +60,12 @@ class Given:
         self._event = event
         self._opening, self._prompts = _parse(words)
         self._added: list[str] = []
-        self.lacks_opening = _COMPRESSED in self._opening or self._has_new_summary()
+        self.lacks_opening = _LOST in self._opening or self._has_new_summary()
         if self._prompts and event.prompt is not None:
             offset, ids = self._prompts[-1]
             if _is_unanswered(event, offset):
                 self._prompts.pop()
-                self.lacks_opening |= _COMPRESSED in ids
+                self.lacks_opening |= _LOST in ids
         if self.lacks_opening or event.has_lost_context:
             self._opening, self._prompts = [], []
 
@@ -71,14 +79,14 @@ class Given:
 
     def words(self) -> list[str]:
         """The content of the conversation's file after this event."""
-        prompts = list(self._prompts)
+        words, prompts = [_START, *self._opening], list(self._prompts)
         if self._event.prompt is not None:
-            marks = [_COMPRESSED] if self.lacks_opening else []
+            marks = [_LOST] if self.lacks_opening else []
+            words += [_RESENT] if self.lacks_opening else []
             prompts.append((_transcript_bytes(self._event), [*marks, *self._added]))
         elif self.lacks_opening or self._event.has_lost_context:
             # The next search for a summary starts here.
             prompts.append((_transcript_bytes(self._event), []))
-        words = [_START, *self._opening]
         for size, ids in prompts[-PROMPT_COUNT_MAX:]:
             words += [f"{_PROMPT}{size}", *ids]
         return words
@@ -101,18 +109,23 @@ def given_ids(session: Session, agent: str, event: Event) -> Iterator[Given]:
 
 
 def lacks_opening(session: Session, agent: str, event: Event) -> bool:
-    """Whether the host has compressed the conversation, and no hook has given the opening since."""
+    """Whether the conversation has lost its opening, and no hook has given it since."""
     if not (event.conversation and "gemini" in event.senders and _has_home(session)):
         return False
     with _words(session, agent, event) as words:
         return Given(words, event).lacks_opening
 
 
-def record_compression(session: Session, agent: str, event: Event) -> None:
-    """The conversation has no memories any more, and its next prompt gets the opening."""
-    if _has_home(session):
-        with _words(session, agent, event) as words:
-            words[:] = [_START, _COMPRESSED]
+def defer_opening(session: Session, agent: str, event: Event) -> bool:
+    """Leaves the opening to the next prompt if this event removes it. Returns whether it does."""
+    if not (event.conversation and _has_home(session)):
+        return False
+    with _words(session, agent, event) as words:
+        is_kept = _RESENT in words and not event.has_lost_context
+        if is_kept and not Given(words, event).lacks_opening:
+            return False
+        words[:] = [_START, _LOST]
+    return True
 
 
 @contextmanager

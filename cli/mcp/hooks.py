@@ -15,7 +15,7 @@ from hive.server.mcp.excerpts import BYTES_PER_TOKEN
 from ..common.session import Session
 from . import briefing
 from .event import Event as Event
-from .given import given_ids, lacks_opening
+from .given import defer_opening, given_ids, lacks_opening
 from .hosts import COMPRESSION_EVENT
 from .senders import possible_senders
 
@@ -63,6 +63,7 @@ def read_event(stream: BinaryIO) -> Event:
         given.get("transcript_path", ""),
         is_compressing or given.get("source") in ("clear", "compact"),
         possible_senders(event),
+        given.get("source") == "resume",
     )
 
 
@@ -87,7 +88,9 @@ def memories_for(
 def project_memories_for(
     session: Session, event: Event, agent: str, repository: Repository | None
 ) -> str:
-    """The same for an installed hook. After a compression, a prompt also gets the opening."""
+    """The same for an installed hook. A prompt also gets the opening, if the host has lost it."""
+    if event.is_resuming and event.senders == {"gemini"} and defer_opening(session, agent, event):
+        return ""
     budgets: dict[str | None, int] = {}
     if event.prompt is None or lacks_opening(session, agent, event):
         budgets[None] = START_TOKENS

@@ -1,4 +1,4 @@
-"""Gemini CLI gets its opening memories again after a compression, and only then."""
+"""Gemini CLI gets its opening memories again after it has lost them, and only then."""
 
 import json
 
@@ -72,10 +72,13 @@ def test_a_withdrawn_prompt_does_not_use_up_the_opening(gemini):
     assert [gemini.ask(THANKS), gemini.ask(THANKS)] == [[RULE, CSV], []]
 
 
-def test_a_conversation_that_is_resumed_after_a_compression_gets_the_opening_once(gemini):
+def test_a_resumed_conversation_gets_the_opening_with_a_prompt_and_then_keeps_it(gemini):
+    def resume():
+        return gemini.send("SessionStart", source="resume"), gemini.ask(THANKS)
+
+    assert [resume(), resume()] == [([], [RULE, CSV]), ([], [])]
     gemini.record(SUMMARY, REPLY)
-    assert gemini.send("SessionStart", source="resume") == [RULE, CSV]
-    assert gemini.ask(TASK) == gemini.send("SessionStart", source="resume") == []
+    assert [resume(), resume()] == [([], [RULE, CSV]), ([], [])]
 
 
 def test_the_installed_hook_runs_only_for_a_manual_compression(user):
