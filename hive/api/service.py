@@ -14,6 +14,7 @@ import trio
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
+from hive.api.calls.missing_forgets import missing_forget_warnings
 from hive.api.calls.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.calls.offline_window import confine_to_own, own_part
 from hive.api.calls.operation import Operation, validate
@@ -400,6 +401,8 @@ class Api:
             call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if found.outbox and (is_search or found.is_write) and not caller.task:
             call.warnings += refusal_warnings(self.node, caller.agent)
+        if found.is_read:
+            call.warnings += missing_forget_warnings(call)
         if may_be_incomplete:
             call.warnings.append(first_catch_up.NOTICE)
             if "exact" in result:

@@ -90,7 +90,11 @@ class Gathering:
 
     def _is_shown(self, delta: Delta) -> bool:
         call, header = self._call, delta.header
-        is_erased = call.node.retention.has_ended(header) if delta.body else not self.takes_headers
+        retention = call.node.retention
+        if delta.body:
+            is_erased = retention.has_ended(header) or retention.is_hidden(delta.id)
+        else:
+            is_erased = not self.takes_headers
         return not (is_erased or call.scope.hides(header.namespace))
 
     def _note(self, gathered: Gathered) -> None:

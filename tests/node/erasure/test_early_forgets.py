@@ -6,14 +6,19 @@ from contextlib import suppress
 
 import pytest
 
+from hive.api.calls.missing_forgets import OLDER_SENDER, OVERFLOW
 from hive.errors import NotFound
+from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
+from hive.protocol.erasure.forget_exchange import ForgetExchange
+from hive.protocol.ingress import early_forgets
 from simulations.nodes.floods.loads import restart_with
-from tests.node.storage.helpers import ACME, BELL, flood, has_text, until
+from tests.node.storage.helpers import ACME, BELL, CORA, flood, has_text, until
 
 pytestmark = pytest.mark.integration
 
 SHARED = "commons/flood"
 SECRET = "Linz"
+THIEF = "acme-2"
 DORA = "Dora Vogel"
 SEARCHES = [
     ("recall", {"text": "Where does Dora Vogel live?"}),
@@ -60,10 +65,8 @@ async def write_secrets(world):
 
 
 async def write_readings(world, count):
-    for first in range(0, count, 1_000):
-        items = [{"text": f"Reading {number}"} for number in range(first, count)[:1_000]]
-        ids = (await world.call(BELL, "remember_many", namespace=SHARED, items=items))["ids"]
-    return ids[-1]
+    items = [{"text": f"Reading {number}", "title": "-" * 500} for number in range(count)]
+    return (await world.call(BELL, "remember_many", namespace=SHARED, items=items))["ids"][-1]
 
 
 async def leaks(world, ids):
@@ -90,12 +93,10 @@ async def is_served(world, id, node=ACME):
     return False
 
 
-async def fill_disk(world):
-    world.fill_disk(ACME)
-
-
 async def hang_store(world):
     world.hang_disk(ACME, "store")
+    await write_readings(world, UNSTORED_DELTAS_MAX + 64)
+    await world.advance(6)
 
 
 async def lower_quota(world):
@@ -108,15 +109,14 @@ async def narrow_interest(world):
     await world.advance(5)
 
 
-@pytest.mark.parametrize("fault", [fill_disk, hang_store, lower_quota, narrow_interest])
-def test_no_read_shows_a_forgotten_text(in_world, fault):
+def test_no_read_shows_a_forgotten_text_on_a_full_disk(in_world):
     @in_world
     async def _(world):
         kept, ids = await write_secrets(world)
         names = {*LOOKUPS, *(name for name, _ in SEARCHES + LISTINGS)}
         assert await leaks(world, [kept, *ids]) == names
-        await fault(world)
-        await write_readings(world, 200)
+        world.fill_disk(ACME)
+        await write_readings(world, 1)
         await world.call(BELL, "forget", ids=ids)
         await world.advance(2)
 
@@ -134,7 +134,7 @@ def test_a_forget_overtakes_a_backlog(in_world):
         id = await remember(world, f"{DORA} lives in {SECRET}")
         await until(world, lambda: has_text(world, id))
         await world.stop(ACME)
-        last = await write_readings(world, 1_500)
+        last = await write_readings(world, 300)
         await world.call(BELL, "forget", ids=[id])
         world.set_line(ACME, kbit_per_s=256)
         await world.restart(ACME)
@@ -145,3 +145,85 @@ def test_a_forget_overtakes_a_backlog(in_world):
 
         world.set_line(ACME)
         await until(world, lambda: not has_text(world, id), seconds=60)
+
+
+@pytest.mark.parametrize(
+    "fault", [pytest.param(hang_store, marks=pytest.mark.release), lower_quota, narrow_interest]
+)
+def test_a_forget_that_was_missed_hides_its_target_at_the_next_contact(in_world, fault):
+    @in_world
+    async def _(world):
+        id = await remember(world, f"{DORA} lives in {SECRET}")
+        await until(world, lambda: has_text(world, id))
+        await fault(world)
+        world.partition(ACME)
+        await write_readings(world, 1)
+        await world.call(BELL, "forget", ids=[id])
+        await until(world, lambda: not world.node(ACME).peer.core.connected, seconds=120)
+        assert await is_served(world, id)
+
+        world.heal()
+        await until(world, lambda: world.node(ACME).peer.core.connected, seconds=120)
+        await world.advance(2)
+        assert not await is_served(world, id)
+        assert has_text(world, id)
+
+
+def test_a_node_passes_an_early_forget_on_and_a_seal_undoes_it(in_world):
+    """The thief forgets only the first version. The edit repeats its text, and is hidden too."""
+
+    @in_world
+    async def _(world):
+        id = (await world.call(ACME, "remember", text=SECRET, namespace=SHARED))["id"]
+        await until(world, lambda: has_text(world, id, THIEF))
+        world.partition(THIEF)
+        edit = (await world.call(ACME, "update", id=id, tags=["moved"]))["id"]
+        await until(world, lambda: has_text(world, edit, BELL))
+        await restart_with(world, BELL, interest=("bell",), strict_interest=True)
+        await world.call(THIEF, "forget", ids=[id])
+        world.heal()
+        for node in (ACME, CORA):
+            world.cut(THIEF, node)
+
+        async def shown(node):
+            reads = [("show", {"id": edit}), ("list", {"prefix": SHARED})]
+            answers = [await world.call(node, name, **arguments) for name, arguments in reads]
+            return [SECRET in json.dumps(answer) for answer in answers]
+
+        await until(world, lambda: world.node(BELL).retention.hidden_ids())
+        await world.advance(2)
+        assert await shown(BELL) == await shown(ACME) == [False, False]
+
+        await world.crash(THIEF)
+        await world.revoke_node(THIEF)
+        await world.advance(2)
+        assert await shown(BELL) == await shown(ACME) == [True, True]
+        assert await is_served(world, id, BELL)
+
+
+def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+
+    @in_world
+    async def _(world):
+        async def warnings():
+            return (await world.call(ACME, "list", prefix=SHARED)).get("warnings", [])
+
+        ids = [await remember(world, text) for text in ("one", "two")]
+        await until(world, lambda: has_text(world, ids[-1]))
+        world.fill_disk(ACME, "store")
+        for id in ids:
+            assert await warnings() == []
+            await world.call(BELL, "forget", ids=[id])
+            await world.advance(2)
+        assert await warnings() == [OVERFLOW]
+        world.repair_disk(ACME)
+        await until(world, lambda: not any(has_text(world, id) for id in ids), seconds=120)
+        await world.advance(1)
+        assert await warnings() == []
+
+        monkeypatch.setattr(ForgetExchange, "version", 255)
+        await restart_with(world, ACME, quota_namespace_mib_max=1)
+        await flood(world, "metadata", 1_100)
+        await world.advance(5)
+        assert await warnings() == [OLDER_SENDER]

@@ -120,6 +120,9 @@ def test_an_invalid_one_hides_nothing(fault):
 
 @pytest.mark.parametrize("cause", ["seal", "fork", "other branch"])
 def test_what_it_hid_is_readable_again_once_it_is_cut_off(cause):
+    """Threat (key thief): Sending a forget ahead of its log.
+    Defence: It only hides its targets, and a seal or a fork undoes that.
+    """
     scene = Scene()
     forget = scene.forget(scene.target)
     scene.offer(forget)
@@ -138,6 +141,9 @@ def test_what_it_hid_is_readable_again_once_it_is_cut_off(cause):
 
 
 def test_a_flood_evicts_only_its_own_forgets_and_is_reported(monkeypatch):
+    """Threat (hostile organisation): Flooding a node with forgets ahead of their log.
+    Defence: The table is bounded, the largest share loses its oldest, and answers warn.
+    """
     monkeypatch.setattr(early_forgets, "COUNT_MAX", 4)
     scene = Scene()
     early = scene.node.peer.early_forgets
