@@ -101,7 +101,7 @@ class Sharing:
         lines.append(STAYS_PRIVATE)
         if staying := [f"{what} ({count:,})" for what, count in preview["staying"].items()]:
             lines.append(f"Also not shared: {', '.join(staying)}.")
-        return lines
+        return [*lines, _claims_line(target)]
 
     def bind(self, namespace: str, founder: str = "", agreed: Iterable[str] = ()) -> None:
         """Asks first, unless the user has `agreed` to every organisation that receives it.
@@ -167,6 +167,15 @@ class Sharing:
         for line in lines:
             self.session.say(line)
         self.report(after | {"kept_by": status["partners"]})
+
+
+def _claims_line(namespace: str) -> str:
+    return (
+        "Claims do not move with the project, and new ones are refused unless the shared namespace "
+        f'is coordinated. To have them again, write the lines `namespace = "{namespace}"` and '
+        "`coordinated = true` to a file, and run `hive policy propose FILE --approve` once the "
+        "others have joined. Each of them then runs `hive policy approve ID`."
+    )
 
 
 def _change_lines(planned: Status, status: Status) -> list[str]:
