@@ -5,48 +5,125 @@ from __future__ import annotations
 import os
 import subprocess
 import tempfile
-from collections.abc import Sequence
+import unicodedata
+from collections.abc import Iterable, Sequence
+from contextlib import ExitStack
+from functools import cache
 from pathlib import Path
+from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
 from hive.node.hosts.git import git_environment
 
+_NO_REPOSITORY: Final = b"not a git repository (or any"
 
-def ignored_files(folder: Path, files: Sequence[Path]) -> list[Path]:
-    """Those of `files` that git ignores. Raises `ConfigError` if git is needed and fails.
 
-    Nested repositories count, and so does a `.gitignore` outside any repository.
+class _Tree(NamedTuple):
+    """A work tree, and the options with which git finds its repository."""
+
+    root: Path
+    options: tuple[str, ...] = ()
+
+
+def ignored_files(
+    folder: Path, files: Sequence[Path], unreadable: Sequence[Path] = ()
+) -> list[Path]:
+    """Those of the files and `unreadable` folders that git ignores.
+
+    Nested repositories count, and so does a `.gitignore` outside any repository. A link is ignored
+    if its target is, because git records only the target's path. Raises `ConfigError` if git
+    is needed and fails.
     """
-    parents = {file.parent for file in files}
+    files = [*files, *unreadable]
+    real = folder.resolve()
+    places = {file: real / file.relative_to(folder) for file in files}
+    targets = {file: Path(os.path.realpath(file)) for file in files if os.path.islink(file)}
+    parents = {path.parent for path in (*places.values(), *targets.values())}
     inner = {path for parent in parents for path in (parent, *parent.parents)}
-    inner = {path for path in inner if path.is_relative_to(folder)}
-    ignored: set[Path] = set()
-    if any(os.path.exists(path / ".git") for path in (folder, *folder.resolve().parents)):
-        ignored |= _listed(folder)
-    elif any(os.path.exists(path / ".gitignore") for path in inner):
-        with tempfile.TemporaryDirectory() as empty:
-            _git(Path(empty), "init", "--bare", "--quiet")
-            ignored |= _listed(folder, f"--git-dir={empty}", "--work-tree=.")
-    for path in inner - {folder}:
-        if os.path.exists(path / ".git"):
-            ignored |= _listed(path)
-    return [file for file in files if ignored and not ignored.isdisjoint((file, *file.parents))]
+    with ExitStack() as stack:
+        trees = _trees(real, sorted(inner), stack)
+        ignored = {name for tree in trees for name in _listed(tree, real)}
+        # git's list lacks what it cannot read, and what is outside the folder.
+        unlisted = [path for path in targets.values() if not path.is_relative_to(real)]
+        unlisted += [real / path.relative_to(folder) for path in unreadable]
+        ignored |= {_composed(path) for path in unlisted if _is_ignored(trees, path)}
+
+    @cache
+    def is_listed(path: Path) -> bool:
+        return _composed(path) in ignored or (path != path.parent and is_listed(path.parent))
+
+    return [
+        file
+        for file in (files if ignored else ())
+        if is_listed(places[file]) or (file in targets and is_listed(targets[file]))
+    ]
 
 
-def _listed(folder: Path, *options: str) -> set[Path]:
-    names = _git(folder, *options, "ls-files", "-z", "--others", "--ignored", "--exclude-standard")
-    return {folder / os.fsdecode(name) for name in names.split(b"\0") if name}
+def _composed(path: Path) -> str:
+    """On macOS, git composes the accents in a name, and the file system does not."""
+    return unicodedata.normalize("NFC", str(path))
 
 
-def _git(folder: Path, *words: str) -> bytes:
+def _trees(folder: Path, inner: Iterable[Path], stack: ExitStack) -> list[_Tree]:
+    """The work tree that has the folder, and then those of `inner` that are nested in it."""
+    root = _root_of(folder)
+    inner = [path for path in inner if path.is_relative_to(root or folder)]
+    trees = [_Tree(root)] if root else []
+    if not root and any(os.path.exists(path / ".gitignore") for path in inner):
+        empty = stack.enter_context(tempfile.TemporaryDirectory())
+        _git(Path(empty), "init", "--bare", "--quiet")
+        trees.append(_Tree(folder, (f"--git-dir={empty}", f"--work-tree={folder}")))
+    nested = (path for path in inner if path != root and os.path.exists(path / ".git"))
+    return trees + [_Tree(path) for path in nested if _root_of(path) == path]
+
+
+def _root_of(folder: Path) -> Path | None:
+    """Only git knows whether a `.git` counts: its search stops at a mount point, for example."""
+    if not any(os.path.exists(path / ".git") for path in (folder, *folder.parents)):
+        return None
+    done = _git(folder, "rev-parse", "--show-cdup", allowed=_NO_REPOSITORY)
+    if done.returncode:
+        return None
+    return Path(os.path.normpath(folder / os.fsdecode(done.stdout).strip()))
+
+
+def _listed(tree: _Tree, folder: Path) -> set[str]:
+    """The ignored paths of a tree that are in the folder."""
+    if folder.is_relative_to(tree.root):
+        start = folder
+    elif tree.root.is_relative_to(folder):
+        start = tree.root
+    else:
+        return set()
+    words = "ls-files", "-z", "--others", "--ignored", "--exclude-standard"
+    names = _git(start, *tree.options, *words).stdout.split(b"\0")
+    return {_composed(start / os.fsdecode(name)) for name in names if name}
+
+
+def _is_ignored(trees: Sequence[_Tree], path: Path) -> bool:
+    """By the innermost tree that has the path, or because a tree around that one ignores it."""
+    for tree in reversed(trees):
+        if tree.root in path.parents:
+            # With a slash, a folder also matches a pattern for its contents, such as `data/*`.
+            name = f"./{path.relative_to(tree.root)}{'/' if os.path.isdir(path) else ''}"
+            if not _git(tree.root, *tree.options, "check-ignore", "--quiet", name).returncode:
+                return True
+            path = tree.root
+    return False
+
+
+def _git(folder: Path, *words: str, allowed: bytes = b"") -> subprocess.CompletedProcess[bytes]:
+    """Raises `ConfigError`, unless the failure is an answer or has `allowed` in its message."""
     command = ["git", "-c", "core.fsmonitor=false", *words]  # a repository could name a program
-    env = git_environment()
     try:
-        return subprocess.run(command, cwd=folder, env=env, capture_output=True, check=True).stdout
-    except subprocess.CalledProcessError as error:
-        reason = os.fsdecode(error.stderr).strip()
+        done = subprocess.run(command, cwd=folder, env=git_environment(), capture_output=True)
     except OSError as error:
         reason = str(error)
+    else:
+        is_answer = done.returncode == 1 and "check-ignore" in words
+        if not done.returncode or is_answer or (allowed and allowed in done.stderr):
+            return done
+        reason = os.fsdecode(done.stderr).strip()
     raise ConfigError(
         f"git cannot list the ignored files of {folder}: {reason}",
         hint="check that git is installed, and that `git status` works there",

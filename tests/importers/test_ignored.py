@@ -1,0 +1,86 @@
+"""`--gitignore` leaves out what git ignores. These tests run the real git."""
+
+import os
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from hive.importers.ignored import ignored_files
+
+
+@pytest.fixture(params=["repository", "plain folder"])
+def notes(request, tmp_path):
+    notes = tmp_path / "notes"
+    (notes / "private").mkdir(parents=True)
+    (notes / ".gitignore").write_text("private/\n.env\nvolume/*\n")
+    (notes / "public.md").touch()
+    if request.param == "repository":
+        subprocess.check_call(["git", "init", "--quiet", notes])
+    return notes
+
+
+def ignored_names(folder, *names):
+    return [file.name for file in ignored_files(folder, [folder / name for name in names])]
+
+
+def wrap_git(tmp_path, monkeypatch, program):
+    """Puts a Python program before the real git, which it knows as GIT."""
+    wrapper = tmp_path / "bin" / "git"
+    wrapper.parent.mkdir()
+    wrapper.write_text(f"#!{sys.executable} -S\nGIT = {shutil.which('git')!r}\n{program}")
+    wrapper.chmod(0o755)
+    monkeypatch.setenv("PATH", f"{wrapper.parent}{os.pathsep}{os.environ['PATH']}")
+
+
+def test_a_name_that_git_composes_as_on_macos(notes, tmp_path, monkeypatch):
+    name = "Mu\u0308ller.md"
+    (notes / "private" / name).touch()
+    program = """import subprocess, sys, unicodedata
+done = subprocess.run([GIT, *sys.argv[1:]], stdout=subprocess.PIPE)
+sys.stdout.buffer.write(unicodedata.normalize("NFC", done.stdout.decode()).encode())
+sys.exit(done.returncode)
+"""
+    wrap_git(tmp_path, monkeypatch, program)
+    assert ignored_names(notes, "public.md", f"private/{name}") == [name]
+
+
+def test_a_link_is_ignored_if_its_target_is(notes, tmp_path):
+    for file in (notes / "private/me.md", notes / ".env", tmp_path / "outside.md"):
+        file.touch()
+    links = {"a.md": "private/me.md", "b.md": ".env", "c.md": "a.md"}
+    links |= {"d.md": "public.md", "e.md": "../outside.md", "f.md": "f.md"}
+    for name, target in links.items():
+        (notes / name).symlink_to(target)
+    assert ignored_names(notes, *links) == ["a.md", "b.md", "c.md"]
+
+
+@pytest.mark.parametrize("notes", ["repository"], indirect=True)
+def test_a_link_leaves_the_imported_folder_for_an_ignored_file(notes):
+    (notes / "private/me.md").touch()
+    (docs := notes / "docs").mkdir()
+    (docs / "a.md").symlink_to("../private/me.md")
+    (docs / "b.md").symlink_to("../public.md")
+    assert ignored_names(docs, "a.md", "b.md") == ["a.md"]
+
+
+def test_a_folder_is_judged_without_reading_it(notes):
+    folders = [notes / name for name in ("private", "private/db", "volume", "other")]
+    for folder in folders[1:]:
+        folder.mkdir()
+    assert ignored_files(notes, [notes / "public.md"], folders) == folders[:3]
+
+
+def test_a_repository_above_the_end_of_gits_search_does_not_count(notes, tmp_path, monkeypatch):
+    """A ceiling ends the search as a mount point does, and needs no privileges."""
+    subprocess.check_call(["git", "init", "--quiet", tmp_path])
+    (tmp_path / ".gitignore").write_text("public.md\n")
+    (notes / "private/me.md").touch()
+    program = f"""import os, sys
+os.execve(GIT, [GIT, *sys.argv[1:]], {{**os.environ, "GIT_CEILING_DIRECTORIES": {str(tmp_path)!r}}})
+"""
+    wrap_git(tmp_path, monkeypatch, program)
+    monkeypatch.chdir(tmp_path)
+    assert ignored_names(Path("notes"), "public.md", "private/me.md") == ["me.md"]
