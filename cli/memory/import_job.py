@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
 import shlex
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, fields
@@ -31,6 +32,9 @@ if TYPE_CHECKING:
 
 SOURCE_LENGTH_MAX: Final = 200
 NAMED_COUNT_MAX: Final = 20
+MISSING_COUNT_MAX: Final = 5
+_MISSING_NAME: Final = re.compile("missing:[0-9a-f]{12}")
+"""See `hive.importers.rows.missing`."""
 _OPTIONS: Final = (
     click.option("--sync", is_flag=True, help="Also end what the source no longer has."),
     click.option(
@@ -71,14 +75,12 @@ class Outcome(NamedTuple):
             text = "\n".join(["Dry run. An import would report:", text, *map(plain, lines)])
         session.emit(data, text)
         report = self.report
-        for count, noun in ((report.forgotten, "memories"), (report.links_forgotten, "links")):
-            if count:
-                session.say(f"Skipped {count} forgotten or expired {noun}; see `--again`.")
-        if places := report.withheld:
-            session.say(
-                f"These stay out because they resemble an erased record: {_listed(places)}. "
-                f"To admit one, add `--again {shlex.quote(places[0])}` to the end of the command."
-            )
+        if report.withheld:
+            session.say(_withheld_text(report))
+        for missing in report.missing_sources[:MISSING_COUNT_MAX]:
+            session.say(_missing_text(missing))
+        if (surplus := len(report.missing_sources) - MISSING_COUNT_MAX) > 0:
+            session.say(f"{surplus:,} more sources are missing; `--json` lists them all.")
         if report.outdated:
             session.say(
                 f"{report.outdated:,} entries look outdated: the source no longer has them. "
@@ -174,11 +176,11 @@ class Job:
         return f"{self.source}/{relative}" if self.source else relative
 
     def location_of(self, file: Path) -> str:
-        from hive.importers.model import named_location, real_path
+        from hive.importers.model import named_location, typed_path
 
         if self.source:
             return (named_location(self.source) / file.relative_to(self.path)).as_posix()
-        return str(file.resolve()) if file.is_dir() else real_path(file)
+        return typed_path(file)
 
     @contextmanager
     def connected(self) -> Iterator[tuple[Client, Marks]]:
@@ -206,6 +208,15 @@ class Job:
         """`present` has all the source's files, also those that were not read."""
         _require_places(documents, self.places)
         importers = self._plan(client, marks, documents, present, has_only_links)
+        has_writes = any(importer.write_count for importer in importers.values())
+        if _MISSING_NAME.fullmatch(self.source or "") and not has_writes:
+            raise ConfigError(
+                f"{self.source} names no missing source with current entries",
+                hint="it has ended or is back; a sync reports the sources that are missing now",
+            )
+        for importer in importers.values():
+            for missing in importer.missing_sources:
+                missing["command"] = self._ending_command(missing, has_only_links)
         doubts = [x.preview.doubt() for x in importers.values() if self.sync and not self.yes]
         doubt = "; ".join(filter(None, doubts))
         if self.dry_run:
@@ -228,6 +239,16 @@ class Job:
                     importer.note_fingerprints()
         return Outcome(_total(reports), importers)
 
+    def _ending_command(self, missing: Mapping[str, Any], has_only_links: bool) -> str:
+        """A sync of nothing, under the name of a missing source."""
+        words = ["hive", "kg", "import"] if has_only_links else ["hive", "import"]
+        words += [os.devnull, "--source", missing["source"], "--sync", "--yes"]
+        words += ["-n", missing["namespace"]]
+        home = str(self.session.home) if typed_flags("--home") else None
+        for flag, value in (("-a", self.agent), ("--url", self.url), ("--home", home)):
+            words += [flag, value] if value else []
+        return shlex.join(words)
+
     def _plan(
         self,
         client: Client,
@@ -237,7 +258,7 @@ class Job:
         has_only_links: bool,
     ) -> dict[str, Importer]:
         from hive.importers.marks import mark_of
-        from hive.importers.model import real_path
+        from hive.importers.model import real_path, typed_path
         from hive.importers.origins import by_namespace
         from hive.importers.patience import with_patience
         from hive.importers.scope import Scope
@@ -253,7 +274,7 @@ class Job:
             self.location_of(self.path),
             locations,
             path=str(self.path.resolve()) if self.path.is_dir() else "",
-            excluded=map(real_path, self._excluded),
+            excluded=[*map(real_path, self._excluded), *map(typed_path, self._excluded)],
             has_only_links=has_only_links,
         )
         caller = with_patience(client, self.session.say)
@@ -281,6 +302,28 @@ class Job:
         }
 
 
+def _withheld_text(report: Report) -> str:
+    by_reason: dict[str, dict[str, None]] = defaultdict(dict)
+    for place, reason in zip(report.withheld, report.withheld_reasons, strict=True):
+        by_reason[reason][place] = None
+    count = len(report.withheld)
+    lines = [f"{count:,} {'entry stays' if count == 1 else 'entries stay'} out:"]
+    lines += [f"  {_listed(list(places))}: {reason}" for reason, places in by_reason.items()]
+    if any(len(places) > NAMED_COUNT_MAX for places in by_reason.values()):
+        lines.append("`--json` lists them all.")
+    lines.append("To admit one, add `--again FILE:LINE` to the end of the command.")
+    return "\n".join(lines)
+
+
+def _missing_text(missing: Mapping[str, Any]) -> str:
+    example = f", such as {missing['example']}" if missing["example"] else ""
+    return (
+        f"An earlier source is missing from {missing['folder']}, and {missing['count']:,} of its "
+        f"entries are still current{example}. "
+        f"If it was moved or deleted, end them with `{missing['command']}`"
+    )
+
+
 def _listed(names: Sequence[str]) -> str:
     surplus = len(names) - NAMED_COUNT_MAX
     return ", ".join(names[:NAMED_COUNT_MAX]) + f" and {surplus:,} more" * (surplus > 0)
@@ -299,8 +342,7 @@ def _by_folder(files: Sequence[Path]) -> str:
 def _require_places(documents: Sequence[Document], places: Sequence[str]) -> None:
     unknown = set(places)
     for document in documents if places else ():
-        unknown.difference_update(record.place for record in document.records)
-        unknown.difference_update(item.source for item in document.items)
+        unknown.difference_update(document.item_places(), document.link_places)
     if unknown:
         raise ConfigError(
             f"no row starts at {_listed(sorted(unknown))}; nothing was imported",
@@ -313,6 +355,7 @@ def _previewed(importers: Sequence[Importer], doubt: str) -> Outcome:
     examples: dict[str, list[str]] = {}
     for importer in importers:
         report.warnings += importer.warnings
+        report.missing_sources += importer.missing_sources
         examples = importer.preview.examples() | examples
     if doubt:
         report.warnings.append(f"{doubt}; this needs a confirmation or `--yes`")

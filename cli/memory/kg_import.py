@@ -28,6 +28,7 @@ _SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
 
 @command("import", example="hive kg import links.csv")
 @click.argument("file", type=click.Path(path_type=Path, allow_dash=True))
+@click.argument("places", nargs=-1, metavar="[FILE:LINE]...")
 @click.option("--encoding", help="The file's encoding, if it is not UTF-8 or UTF-16.")
 @click.option("--all-or-nothing", is_flag=True, help="Write nothing if any link is invalid.")
 @click.option(
@@ -53,7 +54,8 @@ def import_(
     observed_by. The files of Neo4j, Gephi and networkx work too, as do triples without a header.
     The whole file is checked first; invalid links are reported and the rest are imported. Links
     that the agent already wrote in the namespace are skipped, so an import can be repeated.
-    Erased links stay out. With `--sync`, links that the file no longer has end.
+    Erased links stay out; `--again FILE:LINE` at the end admits one.
+    With `--sync`, links that the file no longer has end.
     FILE can be a folder, and `-` reads stdin.
     An ai-memory or MCP memory export is imported with its memories, as by `hive import`.
     """
@@ -175,9 +177,14 @@ def _report(
         "ended": report.links_ended,
         "forgotten": report.links_forgotten,
         "outdated": report.outdated,
+        "changed_in_hive": report.links_changed_in_hive,
+        "withheld": report.withheld,
+        "withheld_reasons": report.withheld_reasons,
+        "missing_sources": report.missing_sources,
     }
     parts = [f"Links: {count:,} read, {report.links:,} written, {count - report.links:,} skipped"]
     parts += [f"{data[key]:,} {key}" for key in ("updated", "ended") if data[key]]
+    parts += [f"{changed:,} changed in hive"] if (changed := report.links_changed_in_hive) else []
     parts += [f"{invalid:,} more are invalid"] if invalid else []
     session.warn({"warnings": report.warnings})
     for reason, times in report.left_out.items():

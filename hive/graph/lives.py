@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from hive.graph.index import GraphIndex
+from hive.graph.index import ROWS_PER_STATEMENT, GraphIndex
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import (
     Invalidation,
@@ -132,6 +132,30 @@ class LifeReader:
                 if self._is_written(hlc, id):
                     found.append(Invalidation(until_ms, hlc, id, target, self.is_reissue(id)))
         return found
+
+    def changed(self, ids: Sequence[bytes], org: str) -> set[bytes]:
+        """Those of an organisation's versions and links that are now replaced or invalidated."""
+        found: set[bytes] = set()
+        for start in range(0, len(ids), ROWS_PER_STATEMENT):
+            some = ids[start : start + ROWS_PER_STATEMENT]
+            among = ",".join(f"?{number}" for number in range(2, len(some) + 2))
+            sql = f"""SELECT id FROM versions WHERE id IN ({among}) AND replaced_hlc
+                UNION SELECT target FROM invalidations WHERE target IN ({among}) AND org = ?1"""
+            found.update(
+                id for (id,) in self._index.db.execute(sql, (self._index.orgs.get(org), *some))
+            )
+        return found
+
+    def expired_later(self, ids: Iterable[bytes]) -> set[bytes]:
+        """The versions whose memory ended with a later version's expiry. Their erasure follows."""
+        sql = """SELECT 1 FROM versions own JOIN versions later USING (family)
+            WHERE own.id = ? AND later.expires_at_ms BETWEEN 1 AND ? LIMIT 1"""
+        return {
+            id
+            for id in ids
+            if self._index.db.execute(sql, (id, self._now_ms)).fetchone()
+            if not self.of_id(id).current
+        }
 
     def invalidation_of(self, held: Held) -> Invalidation | None:
         life, delta = self.of(held), held.delta

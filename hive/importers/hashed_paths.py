@@ -40,6 +40,13 @@ class PathFinder:
         except OSError:
             return True
 
+    def split_missing(self, hashed: str) -> tuple[str, str]:
+        """For a path that is gone: the nearest folder that exists, and the hashed path below it."""
+        parent = hashed.rpartition("/")[0]
+        if parent and not self.may_exist(parent):
+            return self.split_missing(parent)
+        return self._paths.get(parent) or "/", hashed
+
 
 def suffixes_of(path: str) -> list[str]:
     """The names that a file has in sources when it is imported from each folder above it."""

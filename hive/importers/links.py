@@ -101,20 +101,20 @@ class LinkFile:
 
     def document(self, path: Path, name: str) -> Document:
         """Reads the whole file. `name` is what sources call it."""
-        links = []
+        document = Document(path, name)
         first: dict[tuple[object, ...], tuple[str, Fact]] = {}
         conflicts = []
         for place, fact in self._placed_facts():
-            links.append(fact)
+            document.add_link(fact, f"{name}:{place.rpartition(' ')[2]}")
             earlier_place, earlier = first.setdefault(fact[:4], (place, fact))
             if earlier.valid_until_ms != fact.valid_until_ms:
                 conflicts.append(f"{earlier_place} and {place}")
         if conflicts:
             named = "; ".join(conflicts[:FAULTS_NAMED_MAX])
             self.notes.add(f"These state one link with different ends, and both are kept: {named}")
-        return Document(
-            path, name, links=links, origins=self._origins, invalid_triples=self._invalid_triples
-        )
+        document.origins = self._origins
+        document.invalid_triples = self._invalid_triples
+        return document
 
     def check(self) -> int:
         """Validates the whole file and returns its number of links."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Sequence, Set
 from dataclasses import replace
+from itertools import compress
 
 from hive.errors import ConfigError, NotPermitted, Refused
 from hive.graph.model import Fact
@@ -36,10 +37,14 @@ def by_namespace(
 
 
 def _part(document: Document, wanted: Set[Item | Fact], *, has_others: bool) -> Document:
+    has_item = [item in wanted for item in document.items]
+    has_link = [fact in wanted for fact in document.links]
     return replace(
         document,
-        items=[item for item in document.items if item in wanted],
-        links=[fact for fact in document.links if fact in wanted],
+        items=list(compress(document.items, has_item)),
+        places=list(compress(document.item_places(), has_item)),
+        links=list(compress(document.links, has_link)),
+        link_places=list(compress(document.link_places, has_link)),
         entities=document.entities if has_others else [],
         memory_links=document.memory_links if has_others else [],
         records=[],

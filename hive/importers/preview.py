@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from functools import cached_property
 from itertools import takewhile
 from operator import eq
-from typing import Final
+from typing import Any, Final
 
+from hive.errors import NotFound, NotPermitted
 from hive.graph.model import Fact, format_time
 from hive.importers.formats.tables import without_cells
 from hive.importers.model import Caller, Document, Item, Report
 from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
-from hive.importers.rows.history import History
+from hive.importers.rows.history import History, Source
 from hive.importers.rows.planning import Record, Row
 from hive.importers.rows.sketches import passage_of, row_passage
 from hive.importers.stored import current_item
@@ -48,28 +52,76 @@ class Preview:
 
     def counts(self) -> Report:
         """Without entities and the links between memories."""
+        return replace(self._counts)
+
+    @cached_property
+    def _counts(self) -> Report:
         report = Report(links=sum(1 for _ in self.unplanned_links()))
         for change in self._changes.all:
             rows = change.plan
             report.outdated += len(rows.outdated)
+            withheld = change.withheld
+            report.withheld += (place for place, _ in withheld)
+            report.withheld_reasons += (str(reason) for _, reason in withheld)
+            known, changed = self._count_stored(change)
             if change.source.kind.has_links:
                 report.links += len(rows.added) + len(rows.updated)
                 report.links_updated += len(change.replaced)
                 report.links_ended += len(change.ended)
-                report.links_forgotten += len(rows.forgotten)
+                report.links_forgotten += len(withheld)
+                report.links_changed_in_hive += changed
             else:
                 report.imported += len(rows.added) + len(rows.updated)
                 report.updated += len(rows.updated)
                 report.removed += len(change.ended) + len(change.conflicts)
-                report.forgotten += len(rows.forgotten)
+                report.forgotten += len(withheld)
                 report.refreshed += len(change.stale)
-                report.withheld += change.withheld
+                report.known += known
+                report.changed_in_hive += changed
         left_out: Counter[str] = Counter()
         for document in self._documents:
             left_out.update(document.left_out)
         report.left_out = dict(left_out)
-        report.known = sum(len(document.items) for document in self._documents) - report.imported
         return report
+
+    def _count_stored(self, change: Change) -> tuple[int, int]:
+        """The rows that need no write: those that are current, and those changed in hive."""
+        is_changed = self._history.is_changed_in_hive
+        changed = {row.content for row, record in change.plan.known if is_changed(record)}
+        other = changed.union(row.content for row, _ in change.plan.withheld)
+        unwritten = {row[:2] for row in change.new_rows}
+        known_count = 0
+        for row in change.rows:
+            if unwritten and row[:2] in unwritten:
+                unwritten.remove(row[:2])  # a later row that repeats it is known
+            elif row.content not in other:
+                known_count += 1
+        return known_count, sum(row.content in changed for row in change.rows) if changed else 0
+
+    def missing_sources(self, namespace: str, *, sync: bool) -> list[dict[str, Any]]:
+        """Without `sync`, only those that a file of this import resembles."""
+        similar = {id for change in self._changes.all for id in change.similar}
+        missing = self._changes.missing.with_entries() if sync or similar else ()
+        return [
+            {
+                "source": path.name,
+                "namespace": namespace,
+                "folder": path.folder,
+                "count": len(records),
+                "example": self._example_of(sources, records[0]),
+            }
+            for path, sources, records in missing
+            if sync or any(source.id in similar for source in sources)
+        ]
+
+    def _example_of(self, sources: Sequence[Source], record: Record) -> str:
+        """The file that a memory cites, or the text of a link."""
+        with suppress(NotFound, NotPermitted):  # just erased, or the agent may not read
+            if any(record in self._history.records(x.id) for x in sources if x.kind.has_links):
+                link = self._changes.adoption.links_of([record]).get(record)
+                return _shown(link.fact) if link else ""
+            return current_item(self._client, self._history.current_id(record.last.id)).source_name
+        return ""
 
     def doubt(self) -> str:
         """Why a sync looks like an accident; empty if it does not."""

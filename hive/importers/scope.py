@@ -5,13 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hive.importers.hashed_paths import PathFinder
-from hive.store.import_history import hash_path
+from hive.store.import_history import hash_path, named_location
 
 
 class Scope:
     """`root` and `present` are values of `Document.location`. Without a root, nothing is gone.
 
-    A named source also covers its `path`. Files at the `excluded` paths count as gone.
+    The root also covers `path`, which is the folder with its links resolved. Files
+    at the `excluded` paths count as gone.
     """
 
     def __init__(
@@ -33,12 +34,15 @@ class Scope:
     def covers(self, hashed: str) -> bool:
         return _is_within(hashed, self._root) or _is_within(hashed, self._path)
 
+    def is_named(self, name: str) -> bool:
+        return self._root == hash_path(named_location(name))
+
     def folder_of(self, hashed: str) -> str:
         """The hashed root. Empty if the file is imported alone."""
         return self._root if hashed != self._root and _is_within(hashed, self._root) else ""
 
     def location_of(self, hashed: str) -> str:
-        """Where a file is once its folder has the source's name."""
+        """Where a file is once its folder has the source's name, or is reached through a link."""
         is_by_path = _is_within(hashed, self._path)
         return self._root + hashed.removeprefix(self._path) if is_by_path else hashed
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from hive.errors import ConfigError
 from hive.importers.files import fingerprint_of, read_bytes
 from hive.importers.marks import Marks
-from hive.importers.model import real_path
+from hive.importers.model import Report, real_path, typed_path
 from hive.importers.rows.change import Change
 from hive.importers.rows.history import Fingerprint, History
 from hive.importers.rows.sources import Sources
@@ -29,11 +29,12 @@ def unchanged_files(
     *,
     namespace: str | None,
     agent: str | None,
-    location_of: Callable[[Path], str] = real_path,
-) -> dict[Path, Fingerprint]:
+    location_of: Callable[[Path], str] = typed_path,
+) -> dict[Path, Report]:
     """The files with the same fingerprint as at their last import, and all the same memories.
 
-    `files` has their names in sources. `client` must be the operator's.
+    Each has the report of its import. `files` has their names in sources.
+    `client` must be the operator's.
     """
     if not files:
         return {}
@@ -41,28 +42,32 @@ def unchanged_files(
     history = History(client, found)
     sources = Sources(history, Target.of(found, marks), Scope())
     same = {
-        file: id
+        file: source.id
         for file, name in files.items()
-        if (id := sources.at(hash_path(location_of(file))).id) in history.fingerprints
-        if id in history.checked and not history.unfinished(id)
-        if history.fingerprints[id].file == _fingerprint(file, name, encoding)
+        if (source := sources.at(hash_path(location_of(file)))).id in history.fingerprints
+        if source.id in history.checked and not history.unfinished(source.id)
+        if history.fingerprints[source.id].file == _fingerprint(file, name, encoding)
+        if not source.author or source.path == hash_path(real_path(file))
     }
     states = history.state_digests(list(same.values()))
-    last = {file: history.fingerprints[id] for file, id in same.items()}
-    return {file: last[file] for file, id in same.items() if last[file].records == states[id]}
+    reports = {}
+    for file, id in same.items():
+        if (last := history.fingerprints[id]).records == states[id]:
+            changed = history.count_changed_in_hive(id)
+            reports[file] = Report(known=last.item_count - changed, changed_in_hive=changed)
+    return reports
 
 
 def note_fingerprints(history: History, changes: Sequence[Change]) -> None:
     """Records the imported files that have only memories, and nothing to report again."""
-    states = history.state_digests([change.source.id for change in changes])
+    states = history.state_digests([change.source.id for change in changes], changes=False)
     for change in changes:
         file = change.document
         has_graph = file.links or file.entities or file.memory_links or file.is_graph
         has_report = file.left_out or file.warnings or change.plan.outdated or change.withheld
         if file.fingerprint and not (has_graph or has_report):
-            counts = len(file.items), len(change.plan.forgotten)
             id = change.source.id
-            history.note_fingerprint(id, Fingerprint(file.fingerprint, states[id], *counts))
+            history.note_fingerprint(id, Fingerprint(file.fingerprint, states[id], len(file.items)))
     history.save()
 
 

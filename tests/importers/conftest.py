@@ -29,7 +29,7 @@ def opened(tmp_path_factory):
 
 def pytest_generate_tests(metafunc):
     """Runs each test with and without `--source`. Most repeats are in the release tier."""
-    if "is_named" in metafunc.fixturenames:
+    if "is_named" in metafunc.fixturenames and not hasattr(metafunc.module, "is_named"):
         is_main = metafunc.module.__name__.endswith(("test_changes", "test_identities"))
         named = pytest.param(True, id="source", marks=() if is_main else pytest.mark.release)
         metafunc.parametrize("is_named", [pytest.param(False, id=pytest.HIDDEN_PARAM), named])

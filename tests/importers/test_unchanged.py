@@ -71,16 +71,16 @@ def test_an_import_reads_only_the_files_and_rows_that_changed(load, client, tmp_
     assert cost() == (2, 0, ["new.md"])
     client.call("forget_matching", namespace="home/notes", source="nöte-7.md:1")
     assert cost() == (0, 1, ["nöte-7.md"])
-    assert cost() == (0, 1, [])
+    assert cost() == (0, 1, ["nöte-7.md"])  # each import names the erased line
     (note := tmp_path / "nöte-7.md").write_text(note.read_text().replace("7-3.", "7-3, edited."))
     assert cost() == (1, 1, ["nöte-7.md"])
     (tmp_path / "nöte-8.md").rename(tmp_path / "moved.md")
-    assert cost() == (0, 1, ["moved.md"])
+    assert cost() == (0, 1, ["moved.md", "nöte-7.md"])
 
     parsed.clear()
     monkeypatch.setattr(files, "_readers_digest", lambda: "of the next release")
     with counting_rows() as rows:
-        assert load(tmp_path, "home/notes")["known"] == 602
+        assert load(tmp_path, "home/notes")["known"] == 601
     assert (len(parsed), len(rows) < 100) == (61, True)
 
 

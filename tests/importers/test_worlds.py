@@ -37,10 +37,11 @@ async def sync(world, node, folder, rows, namespace="commons", call_count_max=10
         lines = [f"pump,has,{key},{2100 + value}\n" for key, value in rows.items()]
         graph = LinkFile("l", "".join(["subject,relation,object,valid_until\n", *lines]).encode())
         importer = partial(Importer, SimpleNamespace(call=call), namespace=namespace, sync=True)
-        importer(Marks(None), [read(table, table.name)]).run()
+        report = importer(Marks(None), [read(table, table.name)]).run()
         importer(Marks(None), [graph.document(table, "l")], scope=Scope(has_only_links=True)).run()
+        return report
 
-    await trio.to_thread.run_sync(work)
+    return await trio.to_thread.run_sync(work)
 
 
 async def stored(world, node, prefix="commons", **filters):
@@ -123,6 +124,17 @@ def test_a_sync_continues_after_a_revert_of_the_whole_disk(in_world, tmp_path):
         for rows in ({"a": 2, "c": 1, "d": 1}, {"a": 1, "b": 1}):
             await sync(world, WRITER, tmp_path, rows)
             await assert_holds(world, WRITER, rows)
+
+    in_world(scenario, names=(WRITER, PARTNER))
+
+
+def test_a_new_source_warns_where_another_organisation_writes(in_world, tmp_path):
+    async def scenario(world):
+        assert (await sync(world, WRITER, tmp_path, {"a": 1})).warnings == []
+        await world.settle()
+        (warning,) = (await sync(world, PARTNER, tmp_path, {"a": 1})).warnings
+        assert "--url" in warning
+        assert (await sync(world, PARTNER, tmp_path, {"a": 2})).warnings == []
 
     in_world(scenario, names=(WRITER, PARTNER))
 

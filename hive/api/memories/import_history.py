@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Sequence
+from functools import partial
 from itertools import islice
 from typing import Annotated, Any, Final, Literal, NotRequired, TypedDict, cast
 
@@ -19,6 +20,7 @@ from hive.api.calls.schema import Range
 from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
 from hive.errors import ConfigError, NotPermitted
 from hive.graph.index import GraphIndex
+from hive.graph.lives import LifeReader
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights
@@ -59,6 +61,9 @@ class HistoryPage(TypedDict):
     expired_up_to_ms: Annotated[int, "The newest write time that is past the retention period."]
     denied: Annotated[list[str], "Which of `supersede` and `invalidate` the agent lacks."]
     is_home_agent: NotRequired[Annotated[bool, "The operator imports as the default agent."]]
+    has_other_writers: NotRequired[
+        Annotated[bool, "Another organisation has written to the namespace. Set on the first page."]
+    ]
     federation: str
     regions: Annotated[list[str], "Where the namespace may be stored; empty for anywhere."]
 
@@ -79,6 +84,7 @@ class ImportStates(TypedDict):
     heads: NotRequired[
         Annotated[dict[str, list[str]], "Concurrent versions by id, the current one last."]
     ]
+    changed: NotRequired[Annotated[list[str], "The ids that are replaced or invalidated."]]
 
 
 class StoredLink(TypedDict):
@@ -142,9 +148,17 @@ async def import_history(
         "denied": [right for right, bit in _EDIT_RIGHTS.items() if not call.allows(bit, name)],
         "is_home_agent": call.caller.is_operator
         and call.node.settings.agent in (call.chain.name, call.agent.hex()),
+        "has_other_writers": not cursor and _has_other_writers(call, name),
         "federation": call.node.federation.hex(),
         "regions": list(call.node.access.rules.regions(name)),
     }
+
+
+def _has_other_writers(call: Call, namespace: str) -> bool:
+    store = call.node.store
+    last_of_writer = {head.writer: head.delta for head in store.heads(namespace)}
+    written = filter(None, map(store.delta, last_of_writer.values()))
+    return not all(_is_of_own_org(call, held) for held in written)
 
 
 def _page_of(blocks: Iterable[tuple[Block, int]]) -> tuple[list[tuple[Block, int]], bool]:
@@ -221,12 +235,13 @@ async def import_states(
     versions: VersionIds = (),
     confined: Annotated[bool, "Also for the operator, ids of other namespaces are absent."] = False,
     heads: Annotated[bool, "Also report the memories that have concurrent versions."] = False,
+    changes: Annotated[bool, "Also report the entries that are replaced or invalidated."] = False,
 ) -> ImportStates:
     """Report which imported entries are erased, lost or re-issued."""
     name = _readable(call, namespace)
     call.disclose(name)
     node = call.node
-    ids = parse_ids(versions)
+    ids = asked = parse_ids(versions)
     names = [name]
     if call.caller.is_operator:  # an agent must not learn which ids other namespaces have
         names = list(project_counterparts(call, name)) or names
@@ -239,10 +254,23 @@ async def import_states(
             result[state].append(id.hex())
         elif state != id:
             result["reissued"][id.hex()] = state.hex()
+    if changes:
+        current = dict(zip(asked, asked, strict=True)) | dict(zip(ids, states, strict=True))
+        readable = {id: state for id, state in current.items() if not isinstance(state, str)}
+        look_up = partial(_changes, list(readable.values()), node.own.org.hex())
+        changed, expired = await node.lives.read(names[0], look_up)
+        result["changed"] = [id.hex() for id, state in readable.items() if state in changed]
+        result["expired"] += (id.hex() for id, state in readable.items() if state in expired)
     if heads:
-        found = {id.hex(): await _heads(call, names[0], id) for id in parse_ids(versions)}
+        found = {id.hex(): await _heads(call, names[0], id) for id in asked}
         result["heads"] = {id: latest for id, latest in found.items() if len(latest) > 1}
     return result
+
+
+def _changes(ids: Sequence[bytes], org: str, reader: LifeReader) -> tuple[set[bytes], set[bytes]]:
+    """The ids that were changed in hive, and those of them whose memory has expired since."""
+    changed = reader.changed(ids, org)
+    return changed, reader.expired_later(changed)
 
 
 async def _heads(call: Call, namespace: str, id: DeltaId) -> list[str]:

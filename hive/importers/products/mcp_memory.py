@@ -25,7 +25,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
         else:
             keys = ("from", "relationType", "to")
             with document.skipping(place):
-                document.links.append(checked_fact(*(member(each, key, str) for key in keys)))
+                document.add_link(checked_fact(*(member(each, key, str) for key in keys)), place)
             document.left_out.update(f"field `{key}`" for key in each if key not in (*keys, "type"))
 
 

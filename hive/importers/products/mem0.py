@@ -27,7 +27,7 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
         names = [member(record, key, str) for key in ("source", "relationship")]
         target = member(record, "target", str) or member(record, "destination", str)
         with document.skipping(place):
-            document.links.append(checked_fact(names[0], names[1], target))
+            document.add_link(checked_fact(names[0], names[1], target), place)
         return
     document.left_out.update(f"field `{key}`" for key in _DERIVED if record.get(key))
     kept = {key: value for key, value in record.items() if key not in (*_DERIVED, "categories")}

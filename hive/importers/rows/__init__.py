@@ -3,5 +3,6 @@
 `identities` turns a document into rows. `sources` finds the source that it continues, `adoption`
 adds stored entries that the history lacks, `planning` compares, and `writing` carries out the plan.
 `edits` finds the new versions of texts without an id, `erasures` what must stay out, and `sharing`
-what several files state. `changes` runs these steps.
+what several files state. `missing` finds the sources whose folder is gone. `changes`
+runs these steps.
 """

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection
 from dataclasses import dataclass, field
 from functools import cached_property
 
+from hive.graph.model import Fact
 from hive.importers.formats.tables import with_cells
 from hive.importers.model import Document, Edits, Item
 from hive.importers.rows.conflicts import Conflict
 from hive.importers.rows.history import Kind, Source
 from hive.importers.rows.identities import column_digests
-from hive.importers.rows.planning import Action, Event, Record, Row, RowPlan
+from hive.importers.rows.planning import Action, Event, Reason, Record, Row, RowPlan
 from hive.importers.rows.sources import names_of
 from hive.store.import_history import hash_name
 
@@ -26,14 +27,12 @@ class Change:
     similar: set[str] = field(default_factory=set)
     """The sources that are copies of its table. What was erased there stays out here."""
     has_moved: bool = False
-    replaces: Source | None = None
-    """A missing file with these rows, which may have been somebody else's."""
-    may_sync: bool = True
-    """False for a missing file outside the imported folder."""
     obsolete: set[str] = field(default_factory=set)
-    """The ids of outdated records that end even without a sync, because new ones repeat them."""
-    erased_earlier: set[Item] = field(default_factory=set)
+    """The ids of outdated records that end even without a sync, because new ones replace them."""
+    erased_earlier: set[Item | Fact] = field(default_factory=set)
     """What was erased according to the history of a release before 0.10."""
+    admitted: set[str] = field(default_factory=set)
+    """The contents that would be withheld without `--again`."""
     stale: list[tuple[Row, Record]] = field(default_factory=list)
     """Known rows whose memory has another file's name, or lacks their cells as metadata."""
     repeats: list[tuple[Row, Item]] = field(default_factory=list)
@@ -78,22 +77,21 @@ class Change:
         return names_of(self.document)
 
     @cached_property
-    def places(self) -> dict[str, str]:
-        """The `FILE:LINE` of each memory's content. A link has none."""
-        if self.source.kind.has_links:
-            return {}
-        lines = {at: record.place for record in self.document.records for at in record.positions}
-        return {row.content: lines.get(at, row.item.source) for at, row in enumerate(self.rows)}
+    def places(self) -> list[str]:
+        """The `FILE:LINE` of each row."""
+        document = self.document
+        return document.link_places if self.source.kind.has_links else document.item_places()
 
-    def contents_at(self, places: Sequence[str]) -> set[str]:
-        found = self.places.items() if places else ()
-        return {content for content, place in found if place in places}
+    def contents_at(self, places: Collection[str]) -> set[str]:
+        rows = zip(self.rows, self.places, strict=True) if places else ()
+        return {row.content for row, place in rows if place in places}
 
     @property
-    def withheld(self) -> list[str]:
-        """The places of the rows that stay out, although no memory of their own was erased."""
-        rows = (row for row, old in self.plan.forgotten if not (old and old.last.id))
-        return list(dict.fromkeys(self.places[row.content] for row in rows))
+    def withheld(self) -> list[tuple[str, Reason]]:
+        """The place of each row that stays out, also of one that repeats another."""
+        reasons = {row.content: reason for row, reason in self.plan.withheld}
+        rows = zip(self.rows, self.places, strict=True) if reasons else ()
+        return [(place, reasons[row.content]) for row, place in rows if row.content in reasons]
 
     def cites_file(self, row: Row) -> bool:
         """False if the row gives its memory a source of its own."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Container, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -25,22 +25,11 @@ from hive.importers.rows.identities import (
     stored_row,
     text_rows,
 )
-from hive.importers.rows.planning import (
-    Action,
-    Record,
-    Row,
-    State,
-    erased_marks,
-    plan_rows,
-)
+from hive.importers.rows.missing import MissingSources
+from hive.importers.rows.planning import Action, Reason, Record, Row, State, plan_rows
 from hive.importers.rows.renames import file_id, keeps_words
 from hive.importers.rows.sharing import SharedRecords
-from hive.importers.rows.sketches import (
-    event_for,
-    passage_of,
-    row_passage,
-    sketch_of,
-)
+from hive.importers.rows.sketches import event_for, lacks_items, sketch_of
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.scope import Scope
@@ -65,11 +54,13 @@ class Changes:
         self.scope = scope
         self._versions = StoredVersions(client, target)
         self._vanished: dict[str, Change] = {}
+        self._admitted_places = set(options.admitted)
         self._stored_names: dict[str, str | None] = {}
         self._target = target
         self._marks = marks
         self._options = options
         self.sources = Sources(history, target, scope)
+        self.missing = MissingSources(history, self.sources, scope)
         self._link_kind = Kind.LINKS if scope.has_only_links else Kind.LINKS_BESIDE_TEXTS
         self.adoption = Adoption(client, history, target)
         self.all: list[Change] = []
@@ -78,6 +69,12 @@ class Changes:
     @property
     def texts(self) -> list[Change]:
         return [change for change in self.all if not change.source.kind.has_links]
+
+    def is_new_source(self) -> bool:
+        """Whether no earlier import had any of these files, or another file of their folder."""
+        known = self.sources.own
+        is_continued = any(change.source.id in known for change in self.all)
+        return not (is_continued or any(self.scope.covers(x.location) for x in known.values()))
 
     def add(self, document: Document) -> None:
         has_links = document.links or self.sources.known(self._link_kind, document)
@@ -97,7 +94,6 @@ class Changes:
         known = self.sources.known(Kind.TEXTS, document)
         before = known
         similar: list[Source] = []
-        candidates: list[Source] = []
         if not known and self._history.sources:
             rows = text_rows(document, ())[0]
             candidates, similar = self._find_moved(Kind.TEXTS, document, rows)
@@ -115,10 +111,7 @@ class Changes:
             document.warnings.append(f"{duplicates}. These rows replace nothing")
         source = self.sources.continue_with(before, Kind.TEXTS, document, key)
         ids = {other.id for other in similar}
-        change = Change(source, document, rows, ids, has_moved=before is not known)
-        if candidates and not before:
-            change.replaces = candidates[0]
-        self.all.append(change)
+        self.all.append(Change(source, document, rows, ids, has_moved=before is not known))
 
     def _is_renamed(self, old: Source, document: Document) -> bool:
         """Whether a file may continue the memories of a missing one; see `renames`."""
@@ -170,45 +163,25 @@ class Changes:
         return self._vanished[source.id]
 
     def plan(self) -> None:
-        for source in self.sources.vanished():
+        for source in (*self.sources.vanished(), *self.missing.given_up()):
             self.add_vanished(source)
         self._history.records(*(change.source.id for change in self.all))  # one request for all
         for change in self.all:
             self.adoption.finish_batches(change.source)
-        self._end_doubled()
         shared = SharedRecords(self._history, self.sources)
         self._plan_texts(shared)
         links = [change for change in self.all if change.source.kind.has_links]
-        ids = [id for id, source in self._history.sources.items() if source.kind.has_links]
-        erased = erased_marks(self._history.records(*ids)) if links else set()
+        erasures = self._erasures(links)
         for change in links:
-            self._plan_links(change, erased)
+            self._plan_links(change, erasures)
         for change in self.all:
             self._choose_endings(change)
             self._history.declare(change.source)
         shared.release(self.all)
         shared.write_once(self.texts)
 
-    def _end_doubled(self) -> None:
-        """A file that only resembles a missing one gets new memories in place of the old ones."""
-        for change in self.texts:
-            is_new = change.source.id not in self._history.sources
-            if is_new and (found := self._repeated_by(change)):
-                source, records = found
-                gone = self.add_vanished(source)
-                gone.obsolete.update(record.last.id for record in records)
-                gone.may_sync = self.scope.covers(source.location)
-
-    def _repeated_by(self, change: Change) -> tuple[Source, list[Record]] | None:
-        old = change.replaces
-        if not (old and self.sources.is_left(old)):
-            return self.sources.repeated_in(change.rows)
-        identities = {row.identity for row in change.rows}
-        return old, [
-            record
-            for record in self._history.records(old.id)
-            if self._options.sync or change.is_note or record.last.identity in identities
-        ]
+    def _erasures(self, changes: Sequence[Change]) -> Erasures:
+        return Erasures(self._history, self.sources, self.scope, changes, self._current_items)
 
     def _plan_texts(self, shared: SharedRecords) -> None:
         history = self._history
@@ -222,17 +195,22 @@ class Changes:
         )
         for change in texts:
             self._plan(change)
-        new_rows = [row for change in checked for row in change.new_rows]
+        new_rows = [row for change in checked for row in self._maybe_stored(change)]
         if has_unlisted_texts(self._versions, self.adoption, new_rows):
             self._adopt_texts(checked)
             for change in checked:
                 self._plan(change)
-        erasures = Erasures(history, self.sources, self.scope, texts)
+        erasures = self._erasures(texts)
         for change in files:
             if self._apply_new_key(change) or shared.join(change):
                 self._plan(change)
-            if not self._options.again and (withheld := erasures.withheld(change)):
-                self._plan(change, withheld)
+            self._withhold(change, erasures)
+
+    def _maybe_stored(self, change: Change) -> list[Row]:
+        """The new rows that are worth a search of the store. Those of a lost record are not."""
+        records = self._history.records(change.source.id) if change.new_rows else ()
+        lost = {old.last.content for old in records if old.state in (State.ERASED, State.EXPIRED)}
+        return [row for row in change.new_rows if row.content not in lost]
 
     def _apply_new_key(self, change: Change) -> bool:
         """Reads the ids of changed rows from their memories. Returns whether there were any."""
@@ -269,29 +247,39 @@ class Changes:
         where = self._target.record
         return not self._marks.taken.isdisjoint((key_of(where, item), undated_key_of(where, item)))
 
-    def _plan(self, change: Change, withheld: Container[str] = ()) -> None:
-        options = self._options
+    def _plan(self, change: Change, withheld: Mapping[str, Reason] | None = None) -> None:
         change.plan = plan_rows(
             change.rows,
             self._history.records(change.source.id),
-            withheld,
-            admitted=change.contents if options.again else change.contents_at(options.admitted),
-            keep_old=options.keep_old,
-            sync=options.sync,
+            withheld or {},
+            admitted=change.admitted,
+            keep_old=self._options.keep_old,
+            sync=self._options.sync,
         )
 
-    def _plan_links(self, change: Change, erased: set[str]) -> None:
+    def _withhold(self, change: Change, erasures: Erasures) -> None:
+        """Takes out of the plan what must stay out, unless the user admits it."""
+        if not (withheld := erasures.withheld(change)):
+            return
+        options = self._options
+        asked = change.contents if options.again else change.contents_at(self._admitted_places)
+        change.admitted = asked.intersection(withheld)
+        self._plan(change, withheld)
+        if change.admitted and not (options.keep_old or change.source.kind.has_links):
+            ids = {row.identity for row in change.rows if row.content in change.admitted}
+            change.obsolete |= {x.last.id for x in change.plan.outdated if x.last.identity in ids}
+
+    def _plan_links(self, change: Change, erasures: Erasures) -> None:
         source = change.source
         name = change.document.name
         if source.id in self._history.sources and source.id not in self._history.checked:
             self.adoption.adopt_later_links(source, name, change.rows)
-        withheld = {row.content for row in change.rows if row.erasure_mark in erased}
         if source.id not in self._history.sources and self._marks.taken:
-            withheld.update(row.content for row in change.rows if self._is_marked(row))
-        self._plan(change, withheld)
-        missing = change.new_rows + [row for row, record in change.plan.forgotten if not record]
-        if self.adoption.adopt_links(source, name, missing):
-            self._plan(change, withheld)
+            change.erased_earlier = {row.value for row in change.rows if self._is_marked(row)}
+        self._plan(change)
+        if self.adoption.adopt_links(source, name, self._maybe_stored(change)):
+            self._plan(change)
+        self._withhold(change, erasures)
 
     def _is_marked(self, row: Row) -> bool:
         """Whether an earlier release imported the link, which is erased unless it is adopted."""
@@ -330,16 +318,14 @@ class Changes:
             self._pair_edits(change)
             if change.has_moved:
                 self._split_doubtful_updates(change)
-            if self._options.again:
-                self._continue_erased(change)
             if "supersede" not in self._history.denied and not self._history.unsupported:
                 change.find_stale(lacks_cells=self._lacks_cells(change))
-        if (self._options.sync and change.may_sync) or (change.is_note and is_lasting):
+        if self._options.sync or (change.is_note and is_lasting):
             change.ended = plan.outdated
         else:
             change.ended = [old for old in plan.outdated if old.last.id in change.obsolete]
         ended = set(change.ended)
-        is_reported = change.may_sync and document.edits is not Edits.LOG
+        is_reported = document.edits is not Edits.LOG
         plan.outdated = [old for old in plan.outdated if is_reported and old not in ended]
 
     def _lacks_cells(self, change: Change) -> bool:
@@ -348,7 +334,11 @@ class Changes:
 
     def _pair_edits(self, change: Change) -> None:
         plan = change.plan
-        new = {row.item: row for row, record in plan.added if not (record or row.has_id)}
+        new = {
+            row.item: row
+            for row, record in plan.added
+            if not (record or row.has_id or row.content in change.admitted)
+        }
         if not (new and plan.outdated):
             return
         sample = next(iter(new.values()))
@@ -394,32 +384,29 @@ class Changes:
                 updated.append((row, record))
         plan.updated = updated
 
-    def _continue_erased(self, change: Change) -> None:
-        """With `--again`, a paragraph also lifts its erasure under an earlier heading."""
-        erased = {
-            passage_of(record.last): record
-            for record in reversed(self._history.records(change.source.id))
-            if record.state is State.ERASED and record.last.content not in change.contents
-        }
-        if change.is_note:
-            added = change.plan.added
-            added[:] = [(row, old or erased.pop(row_passage(row), None)) for row, old in added]
-
     def note_unwritten(self, change: Change) -> None:
-        """Records what needs no write: erased rows, released ones, and those with another key."""
+        """Records what needs no write: withheld rows, released ones, and new ids and sketches."""
         plan = change.plan
-        # A withheld paragraph that once ended gets no second record, so `--again` continues it.
-        records = self._history.records(change.source.id) if change.is_note else ()
-        ended = {old.last.content for old in records if old.state is State.ENDED}
-        events = [
-            event_for(Action.LEFT_OUT, row)
-            for row, record in plan.forgotten
-            if not record and row.content not in ended
-        ]
+        events = [event_for(Action.LEFT_OUT, row) for row in self._newly_withheld(change)]
         events += [record.event(Action.RELEASED) for record in change.released]
         events += [
             record.last._replace(identity=row.identity, sketch=sketch_of(row))
             for row, record in plan.known
-            if record.last.identity != row.identity
+            if record.last.identity != row.identity or lacks_items(record.last, row)
         ]
         self._history.note(change.source.id, change.document.name, events)
+
+    def _newly_withheld(self, change: Change) -> list[Row]:
+        """The rows that get an erased record, so that they stay out when they change further.
+
+        A row that once ended gets no second record, so that `--again` continues its memory.
+        """
+        records = self._history.records(change.source.id) if change.plan.withheld else ()
+        erased = {old.last.identity for old in records if old.has_erasure}
+        ended = {old.last.content for old in records if old.state is State.ENDED}
+        return [
+            row
+            for row, reason in change.plan.withheld
+            if reason not in (Reason.EXPIRED, Reason.SAME_ITEM)
+            if row.identity not in erased and row.content not in ended
+        ]

@@ -33,7 +33,7 @@ from hive.importers.marks import Marks, SharedLines
 from hive.importers.model import Caller
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.identities import digest_of
-from hive.importers.rows.planning import Event, Loss, Record, join_records, records_of
+from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     COLUMNS,
@@ -91,7 +91,8 @@ class Fingerprint(NamedTuple):
     file: str
     records: str
     item_count: int
-    forgotten_count: int
+    forgotten_count: int = 0
+    """Only release 0.10 wrote another value. A file with withheld rows is now always read."""
 
 
 class Batch(NamedTuple):
@@ -137,6 +138,9 @@ class History:
         self.fingerprints: dict[str, Fingerprint] = {}
         self.home_agents: set[str] = set()
         self.is_home_agent = False
+        self.has_other_writers = False
+        """Whether another organisation writes to the namespace."""
+        self._reports_changes = False
         self._marks: list[SharedLines] = []
         self._kinds: dict[str, Kind] = {}
         self._has_agent_entries = False
@@ -148,6 +152,7 @@ class History:
         self._losses: dict[str, Loss] = {}
         self._reissued: dict[str, str] = {}
         self._asked: set[str] = set()
+        self._changed: set[str] = set()
         self._unsaved: list[ImportLogEntry] = []
         self._cursors = dict.fromkeys(namespaces, "")
         self.denied: list[str] = []
@@ -172,6 +177,8 @@ class History:
             self._cursors[namespace] = page["cursor"]
             if namespace == self._place["namespace"]:
                 self.denied = page["denied"]
+                self.has_other_writers |= page.get("has_other_writers", False)
+                self._reports_changes = "has_other_writers" in page  # both came with release 0.11
             self.now_ms = page["now_ms"]
             self.is_home_agent = page.get("is_home_agent", False)
             self._clock = max(self._clock, self.now_ms)
@@ -303,18 +310,39 @@ class History:
             self._records[source] = records_of(self.events(source), self._losses)
         return [record for source in sources for record in self._records[source]]
 
-    def state_digests(self, sources: Sequence[str]) -> dict[str, str]:
-        """For each source, a digest that changes with any import, erasure or loss."""
-        self._fetch_states(batch for source in sources for batch in self._batches[source])
+    def stored_contents(self, source: str) -> set[str]:
+        """Of its current records, without asking the node about the ids that were just written."""
+        records = self._records.get(source) or records_of(self.events(source), self._losses)
+        return {record.last.content for record in records if record.state is State.CURRENT}
+
+    def is_changed_in_hive(self, record: Record) -> bool:
+        """Whether the version that the import stored last has been replaced or invalidated."""
+        return record.last.id in self._changed
+
+    def count_changed_in_hive(self, source: str) -> int:
+        """Of its current records, after `state_digests`."""
+        ids = (id for batch in self._batches[source] for id in self._ids.get(batch.id, ()))
+        if not self._changed or self._changed.isdisjoint(ids):
+            return 0
+        current = (record for record in self.records(source) if record.state is State.CURRENT)
+        return sum(map(self.is_changed_in_hive, current))
+
+    def state_digests(self, sources: Sequence[str], *, changes: bool = True) -> dict[str, str]:
+        """For each source, a digest that changes with any import, erasure or loss.
+
+        Without `changes`, the node need not update its graph index.
+        """
+        batches = (batch for source in sources for batch in self._batches[source])
+        self._fetch_states(batches, changes=changes)
         digests = {}
         for source in sources:
-            batches = [batch.id for batch in self._batches[source]]
-            ids = (id for batch in batches for id in self._ids.get(batch, ()))
+            names = [batch.id for batch in self._batches[source]]
+            ids = (id for batch in names for id in self._ids.get(batch, ()))
             lost = [f"{id} {self._losses[id]}" for id in ids if id and id in self._losses]
-            digests[source] = digest_of(batches, lost)
+            digests[source] = digest_of(names, lost)
         return digests
 
-    def _fetch_states(self, batches: Iterable[Batch]) -> None:
+    def _fetch_states(self, batches: Iterable[Batch], *, changes: bool = True) -> None:
         if self.unsupported:
             return
         written_ms = {
@@ -324,10 +352,16 @@ class History:
             if id and id not in self._asked and id not in self._losses
         }
         self._asked.update(written_ms)
+        options = {"changes": True} if changes and self._reports_changes else {}
         for ids in chunks(list(written_ms), VERSION_ID_COUNT_MAX):
             found = self._client.call(
-                "import_states", versions=ids, confined=self._has_agent_entries, **self._place
+                "import_states",
+                versions=ids,
+                confined=self._has_agent_entries,
+                **self._place,
+                **options,
             )
+            self._changed.update(found.get("changed", ()))
             self._reissued |= found["reissued"]
             self._losses |= {id: loss for loss in Loss for id in found[loss]}
             for id in found[Loss.ABSENT]:

@@ -8,7 +8,11 @@ the events that a restore has lost do not count, and an erased delta makes an er
     none        add               -                -
     current     nothing           update           outdated; a sync ends it
     ended       add to it         add to it        nothing
-    erased      leave out         leave out        nothing
+    expired     withhold          add              nothing
+    erased      withhold          withhold         nothing
+
+`erasures` decides which rows are withheld. No row continues an erased record, and no event removes
+the marks of an erased version.
 
 Several rows may have one identity. Those are matched by content only, and replace nothing.
 """
@@ -57,7 +61,7 @@ class Action(StrEnum):
 
     STORED = "s"
     STORED_AGAIN = "a"
-    """Stored on request, although it had been erased."""
+    """Stored on request, although it would have been withheld."""
     BORROWED = "b"
     """An agent had written the same. The import never changes that entry."""
     ENDED = "e"
@@ -92,7 +96,20 @@ class State(Enum):
     CURRENT = auto()
     ENDED = auto()
     RELEASED = auto()
+    EXPIRED = auto()
     ERASED = auto()
+
+
+class Reason(StrEnum):
+    """Why a row is withheld. The values are shown to the user."""
+
+    ERASED = "erased"
+    EXPIRED = "expired"
+    SAME_ID = "has the id of an erased record"
+    SAME_TEXT = "has the text of an erased record"
+    SAME_ITEM = "has an item of an erased list or table"
+    SAME_TRIPLE = "has the subject, relation and object of an erased link"
+    SIMILAR = "resembles an erased record"
 
 
 class Record(NamedTuple):
@@ -103,6 +120,12 @@ class Record(NamedTuple):
     """Of its versions that must not return."""
     erased_sketches: tuple[str, ...] = ()
     """Of the same versions."""
+    admitted_marks: tuple[str, ...] = ()
+    """Of its versions that were stored on request."""
+
+    @property
+    def has_erasure(self) -> bool:
+        return self.state is State.ERASED or bool(self.erased_marks)
 
     def event(self, action: Action, id: str = "") -> Event:
         return self.last._replace(action=action, id=id)
@@ -142,50 +165,41 @@ def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Reco
                 state = State.ENDED if event.action == Action.ENDED else State.RELEASED
                 records[event.record] = before._replace(state=state)
         elif loss is not Loss.ABSENT:
-            marks = before.erased_marks if before and event.action != Action.STORED_AGAIN else ()
-            sketches = before.erased_sketches if before and marks else ()
+            _, _, marks, sketches, admitted = before or Record(State.CURRENT, event, ())
+            if event.action == Action.STORED_AGAIN:
+                admitted += (event.erasure_mark,)
             if loss is Loss.FORGOTTEN:
                 sketches += (event.sketch,)
                 marks += (event.erasure_mark,)
-            state = State.ERASED if loss or event.action == Action.LEFT_OUT else State.CURRENT
-            records[event.record] = Record(state, event, marks, sketches)
+            if loss is Loss.FORGOTTEN or event.action == Action.LEFT_OUT:
+                state = State.ERASED
+            else:
+                state = State.EXPIRED if loss else State.CURRENT
+            records[event.record] = Record(state, event, marks, sketches, admitted)
     return list(records.values())
-
-
-def erased_marks(records: Iterable[Record]) -> set[str]:
-    """The texts and triples that were erased, and that no current record has."""
-    erased: set[str] = set()
-    current: set[str] = set()
-    for record in records:
-        erased.update(record.erased_marks)
-        if record.state is State.ERASED:
-            erased.add(record.last.erasure_mark)
-        elif record.state is State.CURRENT:
-            current.add(record.last.erasure_mark)
-    return erased - current
 
 
 @dataclass(slots=True)
 class RowPlan:
-    """Each row is in one of the first four lists, with the record that it continues."""
+    """Each distinct row is in one of the first four lists, mostly with the record it continues."""
 
     known: list[tuple[Row, Record]] = field(default_factory=list)
     added: list[tuple[Row, Record | None]] = field(default_factory=list)
     updated: list[tuple[Row, Record]] = field(default_factory=list)
-    forgotten: list[tuple[Row, Record | None]] = field(default_factory=list)
+    withheld: list[tuple[Row, Reason]] = field(default_factory=list)
     outdated: list[Record] = field(default_factory=list)
 
 
 def plan_rows(
     rows: Iterable[Row],
     records: Sequence[Record],
-    withheld: Container[str] = (),
+    withheld: Mapping[str, Reason],
     *,
     admitted: Container[str] = (),
     keep_old: bool = False,
     sync: bool = False,
 ) -> RowPlan:
-    """Rows with a `withheld` content are not added. `admitted` ones are, even if erased."""
+    """`withheld` and `admitted` have contents. An admitted row never replaces another content."""
     plan = RowPlan()
     distinct = list({row[:2]: row for row in rows}.values())
     changed, unmatched = _match_content(plan, distinct, records)
@@ -193,23 +207,19 @@ def plan_rows(
     for row in distinct:
         if row.identity in row_counts:
             row_counts[row.identity] += 1
-    own_erased = erased_keys(records)
     for row in changed:
         candidates = unmatched[row.identity]
         is_unique = row_counts[row.identity] == 1
         current = [record for record in candidates if record.state is State.CURRENT]
-        gone = next((record for record in candidates if record.state is State.ERASED), None)
-        again = row.content in admitted
-        was_erased = row.content in withheld
-        was_erased |= key_part(row.identity) in own_erased and not candidates
-        if is_unique and current and (sync or len(current) == 1) and not keep_old:
-            candidates.remove(old := current[-1])
-            stays_out = row.erasure_mark in old.erased_marks and not again
-            (plan.forgotten if stays_out else plan.updated).append((row, old))
-        elif (gone or was_erased) and not again:
-            plan.forgotten.append((row, gone))
+        is_admitted = row.content in admitted
+        may_replace = is_unique and not is_admitted
+        if row.content in withheld and not is_admitted:
+            plan.withheld.append((row, withheld[row.content]))
+        elif may_replace and current and (sync or len(current) == 1) and not keep_old:
+            candidates.remove(current[-1])
+            plan.updated.append((row, current[-1]))
         else:
-            plan.added.append((row, _take_former(candidates, row, is_unique)))
+            plan.added.append((row, _take_former(candidates, row, may_replace)))
     remaining = (record for candidates in unmatched.values() for record in candidates)
     plan.outdated = [record for record in remaining if record.state is State.CURRENT]
     return plan
@@ -238,10 +248,17 @@ def _match_content(
     return changed, unmatched
 
 
-def _take_former(candidates: list[Record], row: Row, is_unique: bool) -> Record | None:
-    """The ended or erased record that a returning row continues."""
+def _take_former(candidates: list[Record], row: Row, may_replace: bool) -> Record | None:
+    """The record that a returning row continues. One that was only left out has no memory yet."""
     for record in reversed(candidates):
-        if record.state is not State.CURRENT and (is_unique or record.last.content == row.content):
+        is_equal = record.last.content == row.content
+        if record.state is State.ERASED:
+            is_former = is_equal and record.last.action == Action.LEFT_OUT
+        elif record.state is State.EXPIRED:
+            is_former = is_equal
+        else:
+            is_former = record.state is not State.CURRENT and (is_equal or may_replace)
+        if is_former:
             candidates.remove(record)
             return record
     return None

@@ -3,7 +3,8 @@
 The erased text is gone, so the history keeps a *sketch* of each row: a letter, and short digests.
 
     c   a row without an id: each of its cells. The first cell with a letter is its *main* part
-    p   a paragraph: its passages, which are its main parts, and its nearest heading
+    p   a paragraph: its passages, which are its main parts, and its nearest heading. The digests
+        of its list items follow, each after `,-`. They are no parts, and are compared one by one
     k   a row with an id: all its other cells together, in case the table loses its ids, and
         the other `spellings` of its id
 
@@ -20,7 +21,7 @@ from typing import Final, NamedTuple
 
 from hive.importers.formats.records import field_of
 from hive.importers.model import Item
-from hive.importers.passages import canonical, nearest_heading
+from hive.importers.passages import canonical, list_items, nearest_heading
 from hive.importers.rows.identities import column_name, digest_of, id_digests
 from hive.importers.rows.planning import Action, Event, Record, Row, State, key_part
 from hive.importers.rows.spellings import later_forms
@@ -31,6 +32,9 @@ KEYED: Final = "k"
 PART_COUNT_MAX: Final = 32
 CANDIDATE_COUNT_MAX: Final = 64
 """A row is compared with this many records: those that share its rarest parts."""
+LINE_COUNT_MAX: Final = 200
+"""`shorter_lists` takes quadratic time, so it skips a longer list."""
+_ITEM: Final = ",-"
 _LABELS: Final = ("tags", "kind", "source", "priority", "confidence")
 """Unrelated texts often agree in these fields."""
 
@@ -43,7 +47,7 @@ class Sketch(NamedTuple):
 
     @classmethod
     def parse(cls, text: str) -> Sketch:
-        first, _, rest = text[1:].partition(";")
+        first, _, rest = text[1:].partition(_ITEM)[0].partition(";")
         main = frozenset(first.split(",")) - {""}
         return cls(text[:1], main, main.union(rest.split(",")) - {""})
 
@@ -63,8 +67,34 @@ def event_for(action: Action, row: Row, record: Record | None = None, id: str = 
 def sketch_of(row: Row) -> str:
     if row.passages and isinstance(row.value, Item):
         main = (digest_of(canonical(passage)) for passage in row.passages[:PART_COUNT_MAX])
-        return f"{PARAGRAPH}{','.join(main)};{digest_of(nearest_heading(row.value))[:5]}"
+        parts = f"{PARAGRAPH}{','.join(main)};{digest_of(nearest_heading(row.value))[:5]}"
+        return _ITEM.join((parts, *items_of(row)))
     return _keyed_sketch(row) if row.key else _cell_sketch(row)
+
+
+def items_of(row: Row) -> list[str]:
+    """The digests of a paragraph's list items."""
+    return [digest_of(item) for passage in row.passages for item in list_items(passage)]
+
+
+def items_in(sketch: str) -> list[str]:
+    return sketch.split(_ITEM)[1:]
+
+
+def lacks_items(stored: Event, row: Row) -> bool:
+    """Whether the row is a list that a release before 0.11 recorded."""
+    return bool(row.passages and _ITEM not in stored.sketch and items_of(row))
+
+
+def shorter_lists(row: Row) -> Iterator[str]:
+    """Digests of what a list was before it gained lines at one end, or one line anywhere.
+
+    Releases before 0.11 recorded only the digest of a whole list.
+    """
+    lines = row.passages[0].split("\n")
+    for at in range(len(lines)) if 1 < len(lines) <= LINE_COUNT_MAX else ():
+        for kept in (lines[:at], lines[at + 1 :], lines[:at] + lines[at + 1 :]):
+            yield digest_of(canonical(" ".join(kept)))
 
 
 def passage_of(event: Event) -> str:
@@ -125,16 +155,8 @@ class _Index:
 
 
 class ErasedSketches:
-    """Expired records do not count, because the next rows of a log resemble them."""
-
     def __init__(self, records: Sequence[Record]) -> None:
-        erased = [
-            record
-            for record in records
-            if record.state is State.ERASED
-            if record.erased_marks or record.last.action == Action.LEFT_OUT
-        ]
-        self._erased = _Index(erased)
+        self._erased = _Index(record for record in records if record.state is State.ERASED)
         self._records = records
         self._stored: _Index | None = None
 

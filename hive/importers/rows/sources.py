@@ -7,11 +7,10 @@ from collections.abc import Iterator, Sequence
 from functools import cached_property
 
 from hive.importers.hashed_paths import PathFinder, suffixes_of
-from hive.importers.model import Document, real_path
+from hive.importers.model import Document, real_path, typed_path
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import digest_of
-from hive.importers.rows.planning import Record, Row, State
-from hive.importers.rows.sketches import passage_of, row_passage
+from hive.importers.rows.planning import Row, State
 from hive.importers.scope import Scope
 from hive.importers.target import Target
 from hive.store.import_history import hash_name, hash_path
@@ -24,7 +23,7 @@ class Sources:
         self._history = history
         self._author = target.author
         self._scope = scope
-        self._finder = PathFinder()
+        self.finder = PathFinder()
         authors = ("", target.author, *target.former_authors)
         self.own = {
             id: source if history.sources[id].author else history.sources[id]
@@ -33,15 +32,26 @@ class Sources:
         }
         self._standbys = history.home_agents.difference(authors) if history.is_home_agent else set()
         self._by_location = {(x.kind, x.location): x for x in self.own.values()}
+        self._behind_links = {
+            (source.kind, source.path): source
+            for source in self.own.values()
+            if source.author and source.path != source.location
+        }
         self._continued: set[str] = set()
 
     def known(self, kind: Kind, document: Document) -> Source | None:
-        """A new name continues the source that the file has been without one."""
-        for location in (document.location, real_path(document.path)):
-            if source := self._by_location.get((kind, hash_path(location))):
+        """A new name continues the source that the file has been without one.
+
+        The path as typed comes before the resolved one, so a repointed link keeps its source.
+        """
+        path = hash_path(real_path(document.path))
+        for location in (*map(hash_path, (document.location, typed_path(document.path))), path):
+            if source := self._by_location.get((kind, location)):
                 return source
+        if source := self._behind_links.get((kind, path)):
+            return source
         if kind is Kind.TEXTS and not document.named_location:
-            named = self._in_named_folders.get(hash_path(real_path(document.path)), [])
+            named = self._in_named_folders.get(path, [])
             return named[0] if len(named) == 1 else None
         return None
 
@@ -87,7 +97,8 @@ class Sources:
         """The similar sources that may be this file: at a former path, named, or on a standby.
 
         Files from one template are similar too. So without ids, a file may have changed its name
-        or its content, but not both.
+        or its content, but not both. A missing file outside the imported folder is another source,
+        which a guess must not end. So only a file that has all its rows may continue it.
         """
         path = hash_path(real_path(document.path))
         names = names_of(document)
@@ -108,6 +119,8 @@ class Sources:
             keeps_name = any(record.last.name in names for record in records)
             if is_on_standby:
                 is_same = has_most and keeps_name
+            elif not (had <= contents or self._has_left_scope(source)):
+                is_same = False
             elif source.kind.has_links:  # independent files often state the same links
                 is_same = had <= contents or (has_most and _has_file_name(source, path))
             else:
@@ -124,33 +137,15 @@ class Sources:
         if source.id not in self.own:
             return False
         location = self.own[source.id].location
-        return self._scope.lacks(location) or not self._finder.may_exist(location)
+        return self._has_left_scope(source) or not self.finder.may_exist(location)
 
-    def repeated_in(self, rows: Sequence[Row]) -> tuple[Source, list[Record]] | None:
-        """A missing file that these rows mostly repeat, and its records that they would double."""
-        if not self._gone_by_passage:
-            return None
-        passages = set(map(row_passage, rows))
-        texts = {row.erasure_mark for row in rows}
-        counts = Counter(
-            id for text in sorted(passages) for id in self._gone_by_passage.get(text, ())
-        )
-        for id, count in counts.most_common(1):
-            records = [old for old in self._history.records(id) if old.state is State.CURRENT]
-            has_all = count > 1 and all(passage_of(old.last) in passages for old in records)
-            repeated = [old for old in records if has_all or old.last.erasure_mark in texts]
-            if 2 * count > len(passages) and 2 * len(repeated) > len(records):
-                return self.own[id], repeated
-        return None
-
-    @cached_property
-    def _gone_by_passage(self) -> dict[str, list[str]]:
-        found = defaultdict(list)
-        for id, source in self.own.items():
-            if source.kind is Kind.TEXTS and not source.key and self.is_left(source):
-                for passage in set(map(passage_of, self._history.events(id))):
-                    found[passage].append(id)
-        return found
+    def _has_left_scope(self, source: Source) -> bool:
+        """The folder may be imported by its real path now, and through a link before."""
+        source = self.own[source.id]
+        is_linked = source.author and source.path != source.location
+        if is_linked and not self._scope.covers(source.location):
+            return self._scope.lacks(source.path) and not self.finder.may_exist(source.location)
+        return self._scope.lacks(source.location)
 
     def continue_with(
         self, before: Source | None, kind: Kind, document: Document, key: list[str]
@@ -160,10 +155,15 @@ class Sources:
         location = hash_path(document.location)
         id = before.id if before else self._new_id(kind, author, location)
         self._continued.add(id)
-        is_in_place = before and before.location == location and before.id in self.own
-        if before and (is_in_place or (author and not before.author)):
+        path = hash_path(real_path(document.path))
+        if before and not before.author and (author or before.location == location):
             return before._replace(key=key)
-        return Source(id, kind, author, location, hash_path(real_path(document.path)), key)
+        if before and before.id in self.own and before.path == path:
+            # A source stays at its link when the file is imported by its real path.
+            is_at_link = location == path and self.finder.may_exist(before.location)
+            if before.location == location or is_at_link:
+                return before._replace(key=key)
+        return Source(id, kind, author, location, path, key)
 
     def _new_id(self, kind: Kind, author: str, location: str) -> str:
         id = digest_of(str(kind), author, location)
@@ -174,15 +174,20 @@ class Sources:
     def taken_over(self, gone: Source) -> Source:
         """The source of a deleted file, under the name that its folder now has."""
         location = self._scope.location_of(gone.location)
-        return gone if location == gone.location else gone._replace(author="", location=location)
+        is_named = not location.startswith("/")
+        return gone._replace(author="", location=location) if is_named else gone
+
+    def unreached(self) -> Iterator[Source]:
+        """The sources of this command that no file of the import continues."""
+        for source in self.own.values():
+            is_of_command = (source.kind is Kind.LINKS) == self._scope.has_only_links
+            has_file = source.kind not in (Kind.PASSAGES, Kind.STATEMENTS)
+            if is_of_command and has_file and source.id not in self._continued:
+                yield source
 
     def vanished(self) -> Iterator[Source]:
         """Those whose file is no longer in the imported folder."""
-        for source in self.own.values():
-            is_of_command = (source.kind is Kind.LINKS) == self._scope.has_only_links
-            is_left = source.id not in self._continued and source.kind is not Kind.PASSAGES
-            if is_of_command and is_left and self._scope.lacks(source.location):
-                yield source
+        return filter(self._has_left_scope, self.unreached())
 
 
 def names_of(document: Document) -> set[str]:

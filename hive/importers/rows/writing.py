@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from itertools import groupby, islice
+from itertools import groupby, islice, starmap
 from typing import Any, Final, cast
 
 from hive.errors import NotFound, NotPermitted, Refused, StateError
@@ -136,7 +136,7 @@ class RowWriter:
                 else:
                     added.append((change, (row, old)))
         for steps in chunks(edits, EDIT_BATCH_COUNT):
-            with self._batch([(change, _storing(step)) for change, step in steps]) as ids:
+            with self._batch(list(starmap(_storing, steps))) as ids:
                 for change, (row, record) in steps:
                     ids.append(self._update(change, row, record))
                     if not ids[-1]:
@@ -157,7 +157,7 @@ class RowWriter:
         for items in batches(self._to_store(change, row) for change, (row, _) in added):
             steps = list(islice(remaining, len(items)))
             arguments = {"items": [item.as_argument() for item in items], **self._unqueued}
-            with self._batch([(change, _storing(step)) for change, step in steps]) as ids:
+            with self._batch(list(starmap(_storing, steps))) as ids:
                 written = self._client.call("remember_many", **arguments, **self._place)["ids"]
                 self.ids.update(zip((row.item for _, (row, _) in steps), written, strict=True))
                 self._report.imported += len(items)
@@ -167,7 +167,7 @@ class RowWriter:
     def _refresh_texts(self, changes: Sequence[Change]) -> None:
         stale = [(change, step) for change in changes for step in change.stale]
         for steps in chunks(stale, EDIT_BATCH_COUNT):
-            with self._batch([(change, _storing(step)) for change, step in steps]) as ids:
+            with self._batch(list(starmap(_storing, steps))) as ids:
                 for change, (row, record) in steps:
                     ids.append(self._refresh(change, row, record))
                     self._report.refreshed += bool(ids[-1])
@@ -229,7 +229,7 @@ class RowWriter:
         for some in chunks(steps, links.BATCH_COUNT):
             facts = [cast("Fact", row.value) for row, _ in some]
             new = [fact for fact in facts if fact not in self.ids]  # another file may have it too
-            with self._batch([(change, _storing(step)) for step in some]) as ids:
+            with self._batch([_storing(change, step) for step in some]) as ids:
                 arguments = list(map(links.link_argument, new))
                 done = self._client.call(
                     "link_many",
@@ -272,10 +272,10 @@ def _removal() -> dict[str, Any]:
     return changes
 
 
-def _storing(step: _Step) -> Event:
+def _storing(change: Change, step: _Step) -> tuple[Change, Event]:
     row, record = step
-    is_again = record and (record.state is State.ERASED or row.erasure_mark in record.erased_marks)
-    return event_for(Action.STORED_AGAIN if is_again else Action.STORED, row, record)
+    action = Action.STORED_AGAIN if row.content in change.admitted else Action.STORED
+    return change, event_for(action, row, record)
 
 
 def _is_borrowed(record: Record) -> bool:

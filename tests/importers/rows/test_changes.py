@@ -65,7 +65,7 @@ def test_a_table_from_the_same_template_does_not_continue_another_persons_row(sp
     id = space.id("Ann needs a visa")
     Path("d/ann.csv").unlink()
     write("d/bob.csv", tasks.format("Bob"))
-    assert space.load("d")["removed"] == 3
+    assert space.load("d", None, *SYNC)["removed"] == 3
     space.client.forget([id])
     write("d/bob.csv", tasks.format("Bob still"))
     assert space.load("d")["updated"] == 1
@@ -168,7 +168,7 @@ def test_a_resembling_row_is_named_and_admitted_alone(space):
     erase(space, "Ida")
     write("a.csv", "name,city,visits\nIda Two,Ulm,5\nBo,Wien,7\nMax,Linz,1")
     for _ in range(2):
-        assert space.load("a.csv")["withheld"] == ["a.csv:4"]
+        assert space.load("a.csv")["withheld"] == ["a.csv:2", "a.csv:4"]
     assert "no row starts at a.csv:9" in space.fail("import", "a.csv", "--again", "a.csv:9")
     assert space.load("a.csv", None, "--again", "a.csv:4")["imported"] == 1
     space.load("a.csv", "name,city,visits\nIda,Linz,2\nBo,Wien,7\nMax,Linz,1")

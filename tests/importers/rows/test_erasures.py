@@ -45,7 +45,9 @@ def erase(space, part="Anna"):
 
 
 def check_stays_out(space, name):
-    assert space.load(name)["forgotten"] == 1
+    report = space.load(name, None, "--sync", "--yes")
+    assert report["forgotten"] == 1
+    space.end_missing(report)
     assert [text.rpartition("\n")[2] for text in space.texts()] == ["Use tabs"]
     assert space.load(name)["imported"] == 0
     assert b"Anna" not in marks_file(space.home).read_bytes()
@@ -103,9 +105,10 @@ def test_a_text_that_was_imported_again_survives_edits_of_its_heading(space):
     space.load("a.md", f"# A\n\n{SECRET}")
     erase(space)
     space.load("a.md", f"# B\n\n{SECRET}", "--again")
-    for heading in "CA":
+    for heading in "CD":
         space.load("a.md", f"# {heading}\n\n{SECRET}")
         assert space.texts() == [f"{heading}\n\n{SECRET}"]
+    assert space.load("a.md", f"# A\n\n{SECRET}")["withheld"] == ["a.md:3"]
 
 
 def test_a_note_from_the_same_template_does_not_replace_a_deleted_one(space):

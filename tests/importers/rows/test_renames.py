@@ -28,7 +28,7 @@ def replace_by_bert(space, name):
     new.parent.mkdir(exist_ok=True)
     shutil.copy2(name.format("anna"), new)
     Path(name.format("anna")).unlink()
-    return space.load("d")
+    return space.load("d", None, "--sync", "--yes")
 
 
 @FORMS

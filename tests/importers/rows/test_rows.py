@@ -57,7 +57,8 @@ def test_an_erased_row_stays_out_when_it_changes_and_in_a_copy(space):
     space.load("other.csv", table("1,another record", "9,Orla in Linz"))
     assert set(space.texts()) == {"another record", "b", "c", "d"}
     assert space.load("a.csv", None, "--again")["imported"] == 1
-    assert space.load("a.csv", table("1,Orla in Linz", *rest))["updated"] == 1
+    assert space.load("a.csv", table("1,Orla in Graz now", *rest))["updated"] == 1
+    assert space.load("a.csv", table("1,Orla in Linz", *rest))["withheld"] == ["a.csv:2"]
 
 
 def test_the_links_of_an_erased_person_stay_out(space):
@@ -135,10 +136,10 @@ def test_a_link_that_moves_within_a_folder_is_not_written_again(space):
 
 def test_a_renamed_table_continues_its_source(space):
     space.is_named = False  # it is about sources that only their paths identify
-    space.load("a.csv", table("1,a", "2,b", "3,c"))
-    Path("a.csv").unlink()
-    space.load("b.csv", table("1,a", "2,b", "3,d"))
-    space.load("a.csv", table("1,unrelated"), "--sync")
+    space.load("d/a.csv", table("1,a", "2,b", "3,c"))
+    Path("d/a.csv").rename("d/a-new.csv").write_text(table("1,a", "2,b", "3,d"))
+    assert space.load("d")["updated"] == 1
+    space.load("d/a.csv", table("1,unrelated"), "--sync")
     assert space.texts() == ["a", "b", "d", "unrelated"]
 
 
@@ -273,6 +274,7 @@ def test_links_that_were_imported_without_a_history_are_continued(space):
 def test_a_source_keeps_its_key_when_it_moves_and_a_sync_requires_it(space):
     space.load("a.csv", "sku,size\nf,1\np,1\nb,1", "--key", "sku")
     Path("a.csv").unlink()
+    assert space.load("a-new.csv", "sku,size\nf,1\np,1\nb,1")["imported"] == 0
     assert space.load("a-new.csv", "sku,size\nf,2\np,1\nb,1")["updated"] == 1
     write("a-new.csv", "part,size\nf,2\np,1\nb,1")
     assert "'sku'" in space.fail("import", "a-new.csv", *SYNC)

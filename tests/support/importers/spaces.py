@@ -2,6 +2,7 @@
 
 import itertools
 import json
+import shlex
 from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import patch
@@ -74,6 +75,17 @@ class Space:
         return run(
             self.home, "kg", "import", path, "-n", self.name, *self._with_source(path, options)
         )
+
+    def end_missing(self, report):
+        """Runs the commands with which an import offers to end the missing sources."""
+        for missing in report["missing_sources"]:
+            run(self.home, *shlex.split(missing["command"])[1:])
+
+    def said(self, *words):
+        """What a command that must succeed prints for people."""
+        done = CliRunner().invoke(main, [*words, "-n", self.name, "--home", str(self.home)])
+        assert done.exit_code == 0, (done.output, done.exception)
+        return done.output
 
     def fail(self, *words):
         """The message of a command that must fail."""
