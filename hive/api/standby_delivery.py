@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from typing import TypeVar
 
 from hive.api.calls.call import Call
-from hive.errors import NotFound
+from hive.errors import NotFound, StoreError
 from hive.node.concurrency import turns
 
 T = TypeVar("T")
@@ -25,6 +25,22 @@ async def deliver_to_standbys(call: Call, kind: str, effect: str = "") -> list[s
     if unreached and effect and warning not in call.warnings:
         call.warnings.append(warning)
     return unreached
+
+
+def not_stored(
+    call: Call, change: str, failure: StoreError, unreached: Sequence[str], list_command: str
+) -> StoreError:
+    """The error of a restriction that is in force, although this node could not store it."""
+    facts = [f"the {change} is not stored on this node: {failure}"]
+    if call.node.address:
+        facts.append("It is in force here, and the node retries the write for as long as it runs")
+    members = (member.name for member in call.node.standbys.members())
+    if reached := [name for name in members if name not in unreached]:
+        facts.append(f"Stored on: {', '.join(reached)}")
+    if unreached:
+        facts.append(f"Not reached: {', '.join(unreached)}")
+    hint = f"{failure.hint}; then repeat this command if `{list_command}` still shows it"
+    return StoreError(". ".join(facts), hint=hint)
 
 
 async def find_with_standbys(call: Call, find: Callable[[], Awaitable[T]]) -> T:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Offset
 from hive.api.calls.call import Call, Caller, find_agent
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
-from hive.api.standby_delivery import find_with_standbys
+from hive.api.standby_delivery import find_with_standbys, not_stored
 from hive.errors import StoreError
 from hive.node.credentials.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
 from hive.node.standbys.agents.tokens import SharedTokens
@@ -119,25 +119,10 @@ async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) 
         failure = error
     unreached = await call.node.standbys.deliver_revoked_tokens(hashes)
     if failure:
-        raise _not_stored(call, failure, unreached)
+        raise not_stored(call, "revocation", failure, unreached, "hive token list")
     if names := ", ".join(unreached):
         call.warnings.append(f"{names} not reached: the token may work there until it reconnects")
     return {**_info(token), "unreached": unreached}
-
-
-def _not_stored(call: Call, failure: StoreError, unreached: Sequence[str]) -> StoreError:
-    """Says where the token has ended, although this node could not store its revocation."""
-    facts = [f"the revocation is not stored on this node: {failure}"]
-    if call.node.address:
-        facts.append("This node refuses the token, and retries the write until it stops")
-    if reached := [
-        each.name for each in call.node.standbys.members() if each.name not in unreached
-    ]:
-        facts.append(f"Stored on: {', '.join(reached)}")
-    if unreached:
-        facts.append(f"Not reached: {', '.join(unreached)}")
-    hint = f"{failure.hint}; then repeat this command if `hive token list` still shows the token"
-    return StoreError(". ".join(facts), hint=hint)
 
 
 def _key(token: StoredToken) -> bytes:

@@ -171,6 +171,8 @@ class SharedState:
         """
         if not caller.is_operator:
             node.identity.removal.require_member()
+        if caller.token_hash or caller.rule or caller.task:
+            node.standbys.revocations.require_current()
         if 0 < caller.expires_at_ms <= now_ms:
             raise Unauthenticated("the token has expired", hint="get a new one from its source")
         if caller.token_hash:

@@ -11,8 +11,8 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import ECHO_MAX, Range
-from hive.api.standby_delivery import deliver_to_standbys
-from hive.errors import ConfigError, NotFound
+from hive.api.standby_delivery import deliver_to_standbys, not_stored
+from hive.errors import ConfigError, NotFound, StoreError
 from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.workloads.rules import (
     AGENT_COUNT_MAX,
@@ -151,11 +151,15 @@ async def workload_remove(call: Call, name: str) -> RuleInfo:
         raise NotFound(f"no workload rule {name[:ECHO_MAX]!r}", hint="see `hive workload list`")
     info = _info(call, found)
     # Two standbys can have added rules of one name during a partition.
-    await workloads.rules.change(
-        lambda rules: tuple(
-            replace(rule, is_removed=True) if rule.name == name else rule for rule in rules
+    try:
+        await workloads.rules.change(
+            lambda rules: tuple(
+                replace(rule, is_removed=True) if rule.name == name else rule for rule in rules
+            )
         )
-    )
+    except StoreError as error:
+        unreached = await deliver_to_standbys(call, WorkloadRules.name)
+        raise not_stored(call, "removal", error, unreached, "hive workload list") from None
     workloads.forget_keys(found)
     await deliver_to_standbys(call, WorkloadRules.name, "the rule may still apply there")
     return info

@@ -172,15 +172,23 @@ class SqliteFile:
 
 def sqlite_fault(error: OSError | sqlite3.Error, path: Path, damage_hint: str) -> StoreError:
     """Translates an error of the SQLite file at `path`. Only damage gets `damage_hint`."""
-    code = getattr(error, "sqlite_errorcode", 0) & 0xFF  # without the extended code
-    if isinstance(error, OSError):
-        is_full = isinstance(fault_of(error, path.parent), DiskFull)
-    else:
-        is_full = code == sqlite3.SQLITE_FULL or (code in _DISK and has_no_room(path.parent))
-    if is_full:
+    if is_disk_full(error, path.parent):
         return DiskFull(f"the disk is full, so {path.name} cannot be written", hint=_FULL_HINT)
-    hint = damage_hint if code in _DAMAGE else _ACCESS_HINT
+    hint = damage_hint if _code_of(error) in _DAMAGE else _ACCESS_HINT
     return StoreError(f"the node's {path.name} is unusable: {error}", hint=hint)
+
+
+def is_disk_full(error: OSError | sqlite3.Error, folder: Path) -> bool:
+    """Whether the error of a file in this folder comes from a full disk."""
+    if isinstance(error, OSError):
+        return isinstance(fault_of(error, folder), DiskFull)
+    code = _code_of(error)
+    return code == sqlite3.SQLITE_FULL or (code in _DISK and has_no_room(folder))
+
+
+def _code_of(error: Exception) -> int:
+    """SQLite's primary result code, without the extended part; 0 for other errors."""
+    return getattr(error, "sqlite_errorcode", 0) & 0xFF
 
 
 def _close_all(connections: list[sqlite3.Connection]) -> None:

@@ -2,7 +2,8 @@
 
 After an interruption, the writer serves those agents again. Its revocation of one does not reach
 the record that this node signed, and its revoked tokens reach no other node. So this node repeats
-both, but only for the agents that it took from that writer.
+both, but only for the agents that it took from that writer. It also sends the writer the
+revocations of tokens that are made here.
 """
 
 from __future__ import annotations
@@ -65,6 +66,7 @@ class MovedAgents:
             await self.repeat_revocations(agents)
             if agents and entry and not entry.is_removed:
                 has_writer = True
+                node.standbys.revocations.include(writer)
                 try:
                     await self._repeat_token_revocations(writer, agents)
                 except HiveError as error:  # it is off, or runs release 0.9

@@ -1,9 +1,10 @@
 """Sends the hashes of revoked tokens to every node that may hold those tokens.
 
 Full standbys share tokens only while both are under the current issuer key. A node that has lost
-that status, for example by a restore, still has its tokens. So does the clone of any node. The hash
-of a revoked token grants nothing, so these nodes take part in this exchange too. It has its own
-sessions and tasks, so a revocation does not wait for other state, or for a disk.
+that status, for example by a restore, still has its tokens. So does the clone of any node, and a
+writer whose retirement was interrupted. The hash of a revoked token grants nothing, so these nodes
+take part in this exchange too. It has its own sessions and tasks, so a revocation does not wait for
+other state, or for a disk.
 
 A peer that is not a full standby can revoke only tokens that this node holds. It needs their full
 hashes for that, which it has only if it has held them too.
@@ -20,10 +21,10 @@ from hive.errors import HiveError, NotPermitted, ResourceError
 from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
-from hive.node.standbys.channel import Admit, Channel
+from hive.node.standbys.channel import Admit, Channel, Session
 from hive.node.standbys.exchange import Exchange
 from hive.node.standbys.kind import Kind, Row
-from hive.node.standbys.messages import Rows
+from hive.node.standbys.messages import Compare, Differences, Rows
 from hive.node.standbys.replica import Replica
 from hive.trust.identity.clones import source_revocation, sources_of
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby, is_marked
@@ -61,14 +62,22 @@ class RevocationReplica(Replica):
         self.kinds[RevokedHashes.name] = RevokedHashes(table)
 
     def require_peer(self, peer: Chain) -> None:
-        if not may_hold_same_tokens(self._facades.trust, self._facades.own.record, peer.leaf):
-            raise NotPermitted(f"{peer.name} shares no tokens with this node")
+        """The channel admits only unrevoked nodes of the organisation, and all of them may read."""
+        trust = self._facades.trust
+        record = _node_record(trust, peer.leaf)
+        if record is None or source_revocation(trust, record):
+            raise NotPermitted(f"{peer.name} is a clone of a revoked node")
 
     async def merge(self, peer: Chain, page: Rows) -> bool:
         """Takes no lock and leaves the write to the table, so a hung disk holds up no later one."""
         self.require_peer(peer)
+        trust = self._facades.trust
+        own = self._facades.own
+        is_standby = is_marked(trust, own.org, own.inception)
+        if is_standby and not may_hold_same_tokens(trust, own.record, peer.leaf):
+            return False
         hashes = [key.hex() for key, _, _ in page.rows]
-        if not is_full_standby(self._facades.trust, peer.org, peer.identity):
+        if not is_full_standby(trust, peer.org, peer.identity):
             hashes = list(filter(self._table.get, hashes))
         self._table.refuse(hashes)
         return await self._table.wait_until_saved(trio.current_time() + SAVE_WAIT_S)
@@ -90,6 +99,19 @@ class RevocationExchange(Exchange):
         replica = RevocationReplica(facades, table, admit, log)
         super().__init__(facades, channel, replica, routes_to, log)
         self._standbys = standbys
+        self._included: set[bytes] = set()
+
+    def include(self, node: bytes) -> None:
+        """Adds a node of the organisation whose record does not show that it has these tokens."""
+        if node not in self._included:
+            self._included.add(node)
+            self._follow_members()
+
+    async def answer_compare(self, session: Session, request: Compare) -> Differences:
+        own = self._facades.own
+        if not is_marked(self._facades.trust, own.org, own.inception):
+            self.include(session.peer.identity)  # it may have taken over this node's agents
+        return await super().answer_compare(session, request)
 
     def members(self) -> list[Chain]:
         """The standbys. Other nodes count only while linked: most were replaced by their clone."""
@@ -98,10 +120,14 @@ class RevocationExchange(Exchange):
         network = self._facades.network
         found = {bytes(chain.identity): chain for chain in self._standbys()}
         for contact in filter(None, map(network.contact, network.linked_peers())):
-            if network.is_of_own_org(contact):
-                chain = trust.node_chain(contact.chain.identity)
-                if chain and may_hold_same_tokens(trust, own.record, chain.leaf):
-                    found.setdefault(chain.identity, chain)
+            chain = (
+                trust.node_chain(contact.chain.identity) if contact.chain.org == own.org else None
+            )
+            if chain is None or trust.is_locally_revoked(chain):
+                continue
+            is_included = chain.identity in self._included
+            if is_included or may_hold_same_tokens(trust, own.record, chain.leaf):
+                found.setdefault(chain.identity, chain)
         return list(found.values())
 
     def links_opened(self, peers: Collection[PeerId]) -> None:
@@ -144,23 +170,17 @@ def may_hold_same_tokens(trust: TrustState, own: RecordId, other: RecordId) -> b
     A clone has the tokens of its source. It may also have those of the standbys without being
     marked, because it can have been restored from a time before it became one.
     """
-    ours = trust.recalled(own)
-    theirs = trust.recalled(other)
+    ours = _node_record(trust, own)
+    theirs = _node_record(trust, other)
     if ours is None or theirs is None:
         return False
-    one = ours.record
-    two = theirs.record
-    if not (isinstance(one, NodeRecord) and isinstance(two, NodeRecord)):
-        return False
-    is_related = not _lineage(one).isdisjoint(_lineage(two))
-    is_shared = _may_have_shared_tokens(one) and _may_have_shared_tokens(two)
-    chain = trust.chain_of(other)
-    return (
-        (is_related or is_shared)
-        and chain is not None
-        and not trust.is_locally_revoked(chain)
-        and not source_revocation(trust, two)
-    )
+    is_related = not _lineage(ours).isdisjoint(_lineage(theirs))
+    return is_related or (_may_have_shared_tokens(ours) and _may_have_shared_tokens(theirs))
+
+
+def _node_record(trust: TrustState, id: RecordId) -> NodeRecord | None:
+    signed = trust.recalled(id)
+    return signed.record if signed and isinstance(signed.record, NodeRecord) else None
 
 
 def _lineage(record: NodeRecord) -> set[bytes]:

@@ -20,8 +20,16 @@ import trio
 
 from hive.custody.derived import SHARED_SEED, derive
 from hive.custody.file import FileKeyring, StoredKey
-from hive.errors import ConfigError, DamagedMetadata, MalformedFrame, NotPermitted, StateError
+from hive.errors import (
+    ConfigError,
+    DamagedMetadata,
+    MalformedFrame,
+    NotPermitted,
+    StateError,
+    StoreError,
+)
 from hive.node import clocks
+from hive.node.concurrency.signal import Signal
 from hive.node.issuer.service import IssuerService
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
@@ -37,6 +45,7 @@ from hive.trust.revocation import ROTATED
 from hive.wire.ids import Inception, RecordId, digest
 
 RULES_META: Final = "workload-rules"
+RETRY_S: Final = 1
 
 Rules = tuple[Rule, ...]
 
@@ -56,6 +65,9 @@ class RuleStore:
     ) -> None:
         self._store, self._keyring, self._signers, self._issuer = store, keyring, signers, issuer
         self._changing = trio.Lock()
+        self._is_unsaved = False
+        """Whether `signed` has a removal that is not in the store yet."""
+        self._unsaved_changed = Signal()
         self.on_change: Callable[[], None] = lambda: None
         self.standbys: _Standbys | None = None
         with suppress(DamagedMetadata):  # the node must start; each use of the rules reports it
@@ -202,18 +214,35 @@ class RuleStore:
         return ended.reason if ended else None
 
     async def _save(self, rules: RuleSet, seed: bytes) -> None:
-        """Removals apply even if the write fails, because a node with a full disk serves reads."""
-        remaining = with_removals(list(self._by_id.values()), rules.rules)
-        self._by_id = {rule.id: rule for rule in remaining if not rule.is_removed}
+        """Removals apply and are shared before the write: a node with a full disk serves reads."""
         if not self.seed:
             self._keyring.create(SHARED_SEED, seed, seed)
             self._signers.refresh()
+        remaining = with_removals(list(self._by_id.values()), rules.rules)
+        if any(rule.is_removed for rule in remaining):
+            self._is_unsaved = True
+            self._unsaved_changed.notify()
+            self._use(rules)
         with trio.CancelScope(shield=True):
             await trio.to_thread.run_sync(self._store.apply, [PutMeta(RULES_META, rules.to_body())])
+        self._is_unsaved = False
+        self._use(rules)
+
+    def _use(self, rules: RuleSet) -> None:
         self.signed = rules
         self._signers.set_workload_salts(salts_of(rules.rules))
         vars(self).pop("_by_id", None)
         self.on_change()
+
+    async def keep_saving(self) -> None:
+        """Repeats the failed write of a removal. A health check reports the store's failure."""
+        while True:
+            await self._unsaved_changed.until(lambda: self._is_unsaved)
+            await trio.sleep(RETRY_S)
+            async with self._changing:
+                if self._is_unsaved and self.signed:
+                    with suppress(StoreError):
+                        await self._save(self.signed, self.seed)
 
 
 def _digest_of(seed: bytes) -> bytes:

@@ -186,6 +186,7 @@ class Workloads:
 
         A node that serves no HTTP sees no JWT, so it does not ask for the rules and their seed.
         """
+        self._spawn(self.rules.keep_saving)
         pause_s = 1
         while True:
             try:

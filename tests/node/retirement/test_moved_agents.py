@@ -35,6 +35,7 @@ def test_later_revocations_and_tokens_reach_the_successors(in_world, setup):
         kept = [await token_of(world, WRITER, default)]
         of_revoked_agent = await issue(world, WRITER, "bot", "derived")
         revoked = await issue(world, WRITER, "clerk", "derived")
+        revoked_later = await token_of(world, WRITER, "clerk")
         await interrupt_after_the_agents_moved(world, STANDBY)
         assert await works(world, STANDBY, of_revoked_agent)
         assert await works(world, STANDBY, revoked)
@@ -47,6 +48,9 @@ def test_later_revocations_and_tokens_reach_the_successors(in_world, setup):
         await world.advance(8)
         assert not await works(world, STANDBY, of_revoked_agent)
         assert not await works(world, STANDBY, revoked)
+        assert await works(world, WRITER, revoked_later)
+        await world.call(STANDBY, "token_revoke", id=revoked_later)
+        assert not await works(world, WRITER, revoked_later)
 
         await world.stop(STANDBY)
         assert not (await world.call(FIRST, "retire", name=WRITER, to=FIRST)).get("warnings")

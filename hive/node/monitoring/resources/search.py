@@ -12,6 +12,7 @@ from hive.node.config import MIB
 from hive.node.monitoring.resources import postgres
 from hive.node.node import Node
 from hive.node.reporting.findings import READS, Code, Finding, sentence, stopping
+from hive.store.errors import DISK_HINT, has_no_room
 from hive.wire.clock import iso_time
 
 FILLING_PERCENT: Final = 80
@@ -75,7 +76,8 @@ def _past_findings(node: Node) -> list[Finding]:
 
 
 def _failure_finding(code: Code, cause: str, error: HiveError, folder: Path) -> Finding:
-    hint = error.hint or f"stop the node and delete {folder} to have the index rebuilt"
+    rebuild = f"stop the node and delete {folder} to have the index rebuilt"
+    hint = error.hint or (DISK_HINT if has_no_room(folder.parent) else rebuild)
     return code.finding(cause, sentence(hint), str(error))
 
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from hive.errors import MalformedFrame, NotFound
+from hive.errors import MalformedFrame, NotFound, StoreError
 from hive.node.erasure.former_holders import record_former_holders
 from hive.node.standbys.kind import Row
 from hive.protocol.ports import PutMeta
@@ -70,6 +70,25 @@ def test_a_removed_rule_ends_at_a_standby_with_a_full_disk(in_pair):
         world.repair_disk(STANDBY)
         await world.advance(35)
         assert await rules.listing(STANDBY) == await rules.listing(FIRST)
+
+
+@pytest.mark.integration
+def test_a_rule_removed_on_a_full_disk_ends_at_the_standby_and_is_stored_later(in_pair):
+    @in_pair
+    async def scenario(world):
+        rules = Rules(Session(world, Report()))
+        await rules.add(FIRST, "ci")
+        await meet(world)
+        world.fill_disk(FIRST)
+        with pytest.raises(StoreError, match=f"Stored on: {STANDBY}"):
+            await rules.end(FIRST, "ci")
+        assert not await rules.is_live(STANDBY, "ci")
+        await world.stop(STANDBY)
+        world.repair_disk(FIRST)
+        await world.advance(2)
+        await world.crash(FIRST)
+        await world.restart(FIRST)
+        assert not await rules.is_live(FIRST, "ci")
 
 
 def test_an_erased_capture_and_a_stop_hold_at_a_standby_that_was_off(in_pair):
