@@ -13,6 +13,7 @@ from hive.node.issuer.own_machines import personal_namespace
 from hive.node.node import Node
 from hive.node.standbys.agents.identities import SharedAgents
 from hive.node.standbys.agents.keys import SharedKeyFiles
+from hive.node.standbys.agents.rights import SharedRights
 from hive.node.trust import signing
 from hive.trust.capability import (
     ALL_ACTIONS,
@@ -65,7 +66,8 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
                 f"the record of {name} was refused: {outcome}", hint="see `hive doctor`"
             )
         extended.append(name)
-        for kind in (SharedKeyFiles, SharedAgents):  # standbys exchange no ordinary renewal
+        # The first two carry the record at once, also to a standby of release 0.10.
+        for kind in (SharedKeyFiles, SharedAgents, SharedRights):
             node.standbys.changed(kind.name, [wider.inception])
     call.reload_agent()
     return extended

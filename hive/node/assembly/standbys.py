@@ -11,6 +11,7 @@ from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
 from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.agents.revocations import SharedRevocations
+from hive.node.standbys.agents.rights import SharedRights
 from hive.node.standbys.agents.tokens import SharedTokens
 from hive.node.standbys.agents.uses import SharedUses
 from hive.node.standbys.channel import Channel
@@ -46,6 +47,7 @@ def _share_agents(node: NodeParts) -> None:
     standbys.add(SharedKeyFiles(agents, renewal, node.signers, node.keyring, node.admit))
     standbys.add(SharedAgents(agents, node.agent_directory))
     standbys.add(SharedRecords(agents, node.agent_directory, node.trust))
+    standbys.add(SharedRights(agents, node.agent_directory, node.projects, node.settings.namespace))
     standbys.add(SharedUses(agents.table))
     node.agent_reports = AgentReports(
         node.facades,

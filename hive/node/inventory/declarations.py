@@ -389,7 +389,14 @@ INVENTORY: Final = (
         Move.CONVERTED,
         Erasure.NO_TEXT,
         files=("agents.sqlite", "agents.sqlite-*"),
-        kinds=("agents", "agent-records", "agent-keys", "agent-seeds", "agent-uses"),
+        kinds=(
+            "agents",
+            "agent-records",
+            "agent-rights",
+            "agent-keys",
+            "agent-seeds",
+            "agent-uses",
+        ),
         retire=Retire.AGENTS,
     ),
     Item(

@@ -78,7 +78,7 @@ class Topic(ABC):
 class Agents(Topic):
     """One with a key file and one with a derived key."""
 
-    kinds = ("agents", "agent-keys", "agent-seeds", "agent-records", "agent-uses")
+    kinds = ("agents", "agent-keys", "agent-seeds", "agent-records", "agent-rights", "agent-uses")
 
     async def add(self, node: str, name: str) -> None:
         agent = {"name": name, "capabilities": RIGHTS}
