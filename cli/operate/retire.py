@@ -65,37 +65,37 @@ def retire(
 
     It shows its plan, and refuses while a last copy, a quorum, a durability class or a key depends
     on the node. For a node that does not answer, it lists what may be lost, and asks. Repeat it
-    after an interruption. --from also works after the retirement. For a stolen node, use
-    `hive revoke`.
+    after an interruption. --from takes nothing before you agree, and also works after the
+    retirement. For a stolen node, use `hive revoke`.
     """
     if dry_run:
         refuse_flags("with --dry-run", "--from")
     if not sources:
         warn_ignored("without --from", "--backup-passphrase-fd")
-    with session.online_client() as client:
-        with ExitStack() as stack:
-            given = _open_sources(session, stack, sources, backup_passphrase_fd)
-            plan = client.call("retire", name=name, to=to, plan_only=True, **given)
+    with session.online_client() as client, ExitStack() as stack:
+        given = _open_sources(session, stack, sources, backup_passphrase_fd)
+        plan = client.call("retire", name=name, to=to, plan_only=True, **given)
         _show(session, plan)
-        if plan["state"] == "already_retired":
+        is_retired = plan["state"] == "already_retired"
+        if is_retired and not sources:
             session.emit(plan, f"{plan['node']} is already retired.")
             return
-        if plan["obstacles"]:
+        if plan["obstacles"] and not plan.get("needs_keys"):
             raise StateError("; ".join(plan["obstacles"]), hint=f"{name} was not retired")
         if dry_run:
             session.emit(plan)
             return
         if not yes and (plan["losses"] or session.can_ask):
-            session.confirm(f"Retire {plan['node']}?")
-        done = _carry_out(session, client, plan, to, waits=not no_wait)
+            session.confirm(_question(plan))
+        done = _carry_out(session, client, plan, to, given, waits=not no_wait)
+    if is_retired:
+        session.emit(done, f"{plan['node']} is already retired.")
+        return
     if done["state"] == "waiting":
         session.emit(done, done["fingerprint"])
         session.say(f"{name} is not retired yet. Repeat this command after the approval.")
         return
-    if sources:  # only the first call has read them
-        done["losses"] = plan["losses"]
-        done["warnings"] = [*plan.get("warnings", ()), *done.get("warnings", ())]
-    session.emit(done | {"collected": plan["collected"]}, f"Retired {done['node']}.")
+    session.emit(done, f"Retired {done['node']}.")
     if done["moves_keys"]:
         session.say(
             f"Next: run `hive keys backup` on {done['successor']}, and move your backups there."
@@ -132,10 +132,9 @@ def _open_sources(
 
 
 def _show(session: Session, plan: Mapping[str, Any]) -> None:
-    for line in plan["collected"]:
-        session.say(f"Collected {line}.")
     if plan["actions"]:
         state = "is running" if plan["is_running"] else "does not answer"
+        state = "is retired" if plan["state"] == "already_retired" else state
         session.say(f"{plan['node']} {state}. The plan:")
     for number, step in enumerate(plan["actions"], 1):
         session.say(f"{number}. {step}.")
@@ -148,18 +147,31 @@ def _show(session: Session, plan: Mapping[str, Any]) -> None:
     session.warn(plan)
 
 
+def _question(plan: Mapping[str, Any]) -> str:
+    if plan.get("needs_keys"):
+        return f"The voters must be recovered first. Take the keys of {plan['node']} now?"
+    if plan["state"] == "already_retired":
+        return f"Take what {plan['node']} left?"
+    return f"Retire {plan['node']}?"
+
+
 def _carry_out(
-    session: Session, client: Client, plan: Mapping[str, Any], to: str, *, waits: bool
+    session: Session,
+    client: Client,
+    plan: Mapping[str, Any],
+    to: str,
+    sources: Mapping[str, Any],
+    *,
+    waits: bool,
 ) -> dict[str, Any]:
     """Names both nodes as the plan did, so that no other takes their place meanwhile."""
     terms = {"name": plan["node"], "to": to, "accept_losses": not plan["is_running"]}
     terms["planned_successor"] = plan["successor"]
+    first = done = client.call("retire", **terms, **sources)
+    for line in first["collected"]:
+        session.say(f"Collected {line}.")
     fingerprint = ""
-    while True:
-        wait_s = APPROVAL_POLL_S if fingerprint else 0
-        done = client.call("retire", **terms, fingerprint=fingerprint, wait_s=wait_s)
-        if done["state"] != "waiting":
-            return done
+    while done["state"] == "waiting":
         if done["fingerprint"] != fingerprint:
             fingerprint = done["fingerprint"]
             session.say(
@@ -167,4 +179,9 @@ def _carry_out(
                 f"  hive org approve voters --fingerprint {fingerprint}"
             )
         if not waits:
-            return done
+            break
+        done = client.call("retire", **terms, fingerprint=fingerprint, wait_s=APPROVAL_POLL_S)
+    if sources["sources"] and done is not first:  # only the first call has read them
+        done |= {"collected": first["collected"], "losses": first["losses"]}
+        done["warnings"] = [*first.get("warnings", ()), *done.get("warnings", ())]
+    return done

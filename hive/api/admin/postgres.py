@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator
-from contextlib import closing
+from collections.abc import AsyncGenerator, AsyncIterator
+from contextlib import asynccontextmanager, closing
 from functools import partial
 from typing import TYPE_CHECKING, Annotated
 
@@ -12,7 +12,7 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
-from hive.api.cut_off.recovering import Recovered, recover
+from hive.api.cut_off.recovering import Recovered, decoded, excluded_namespaces, recover
 from hive.api.governance import decide
 from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.deltas.log import State
@@ -129,8 +129,9 @@ async def follow_archived_log(call: Call) -> None:
         call.warnings.append(f"this reset drops any later entries that only Postgres has: {error}")
 
 
-async def recover_from_database(call: Call, url: str) -> Recovered:
-    """Takes the deltas that only a lost node's database has."""
+@asynccontextmanager
+async def _lost_database(call: Call, url: str) -> AsyncIterator[tuple[Database, Mirror]]:
+    """Raises unless it is a database of this organisation."""
     try:
         from hive.store.postgres.database import Database
         from hive.store.postgres.mirror import Mirror
@@ -140,8 +141,23 @@ async def recover_from_database(call: Call, url: str) -> Recovered:
     with closing(Database(url, call.node.own.org)) as database:
         mirror = Mirror(database, call.node.store, call.node.governance.archive_page)
         await trio.to_thread.run_sync(mirror.begin_restore)
+        yield database, mirror
+
+
+async def excluded_in_database(call: Call, url: str) -> set[str]:
+    """The namespaces that this node could not take from a lost node's database."""
+    excluded: set[str] = set()
+    async with _lost_database(call, url) as (_, mirror):
+        async for page in _missing_pages(call, mirror):
+            excluded |= excluded_namespaces(call.node, filter(None, map(decoded, page)))
+    return excluded
+
+
+async def recover_from_database(call: Call, url: str) -> Recovered:
+    """Takes the deltas that only a retired node's database has."""
+    async with _lost_database(call, url) as (database, mirror):
         await _restore_records(call, database)
-        recovered = await recover(call, partial(_missing_pages, call, mirror))
+        recovered = await recover(call, partial(_missing_pages, call, mirror), is_retirement=True)
     if recovered.refused_count:
         call.warnings.append(
             f"{recovered.refused_count:,} of the deltas in Postgres were not admitted. Keep the "

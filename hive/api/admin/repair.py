@@ -13,7 +13,7 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
-from hive.api.cut_off.recovering import Recovered, recover
+from hive.api.cut_off.recovering import Recovered, is_excluded, is_wanted, recover
 from hive.errors import ConfigError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
@@ -84,12 +84,10 @@ async def repair(
     }
 
 
-async def recover_from(
-    call: Call, source: LmdbReader, *, takes_all_records: bool = False
-) -> Recovered:
+async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = False) -> Recovered:
     """Takes the organisation's writes that only the backup has.
 
-    With `takes_all_records`, it takes revocations and other records even if no write is missing.
+    For a retirement, it takes revocations and other records even if no write is missing.
     """
     node = call.node
     if source.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
@@ -120,18 +118,18 @@ async def recover_from(
         deltas = absent()
         excluded.clear()
         while page := await trio.to_thread.run_sync(lambda: list(islice(deltas, PAGE_COUNT))):
-            own = [delta for delta in page if _is_wanted(node, delta)]
-            excluded.update(delta.header.namespace for delta in own if _is_excluded(node, delta))
-            if wanted := tuple(delta.to_bytes() for delta in own if not _is_excluded(node, delta)):
+            own = [delta for delta in page if is_wanted(node, delta)]
+            excluded.update(delta.header.namespace for delta in own if is_excluded(node, delta))
+            if wanted := tuple(delta.to_bytes() for delta in own if not is_excluded(node, delta)):
                 yield wanted
 
     has_absent = await trio.to_thread.run_sync(next, absent(), None) is not None
-    if not (has_absent or takes_all_records):
+    if not (has_absent or is_retirement):
         return _NOTHING
     records = (body for id, body in source.records_by_id() if node.store.record(id) is None)
     while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):
         await node.admit(page)
-    recovered = await recover(call, missing)
+    recovered = await recover(call, missing, is_retirement=is_retirement)
     if recovered.refused_count:
         call.warnings.append(
             f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "
@@ -145,20 +143,6 @@ async def recover_from(
             "repeat this on a node that may hold them"
         )
     return recovered._replace(refused_count=recovered.refused_count + excluded.total())
-
-
-def _is_excluded(node: Node, delta: Delta) -> bool:
-    """No forget would reach a copy outside a strict interest."""
-    is_unwanted = node.settings.is_outside_strict_interest(delta.header.namespace)
-    return is_unwanted or node.access.region_refusal(delta.header) is not None
-
-
-def _is_wanted(node: Node, delta: Delta) -> bool:
-    """A partner's writes return from its own nodes. A write of an unknown author is tried, so that
-    its refusal is reported."""
-    if node.access.policies.is_retired(delta.header.namespace):
-        return False
-    return node.trust.org_of(RecordId(delta.header.leaf)) in (node.own.org, None)
 
 
 def _ids(damage: Damage) -> dict[bytes, View]:

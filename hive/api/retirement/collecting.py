@@ -1,75 +1,127 @@
-"""Takes what a lost node left in backups and in Postgres, before its logs are sealed."""
+"""Takes what a lost node left in key backups, backups, its home and Postgres.
+
+Nothing is taken before the operator agrees. The keys come first, because moving the node's vote can
+need them. The data comes after the seal, so that the node's unsent writes are late writes, and pass
+the checks in `hive.api.late_writes`.
+"""
 
 from __future__ import annotations
 
 import base64
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
 
-from hive.api.admin.postgres import recover_from_database
+from hive.api.admin.postgres import excluded_in_database, recover_from_database
 from hive.api.calls.call import Call
 from hive.api.cut_off.recovering import cut_off_warning
 from hive.api.late_writes import LateWrites
-from hive.api.retirement.merging import merge_backup
+from hive.api.retirement.merging import excluded_in_backup, merge_backup
 from hive.api.retirement.names import named
 from hive.api.service import Api
 from hive.custody.file import read_backup
+from hive.custody.keyfile import KeySeries
 from hive.errors import ConfigError, HiveError
 from hive.node.erasure.forget_repeater import repeat_forgets_now
 from hive.node.monitoring.federation.recovery import cut_off_findings
 from hive.node.node import Node
-from hive.node.retirement.keys import KEY_FILES, are_foreign, held_keys, inherit_keys
+from hive.node.presentation.labels import listed_names
+from hive.node.retirement.keys import KEY_FILES, are_foreign, held_keys, inherit_keys, roles_in
 from hive.node.trust import signing
 from hive.protocol.consensus.nodes.members import Member
 
 
-class Collected(NamedTuple):
-    lines: list[str]
-    """One about each source."""
-    is_complete: bool
-    """False if entries were left out. The call's warnings say why."""
-    has_histories: bool
-    """Whether a source was a backup or a home."""
+class Sources:
+    """The arguments of `--from`."""
 
+    def __init__(self, call: Call, sources: Sequence[str]) -> None:
+        self._call = call
+        self._key_files = [Path(source) for source in sources if _is_key_backup(source)]
+        self._keys: dict[Path, list[KeySeries]] = {}
+        self._data = [source for source in sources if not _is_key_backup(source)]
+        self._excluded: set[str] = set()
 
-async def collect(
-    call: Call, lost: Member, sources: Sequence[str], passphrase: str, to: str
-) -> Collected:
-    """`to` names the successor, if the operator chose one."""
-    key_backups = list(filter(_is_key_backup, sources))
-    if key_backups and to:
-        _require_successor(call.node, to)
-    lines = [await _collect_keys(call, Path(file), passphrase) for file in key_backups]
-    is_complete = True
-    has_histories = False
-    cut_off_counts = []
-    for source in sources:
-        if source in key_backups:
-            continue
-        if "://" in source:
-            recovered = await recover_from_database(call, source)
-            lines.append(f"{recovered.admitted_count:,} entries from Postgres")
-            is_complete = is_complete and not recovered.refused_count
-            cut_off_counts.append(recovered.cut_off_count)
-        else:
-            merged = await merge_backup(call, lost, Path(source), has_keys=bool(key_backups))
-            lines += merged.lines
-            is_complete = is_complete and merged.is_complete
-            has_histories = True
-            cut_off_counts.append(merged.cut_off_count)
-    if any(cut_off_counts):
-        lines += await _restore_late_writes(call, cut_off_counts)
-    if len(sources) > len(key_backups):
-        call.warnings.append(
-            f"what was forgotten or erased after that copy of {lost.name} was made is back, unless "
-            "another node knows of it. Repeat those forgets and each `hive subject erase`"
-        )
-    return Collected(lines, is_complete, has_histories)
+    @property
+    def has_data(self) -> bool:
+        return bool(self._data)
+
+    @property
+    def has_histories(self) -> bool:
+        """Whether a source is a backup or a home."""
+        return not all(map(_is_url, self._data))
+
+    async def inspect(self, passphrase: str, to: str) -> None:
+        """Raises if a source cannot be used, and changes nothing. `to` names the successor."""
+        node = self._call.node
+        if self._key_files and to:
+            _require_successor(node, to)
+        for file in self._key_files:
+            self._keys[file] = await _read_keys(node, file, passphrase)
+        for source in self._data:
+            if _is_url(source):
+                self._excluded |= await excluded_in_database(self._call, source)
+            else:
+                self._excluded |= await excluded_in_backup(node, Path(source))
+
+    def new_keys(self) -> set[str]:
+        """The keys that this node would gain, named as in `held_keys`."""
+        node = self._call.node
+        offered = (series for found in self._keys.values() for series in found)
+        return {role for series in offered for role in roles_in(node, series)} - {*held_keys(node)}
+
+    def obstacles(self) -> Iterator[str]:
+        if self._excluded:
+            names = listed_names(sorted(self._excluded))
+            yield (
+                f"this node may not hold {names}, which --from has: repeat the command on a "
+                "standby that may hold it, or omit --from to go on without it"
+            )
+
+    def key_steps(self) -> Iterator[str]:
+        return (f"Take the keys in {file.name}" for file in self._key_files)
+
+    def data_steps(self) -> Iterator[str]:
+        if self._data:
+            yield "Take its unsent writes from --from, and write them again as late writes"
+
+    async def take_keys(self) -> list[str]:
+        """Returns a line about each key backup."""
+        node = self._call.node
+        lines = []
+        for file, found in self._keys.items():
+            before = held_keys(node)
+            await inherit_keys(node, found)
+            new = {key.removeprefix("next ") for key in held_keys(node) if key not in before}
+            names = ", ".join(sorted(new)) or "none that this node needs"
+            lines.append(f"keys from {file.name}: {names}")
+        return lines
+
+    async def take_data(self, lost: Member) -> list[str]:
+        """Call it after the node's revocation. Returns lines about what was taken."""
+        call = self._call
+        lines = []
+        cut_off_counts = []
+        for source in self._data:
+            if _is_url(source):
+                recovered = await recover_from_database(call, source)
+                lines.append(f"{recovered.admitted_count:,} entries from Postgres")
+                cut_off_counts.append(recovered.cut_off_count)
+            else:
+                merged = await merge_backup(call, lost, Path(source), has_keys=bool(self._keys))
+                lines += merged.lines
+                cut_off_counts.append(merged.cut_off_count)
+        if any(cut_off_counts):
+            lines += await _restore_late_writes(call, cut_off_counts)
+        if self._data:
+            call.warnings.append(
+                f"what was forgotten or erased after that copy of {lost.name} was made is back, "
+                "unless another node knows of it. Repeat those forgets and each `hive subject "
+                "erase`"
+            )
+        return lines
 
 
 async def _restore_late_writes(call: Call, cut_off_counts: Sequence[int]) -> list[str]:
-    """For a node that was already retired. This node may stop as soon as the command ends."""
+    """It does not wait for this node's turn, because it may stop as soon as the command ends."""
     node = call.node
     late = LateWrites(node, Api(node).call)
     try:
@@ -85,8 +137,12 @@ async def _restore_late_writes(call: Call, cut_off_counts: Sequence[int]) -> lis
     return [f"{len(writes):,} writes that its retirement had cut off"]
 
 
+def _is_url(source: str) -> bool:
+    return "://" in source
+
+
 def _is_key_backup(source: str) -> bool:
-    return "://" not in source and Path(source).is_file()
+    return not _is_url(source) and Path(source).is_file()
 
 
 def _require_successor(node: Node, to: str) -> None:
@@ -97,18 +153,15 @@ def _require_successor(node: Node, to: str) -> None:
         )
 
 
-async def _collect_keys(call: Call, file: Path, passphrase: str) -> str:
+async def _read_keys(node: Node, file: Path, passphrase: str) -> list[KeySeries]:
     try:
         secret = base64.b64decode(passphrase, validate=True)
     except ValueError:
         raise ConfigError("the passphrase is not base64", hint="use `hive retire`") from None
-    before = held_keys(call.node)
     found = await signing.in_thread(read_backup, file, secret)
-    if are_foreign(call.node, found):
+    if are_foreign(node, found):
         raise ConfigError(
             f"{file.name} belongs to another organisation, or its keys are outdated",
             hint="pass the lost node's newest key backup to --from, or omit this one",
         )
-    await inherit_keys(call.node, [series for series in found if series.name in KEY_FILES])
-    new = {key.removeprefix("next ") for key in held_keys(call.node) if key not in before}
-    return f"keys from {file.name}: {', '.join(sorted(new)) or 'none that this node needs'}"
+    return [series for series in found if series.name in KEY_FILES]

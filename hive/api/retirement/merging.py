@@ -6,15 +6,20 @@ both. The node is running here, so entries pass ingress, and histories merge as 
 
 from __future__ import annotations
 
-from contextlib import ExitStack, closing
+from collections.abc import Iterable, Iterator
+from contextlib import ExitStack, closing, contextmanager
 from itertools import islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
+import trio
+
 from hive.api.admin.repair import recover_from
 from hive.api.calls.call import Call
+from hive.api.cut_off.recovering import excluded_namespaces
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import ConfigError, HiveError, StoreError
+from hive.memory.deltas.delta import Delta
 from hive.node import config
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.credentials.tokens import TABLE_FILE, TokenTable
@@ -33,6 +38,7 @@ from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import StoreReader
 from hive.store.backups.backup import blaming_backup, opened_backup
 from hive.store.import_log import ImportLog
+from hive.store.lmdb.reader import LmdbReader
 from hive.trust.identity.standbys import has_standby_mark
 from hive.wire.ids import RecordId
 
@@ -42,7 +48,30 @@ ROWS_PER_COMMIT: Final = 256
 class Merged(NamedTuple):
     lines: list[str]
     cut_off_count: int
-    is_complete: bool
+
+
+async def excluded_in_backup(node: Node, store: Path) -> set[str]:
+    """The namespaces that this node could not take. Raises if the backup cannot be used."""
+
+    def read() -> tuple[list[str], list[Delta]]:
+        with _opened(node, store) as reader:
+            heads = (head for name in reader.namespaces() for head in reader.heads(name))
+            absent = (reader.delta(head.delta) for head in heads if not node.store.has(head.delta))
+            return _used_namespaces(reader), [held.delta for held in absent if held]
+
+    names, unsent_heads = await trio.to_thread.run_sync(read)
+    return excluded_namespaces(node, unsent_heads).union(_refused_namespaces(node, names))
+
+
+@contextmanager
+def _opened(node: Node, store: Path) -> Iterator[LmdbReader]:
+    with ExitStack() as stack:
+        with blaming_backup():
+            reader = stack.enter_context(opened_backup(store))
+        if reader.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
+            hint = "pass the lost node's own backup to --from"
+            raise ConfigError("the backup belongs to another federation", hint=hint)
+        yield reader
 
 
 async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool) -> Merged:
@@ -50,19 +79,14 @@ async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool)
     node = call.node
     is_home = Home(store.parent).store == store and not Home(store).exists
     folder = store.parent if is_home else store
-    with ExitStack() as stack:
-        with blaming_backup():
-            reader = stack.enter_context(opened_backup(store))
-        if reader.record(RecordId(bytes.fromhex(node.settings.federation))) is None:
-            hint = "pass the lost node's own backup to --from"
-            raise ConfigError("the backup belongs to another federation", hint=hint)
+    with _opened(node, store) as reader:
         imports = ImportLog(folder).path.parent if is_home else folder
         saved = SavedNode(reader, imports, _personal_namespace(call, Home(folder)))
-        recovered = await recover_from(call, reader, takes_all_records=True)
+        recovered = await recover_from(call, reader, is_retirement=True)
         lines = [f"{recovered.admitted_count:,} entries from the backup"]
         await _repeat_token_revocations(call, folder)
         await _repeat_cancellations(call, saved)
-        if refused := _refused_namespaces(node, reader):
+        if refused := _refused_namespaces(node, _used_namespaces(reader)):
             call.warnings.append(
                 "the backup's subject cases and import history were not taken, because this node "
                 f"may not hold {listed_names(refused)}"
@@ -73,9 +97,7 @@ async def merge_backup(call: Call, lost: Member, store: Path, *, has_keys: bool)
         own_items = left_in_retirement(folder, reader, Retire.REFUSED, Retire.NAMED)
         if left := [contents for contents in own_items if contents != CUT_OFF_ENTRIES]:
             call.warnings.append(f"these stay in that copy of {lost.name}: {'; '.join(left)}")
-    return Merged(
-        lines, recovered.cut_off_count, is_complete=not (recovered.refused_count or refused)
-    )
+    return Merged(lines, recovered.cut_off_count)
 
 
 async def _repeat_token_revocations(call: Call, folder: Path) -> None:
@@ -114,13 +136,17 @@ def _personal_namespace(call: Call, home: Home) -> str:
         return ""
 
 
-def _refused_namespaces(node: Node, backup: StoreReader) -> list[str]:
+def _used_namespaces(backup: StoreReader) -> list[str]:
+    return [name for name in backup.namespaces() if backup.heads(name, 1)]
+
+
+def _refused_namespaces(node: Node, names: Iterable[str]) -> list[str]:
     """One case can be about several namespaces, so this node must be able to hold them all."""
     access = node.access
     return [
         name
-        for name in backup.namespaces()
-        if backup.heads(name, 1) and not access.policies.is_retired(name)
+        for name in names
+        if not access.policies.is_retired(name)
         if not access.may_be_in((node.own.region,), name)
     ]
 

@@ -14,7 +14,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
 from hive.api.calls.schema import Range
 from hive.api.retirement import handover
-from hive.api.retirement.collecting import collect
+from hive.api.retirement.collecting import Sources
 from hive.api.retirement.handover import Handover
 from hive.api.retirement.names import choose_subject, clones_of, label_of, named
 from hive.api.retirement.plan import Plan
@@ -46,6 +46,9 @@ class Retirement(TypedDict):
     losses: Annotated[list[str], "What may be lost with a node that does not answer."]
     left_behind: Annotated[list[str], "What only its machine has, and does not move."]
     collected: list[str]
+    needs_keys: NotRequired[
+        Annotated[bool, "A reset may need the keys in `sources`. `accept_losses` takes them."]
+    ]
     fingerprint: NotRequired[Annotated[str, "Of the request `voters`, while it waits."]]
     waiting_for: NotRequired[list[str]]
     warnings: NotRequired[list[str]]
@@ -56,7 +59,7 @@ async def retire(
     call: Call,
     name: str,
     to: Annotated[str, "The successor. By default, a newer namesake or a standby."] = "",
-    plan_only: Annotated[bool, "Stop after reading `sources`, and return the plan."] = False,
+    plan_only: Annotated[bool, "Check `sources`, return the plan, and change nothing."] = False,
     accept_losses: Annotated[bool, "Needed for a node that does not answer."] = False,
     sources: Annotated[Sequence[str], "Its backups, key backups or Postgres URLs."] = (),
     passphrase: Annotated[str, "That of the key backups, in base64."] = "",
@@ -71,49 +74,56 @@ async def retire(
     voters = [voter.node for voter in node.governance.status().voters]
     retired = [entry.member for entry in entries if entry.is_retired]
     unfinished = [member for member in retired if member.node in voters]  # after `revoke`
+    given = Sources(call, sources)
     if retired and not unfinished and _means_retired(call, entries, has_sources=bool(sources)):
-        collected = await collect(call, retired[-1], sources, passphrase, to)
-        return _already_retired(retired[-1], collected.lines)
+        await given.inspect(passphrase, to)
+        result = _already_retired(retired[-1], [*given.key_steps(), *given.data_steps()])
+        if not plan_only:
+            result["collected"] = [*await given.take_keys(), *await given.take_data(retired[-1])]
+        return result
     _require_issuer(node)
     wanted = [entry.member.node for entry in (*entries, *(named(node, to) if to else ()))]
     survey = await node.holdings.survey(wanted)
     subject = unfinished[0] if unfinished else choose_subject(node, entries, survey)
     if sources and survey.find(subject.node):
         raise ConfigError(f"{subject.name} is running, so it needs no backup", hint="omit --from")
-    collected = await collect(call, subject, sources, passphrase, to)
-    if sources:
-        survey = await node.holdings.survey(among=[member.node for member, _ in survey.answered])
+    await given.inspect(passphrase, to)
     plan = Plan(node, subject, survey, to, clones_of(node, subject))
     await plan.check()
-    if not collected.is_complete:
-        plan.obstacles.append(
-            "this node did not admit all entries from --from: repeat the command on a standby that "
-            "may hold them, or omit --from to go on without them"
-        )
-    result = _view(plan, collected.lines, [] if unfinished else list(plan.losses()))
+    plan.obstacles += given.obstacles()
     is_gone = not (plan.is_running or unfinished)
-    result["losses"] += plan.history_losses() if is_gone and not collected.has_histories else ()
+    result = _view(plan, given, is_revoked=bool(unfinished))
     run = Handover(plan)
     if plan_only:
         result["losses"] += (await run.preview())["warnings"] if is_gone else []
         return result
-    _require_agreed(result, planned_successor, may_be_silent=accept_losses or not is_gone)
+    is_agreed = accept_losses or not is_gone
+    if is_agreed and result.get("needs_keys"):
+        await given.take_keys()
+    _require_agreed(result, planned_successor, may_be_silent=is_agreed)
     try:
-        if request := await move_vote(plan, fingerprint, wait_s):
-            result["state"] = "waiting"
-            result["fingerprint"] = request.get("fingerprint", fingerprint)
-            result["waiting_for"] = request.get("waiting_for", [])
-            return result
-        if plan.is_running:
-            done = await run.run()
-            call.warnings += [*run.warnings, *done["warnings"]]
-        elif is_gone:
+        result["collected"] += await given.take_keys()
+        request = await move_vote(plan, fingerprint, wait_s)
+        # The call that follows the holders' approval may come without the sources. So a node whose
+        # data is handed in is sealed now, and only its vote waits.
+        if is_gone and (given.has_data or not request):
             await _require_still_gone(plan)
             result["losses"] += (await run.run())["warnings"]
+        elif plan.is_running and not request:
+            done = await run.run()
+            call.warnings += [*run.warnings, *done["warnings"]]
     except HiveError as error:
         error.hint = error.hint or f"{plan.name} was not retired; repeat the command to continue"
         raise
-    result["state"] = "retired"
+    try:
+        result["collected"] += await given.take_data(subject)
+    except HiveError as error:
+        error.hint = f"{plan.name} is retired; repeat the command with --from to take its data"
+        raise
+    result["state"] = "waiting" if request else "retired"
+    if request:
+        result["fingerprint"] = request.get("fingerprint", fingerprint)
+        result["waiting_for"] = request.get("waiting_for", [])
     return result
 
 
@@ -174,33 +184,40 @@ async def _require_still_gone(plan: Plan) -> None:
         raise StateError(f"{plan.name} has returned meanwhile")
 
 
-def _view(plan: Plan, collected: list[str], losses: list[str]) -> Retirement:
-    return Retirement(
+def _view(plan: Plan, sources: Sources, *, is_revoked: bool) -> Retirement:
+    new_keys = sources.new_keys()
+    losses = [] if is_revoked else list(plan.losses(new_keys))
+    if not (is_revoked or sources.has_histories):
+        losses += plan.history_losses()
+    result = Retirement(
         node=label_of(plan.subject),
         state="planned",
         is_running=plan.is_running,
         successor=plan.label(plan.successor) if plan.successor else "",
         moves_keys=plan.moves_keys,
-        actions=list(plan.steps()),
+        actions=[*sources.key_steps(), *plan.steps(), *sources.data_steps()],
         obstacles=plan.obstacles,
         losses=losses,
         left_behind=plan.left_behind,
-        collected=collected,
+        collected=[],
     )
+    if new_keys and plan.vote_obstacles:
+        result["needs_keys"] = True
+    return result
 
 
-def _already_retired(member: Member, collected: list[str]) -> Retirement:
+def _already_retired(member: Member, actions: list[str]) -> Retirement:
     return Retirement(
         node=label_of(member),
         state="already_retired",
         is_running=False,
         successor="",
         moves_keys=False,
-        actions=[],
+        actions=actions,
         obstacles=[],
         losses=[],
         left_behind=[],
-        collected=collected,
+        collected=[],
     )
 
 

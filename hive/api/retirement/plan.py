@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
 from hive.api.retirement.names import label_of, named
@@ -64,7 +64,8 @@ class Plan:
         self.moves_agents = False
         self.obstacles: list[str] = []
         self.left_behind: list[str] = []
-        self.can_move_vote = not any(self._vote_obstacles())
+        self.vote_obstacles = list(self._vote_obstacles())
+        self.can_move_vote = not self.vote_obstacles
         self.step = Step(
             attempt=clocks.entropy(16),
             subject=subject.node,
@@ -259,7 +260,7 @@ class Plan:
 
     # Losses.
 
-    def losses(self) -> Iterator[str]:
+    def losses(self, backed_up_keys: Collection[str] = ()) -> Iterator[str]:
         """What may exist only on a node that does not answer."""
         node = self.node
         if self.is_running:
@@ -268,7 +269,7 @@ class Plan:
             is_holder = node.access.may_be_in((self.subject.region,), prefix)
             if is_holder and not self._survey.holders(prefix):
                 yield f"no running node of this organisation holds {prefix}"
-        if missing := self._missing_keys():
+        if missing := self._missing_keys().difference(backed_up_keys):
             yield (
                 f"no running node has these keys: {_key_names(missing)}. Unless they are kept "
                 "elsewhere, pass a key backup to `hive retire --from`"

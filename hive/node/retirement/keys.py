@@ -24,7 +24,7 @@ KEY_FILES: Final = (ROOT, ISSUER, ORG)
 
 def held_keys(node: Host) -> tuple[str, ...]:
     """Those of `root`, `issuer` and `org` that are current here, and `next root` and so on."""
-    return tuple(role for series in key_files(node) for role in _roles_in(node, series))
+    return tuple(role for series in key_files(node) for role in roles_in(node, series))
 
 
 def key_files(node: Host) -> tuple[KeySeries, ...]:
@@ -43,14 +43,14 @@ def role_of(node: Host, name: str, key: PublicKey) -> str:
 def are_foreign(node: Host, files: Sequence[KeySeries]) -> bool:
     """Whether they are another organisation's, or outdated. A partner's root key is valid too."""
     org_files = [series for series in files if series.name in (ISSUER, ORG)]
-    return bool(org_files) and not any(_roles_in(node, series) for series in org_files)
+    return bool(org_files) and not any(roles_in(node, series) for series in org_files)
 
 
 async def inherit_keys(node: Host, offered: Sequence[KeySeries]) -> None:
     """Stores the key files that add to this node's. Raises if their device does not work here."""
     async with node.identity.devices.changing_keys:
-        own = {series.name: set(_roles_in(node, series)) for series in key_files(node)}
-        roles = {series.name: set(_roles_in(node, series)) for series in offered}
+        own = {series.name: set(roles_in(node, series)) for series in key_files(node)}
+        roles = {series.name: set(roles_in(node, series)) for series in offered}
         wanted = [
             series
             for series in offered
@@ -71,7 +71,7 @@ async def inherit_keys(node: Host, offered: Sequence[KeySeries]) -> None:
     await node.identity.devices.resume()
 
 
-def _roles_in(node: Host, series: KeySeries) -> list[str]:
+def roles_in(node: Host, series: KeySeries) -> list[str]:
     roles = (role_of(node, series.name, key) for key in publics_of(series))
     return list(dict.fromkeys(filter(None, roles)))
 

@@ -51,7 +51,8 @@ PAUSE_US_MAX: Final = 64 * SECOND_US
 """The longest pause between passes. They repeat because a peer may truncate its log only later."""
 CHECKS_MAX: Final = 64
 SEALED_BYTES_MAX: Final = 256 << 20
-"""A node fetches no more sealed deltas than this, because a key thief can sign any number."""
+"""A node fetches no more sealed deltas than this, because a key thief can sign any number. A backup
+that the operator hands in can have more."""
 
 _START: Final[Position] = (0, b"")
 
@@ -160,7 +161,8 @@ class BranchFetcher(Component):
         try:
             deltas = [parse_delta_untrusted(untrusted) for untrusted in page.envelopes]
             effects = self._verify([one for one in deltas if self._is_lacking(one)], sender)
-            if sealed := [one for one in deltas if self._may_keep_sealed(one)]:
+            is_full = self.core.quotas.cut_off_bytes.get(self.core.own.org, 0) >= SEALED_BYTES_MAX
+            if not is_full and (sealed := [one for one in deltas if self._may_keep_sealed(one)]):
                 each.has_news = True
                 effects += self._keep_sealed(sealed, sender, now)
         except MalformedFrame:
@@ -185,8 +187,6 @@ class BranchFetcher(Component):
             if is_logged or not admits(header.residency, core.own.region):
                 return False
         elif core.reader.has(delta.id):
-            return False
-        if core.quotas.cut_off_bytes.get(core.own.org, 0) >= SEALED_BYTES_MAX:
             return False
         may_hold = core.access.may_hold(core.own.peer, header.namespace, header.residency)
         return may_hold and not was_dropped(core.reader, header)

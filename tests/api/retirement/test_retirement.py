@@ -152,12 +152,18 @@ def test_a_lost_first_node_is_replaced_from_its_backups(in_acme, tmp_path):
         assert "next issuer, org, root" in plan["losses"][0]
         sources = [str(tmp_path / "keys"), str(world.machines[FIRST].home.store)]
         passphrase = base64.b64encode(b"a long backup passphrase").decode()
-        said = await refusal(world, STANDBY, FIRST, sources=sources, passphrase=passphrase)
+        terms = {"sources": sources, "passphrase": passphrase}
+        plan = await world.call(STANDBY, "retire", name=FIRST, plan_only=True, **terms)
+        assert plan["needs_keys"]
+        assert "these keys" not in str(plan["losses"])
+        assert "`hive governance reset`" in await refusal(world, STANDBY, FIRST, **terms)
+        assert held_keys(world.node(STANDBY)) == ("issuer",)
+        said = await refusal(world, STANDBY, FIRST, accept_losses=True, **terms)
         assert "`hive governance reset`" in said
         drafted = await world.call(STANDBY, "governance_draft", action="reset")
         await world.call(STANDBY, "governance_apply", charter=drafted["charter"])
         assert "does not answer" in await refusal(world, STANDBY, FIRST)
-        await world.call(STANDBY, "retire", name=FIRST, accept_losses=True)
+        await world.call(STANDBY, "retire", name=FIRST, accept_losses=True, **terms)
         await world.settle()
         assert await texts(world, WRITER) == {"Only on its disk"}
 
@@ -375,7 +381,7 @@ def test_a_backup_that_this_region_may_not_hold_stops_it(in_world):
         await world.remove("acme-2")
         await world.advance(20)
         terms = {"sources": [str(world.machines["acme-2"].home.store)], "accept_losses": True}
-        assert "did not admit all" in await refusal(world, FIRST, "acme-2", **terms)
+        assert "may not hold acme/eu" in await refusal(world, FIRST, "acme-2", **terms)
         await operators.enrol_standby(first, world.add("acme-3"), "", "eu-west")
         await world.call("acme-3", "retire", name="acme-2", **terms)
         assert await texts(world, "acme-3", "acme/eu") == {"Lives in Linz"}
