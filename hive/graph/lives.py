@@ -13,6 +13,7 @@ from hive.memory.life_cycle import (
     Version,
     only_version,
     resolve,
+    with_hidden,
     without_uncommitted,
 )
 from hive.memory.reissue import origins_of
@@ -129,7 +130,7 @@ class LifeReader:
         for version in life.versions:
             values = version.id, *owner, self._expired_up_to_ms(namespace)
             for until_ms, hlc, id, target in index.db.execute(sql, values).fetchall():
-                if self._is_written(hlc, id):
+                if self._is_written(hlc, id) and id not in index.hidden.ids:
                     found.append(Invalidation(until_ms, hlc, id, target, self.is_reissue(id)))
         return found
 
@@ -179,6 +180,7 @@ class LifeReader:
 
     def life(self, versions: Iterable[Version], namespace: str) -> Life:
         displaced = self._table.displaced if self._as_of_ms is None else ()
+        versions = with_hidden(versions, self._index.hidden.ids)
         return Life(versions, self._now_ms, self._expired_up_to_ms(namespace), displaced)
 
 
