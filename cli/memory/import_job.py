@@ -343,6 +343,7 @@ def _require_places(documents: Sequence[Document], places: Sequence[str]) -> Non
     unknown = set(places)
     for document in documents if places else ():
         unknown.difference_update(document.item_places(), document.link_places)
+        unknown.difference_update(document.statement_places.values())
     if unknown:
         raise ConfigError(
             f"no row starts at {_listed(sorted(unknown))}; nothing was imported",

@@ -89,7 +89,9 @@ def import_(
     outcome = _run(job, documents, present, readers)
     ignored = sorted({field for reader in readers for field in reader.ignored_fields})
     count = sum(len(document.links) for document in documents)
-    _report(session, outcome, count, ignored, sum(reader.fault_count for reader in readers))
+    _report(
+        session, outcome, count, ignored, [fault for reader in readers for fault in reader.left_out]
+    )
 
 
 def _say_findings(session: Session, reader: LinkFile) -> None:
@@ -162,7 +164,11 @@ def _import_export(session: Session, job: Job, encoding: str | None) -> None:
 
 
 def _report(
-    session: Session, outcome: Outcome, count: int, ignored: Sequence[str] = (), invalid: int = 0
+    session: Session,
+    outcome: Outcome,
+    count: int,
+    ignored: Sequence[str] = (),
+    faults: Sequence[str] = (),
 ) -> None:
     report = outcome.report
     is_dry_run = outcome.examples is not None
@@ -170,7 +176,8 @@ def _report(
         "count": count,
         "written": 0 if is_dry_run else report.links,
         "skipped": 0 if is_dry_run else count - report.links,
-        "invalid": invalid,
+        "invalid": len(faults),
+        "faults": faults,
         "ignored_fields": ignored,
         "added": max(0, report.links - report.links_updated),
         "updated": report.links_updated,
@@ -185,7 +192,7 @@ def _report(
     parts = [f"Links: {count:,} read, {report.links:,} written, {count - report.links:,} skipped"]
     parts += [f"{data[key]:,} {key}" for key in ("updated", "ended") if data[key]]
     parts += [f"{changed:,} changed in hive"] if (changed := report.links_changed_in_hive) else []
-    parts += [f"{invalid:,} more are invalid"] if invalid else []
+    parts += [f"{len(faults):,} more are invalid"] if faults else []
     session.warn({"warnings": report.warnings})
     for reason, times in report.left_out.items():
         session.say(f"Left out: {reason} ({times:,})")

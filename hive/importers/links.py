@@ -72,12 +72,15 @@ class LinkFile:
         self.faults: list[ConfigError] = []
         """The first of the `fault_count` faults that the last pass skipped."""
         self.fault_count = 0
+        self.left_out: list[str] = []
+        """The message of each of those faults."""
 
     def __iter__(self) -> Iterator[Fact]:
         return (fact for _, fact in self._placed_facts())
 
     def _placed_facts(self) -> Iterator[tuple[str, Fact]]:
         self.faults = []
+        self.left_out = []
         self._origins = {}
         self.fault_count = 0
         count = 0
@@ -92,6 +95,7 @@ class LinkFile:
                     raise (fault if count or not self.faults else self.faults[0]) from None
                 self.faults += [fault][: FAULTS_NAMED_MAX - len(self.faults)]
                 self.fault_count += 1
+                self.left_out.append(str(fault))
             else:
                 count += 1
                 run = 0

@@ -137,6 +137,7 @@ def test_ai_memory_links_and_later_exports(space):
     links = [{"source_id": "a", "target_id": id, "relation": "related_to"} for id in "bz"]
     done = space.load("may.json", {"memories": memories, "links": links})
     assert done["left_out"] == {"link to a missing or forgotten memory": 1}
+    assert done["withheld"] == ["may.json:1#link2"]
     (link,), first = space.links(), space.memories()[0]
     assert (link["subject"], link["object"]) == (space.id("A"), space.id("B"))
     assert (first["kind"], first["created_at_ms"]) == ("fact", 1_714_521_600_000)

@@ -40,7 +40,9 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
                 link.pop("created_at", None)
             first, last = (document.dates.period(each, "a link's date") for each in (start, end))
             times = (first.start_ms if first else None, last.start_ms if last else None)
-            document.memory_links.append(checked_fact(source, relation, target, *times, observer))
+            fact = checked_fact(source, relation, target, *times, observer)
+            document.memory_links.append(fact)
+            document.statement_places[fact] = f"{place}#link{number}"
         document.left_out.update(
             f"link field `{key}`" for key in link if link[key] and key not in _LINK_FIELDS
         )

@@ -19,13 +19,14 @@ def matches(record: Mapping[str, Any]) -> bool:
 
 
 def read(document: Document, record: Mapping[str, Any], place: str) -> None:
-    for each in _members(record):
+    for number, each in enumerate(_members(record), 1):
         if _is_entity(each):
-            _read_entity(document, each, place)
+            _read_entity(document, each, place, f"{place}#entity{number}")
         else:
             keys = ("from", "relationType", "to")
             with document.skipping(place):
-                document.add_link(checked_fact(*(member(each, key, str) for key in keys)), place)
+                fact = checked_fact(*(member(each, key, str) for key in keys))
+                document.add_link(fact, place if each is record else f"{place}#link{number}")
             document.left_out.update(f"field `{key}`" for key in each if key not in (*keys, "type"))
 
 
@@ -39,11 +40,14 @@ def _is_entity(record: Mapping[str, Any]) -> bool:
     return "name" in record and ("entityType" in record or "observations" in record)
 
 
-def _read_entity(document: Document, entity: Mapping[str, Any], place: str) -> None:
+def _read_entity(
+    document: Document, entity: Mapping[str, Any], place: str, name_place: str
+) -> None:
     name, kind = member(entity, "name", str), member(entity, "entityType", str)
     with document.skipping(f"{place}: the entity"):
         name = checked_name(name)
         document.entities.append(name)
+        document.statement_places[name] = name_place
     shared = {key: value for key, value in entity.items() if key not in _ENTITY_FIELDS}
     created_at_ms = document.time_of(entity.get("createdAt"), "createdAt")
     observations = [_observation(document, each) for each in member(entity, "observations", list)]

@@ -109,6 +109,7 @@ class Reason(StrEnum):
     SAME_TEXT = "has the text of an erased record"
     SAME_ITEM = "has an item of an erased list or table"
     SAME_TRIPLE = "has the subject, relation and object of an erased link"
+    LACKS_MEMORY = "links a memory that is missing or withheld"
     SIMILAR = "resembles an erased record"
 
 

@@ -12,7 +12,7 @@ from hive.importers.marks import Marks, entity_mark, link_mark
 from hive.importers.model import Caller
 from hive.importers.rows.history import History, Kind, Source, chunks
 from hive.importers.rows.identities import digest_of
-from hive.importers.rows.planning import Action, Event
+from hive.importers.rows.planning import Action, Event, Reason, State
 from hive.importers.target import Target
 
 T = TypeVar("T")
@@ -30,18 +30,28 @@ class Statements:
         self._marks = marks
         self._again = again
         self.ids: dict[object, str] = {}
+        self.admitted: set[object] = set()
+        """The entities and links that `--again FILE:LINE` names."""
 
     @cached_property
-    def _imported(self) -> set[str]:
+    def _imported(self) -> dict[str, State]:
+        """The latest state of each mark."""
         sources = self._history.sources.values()
         authors = {self._target.author, *self._target.former_authors}
         return {
-            record.last.identity
-            for source in sources
+            record.last.identity: record.state
+            for source in sorted(sources, key=lambda source: source.author in authors)
             if source.kind is Kind.STATEMENTS
             for record in self._history.records(source.id)
             if source.author in authors or record.erased_marks
         }
+
+    def reason_against(self, value: T, mark_of: Callable[[str, T], str]) -> Reason | None:
+        """Why it stays out. None if it is stored, or is going to be."""
+        state = self._imported.get(mark_of("", value), State.CURRENT)
+        if state is State.CURRENT or self._again or value in self.admitted:
+            return None
+        return Reason.EXPIRED if state is State.EXPIRED else Reason.ERASED
 
     def missing(self, values: Iterable[T], mark_of: Callable[[str, T], str]) -> list[T]:
         records = (self._target.record, *self._target.other_records)
@@ -50,7 +60,11 @@ class Statements:
             is_marked = any(mark_of(where, value) in self._marks.taken for where in records)
             return is_marked or mark_of("", value) in self._imported
 
-        return [value for value in dict.fromkeys(values) if self._again or not is_imported(value)]
+        return [
+            value
+            for value in dict.fromkeys(values)
+            if self._again or value in self.admitted or not is_imported(value)
+        ]
 
     def write_entities(self, names: Iterable[str]) -> Iterator[int]:
         """Yields how many each batch wrote."""

@@ -291,7 +291,9 @@ class Files:
             self.edit(Path("origin/table.csv"), rf"(?m)^{id},.*", f"{id},{self.sentence()}")
 
 
-@pytest.mark.parametrize("guesses", ["as shipped", "always different"])
+@pytest.mark.parametrize(
+    "guesses", [pytest.param("as shipped", marks=pytest.mark.release), "always different"]
+)
 @pytest.mark.parametrize(
     "seed", [0, *(pytest.param(seed, marks=pytest.mark.release) for seed in range(1, 8))]
 )

@@ -153,6 +153,23 @@ def test_what_was_changed_in_hive_is_not_counted_as_known(space):
     assert space.load_links("l.csv")["changed_in_hive"] == 1
 
 
+def test_the_entries_of_a_one_line_export_are_named_and_admitted_one_by_one(space):
+    entity = {"name": "Ada", "entityType": "person", "observations": ["Bees", "Tea"]}
+    relation = {"from": "Ada", "to": "Mill", "relationType": "owns"}
+    space.load("a.json", {"entities": [entity], "relations": [relation]})
+    space.client.call("subject_erase", term="Ada", prefix=space.name, allow_broad=True)
+    places = {"a.json:1#1", "a.json:1#2", "a.json:1#entity1", "a.json:1#link2"}
+    assert set(space.load("a.json")["withheld"]) == places
+    admitted = {"a.json:1#2", "a.json:1#entity1"}
+    assert space.load("a.json", None, "--again", *admitted)["entities"] == 1
+    assert set(space.load("a.json")["withheld"]) == places - admitted
+
+
+def test_json_names_every_invalid_or_empty_record(space):
+    assert len(space.load("a.json", ["a", *[""] * 120])["left_out"]) == 120
+    assert len(space.load_links("l.csv", ["a,r,b", *["a,r,c,soon"] * 30])["faults"]) == 30
+
+
 def test_a_long_report_shows_the_first_lines_and_json_has_them_all(space):
     space.load("a.txt", "\n\n".join(f"Fact {number % 25}" for number in range(30)))
     erase(space, "Fact")
