@@ -14,8 +14,8 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterable, Sequence
-from itertools import chain, islice
+from collections.abc import Collection, Iterable, Sequence
+from itertools import chain, compress, islice
 from typing import Final
 
 import trio
@@ -34,11 +34,13 @@ from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.store.import_log import ImportLog
 from hive.store.lmdb.erasure.body_scan import scan_bodies
+from hive.store.lmdb.row_search import entries_at, rows_with
+from hive.store.lmdb.store import LmdbStore
 from hive.wire.ids import DeltaId, RecordId
 
 COMPARISON_COUNT_MAX: Final = 64
 """A text is compared with this many targets: those that share its rarest words."""
-_FEW_TEXTS: Final = 8
+_FEW_TEXTS: Final = 64
 """Up to this many texts, searching a body's bytes for each is faster than decoding it."""
 _UNSPACED: Final = "\u0e00-\u0e7f\u3040-\u9fff"
 """Thai, Japanese and Chinese have no spaces, so each of their characters counts as a word."""
@@ -149,31 +151,42 @@ async def _with_imported_text(
     }
     if not (wanted and ImportLog(node.home.path).size_bytes()):
         return []
-    is_candidate = _has_any_of({text for _, text in wanted})
-
-    def scan() -> list[Held]:
-        hits: list[Held] = []
-        row = 0
-        while True:
-            page = scan_bodies(node.store, row, PAGE_COUNT, is_candidate, checks_bodies=False)
-            if page.last_row <= row:
-                return hits
-            row = page.last_row
-            hits += (held for held in page.hits if held.delta.id not in gone)
 
     def is_copy(held: Held) -> bool:
         header = held.delta.header
         is_own = node.trust.org_of(RecordId(header.leaf)) == node.own.org
         return is_own and (header.namespace, _readable_text(call, held)) in wanted
 
-    hits = await trio.to_thread.run_sync(scan)
-    return list(filter(None, await paced_map(lambda held: held if is_copy(held) else None, hits)))
+    try:
+        texts = {text for _, text in wanted}
+        hits = await trio.to_thread.run_sync(_with_any_of, node.store, texts, gone)
+    except StoreError as error:
+        call.warnings.append(f"the store was not searched for copies: {error}")
+        return []
+    return list(compress(hits, await paced_map(is_copy, hits)))
 
 
-def _has_any_of(texts: set[str]) -> Callable[[bytes], bool]:
-    """A quick test of a body. It may pass bodies that have a text only in part of a field."""
-    if len(texts) > _FEW_TEXTS:
-        first_fields = {text.partition("\0")[0] for text in texts}
-        return lambda body: not first_fields.isdisjoint(text_in(body).split("\0"))
-    pattern = re.compile(b"|".join(re.escape(text.encode()) for text in sorted(texts)))
-    return lambda body: pattern.search(body) is not None
+def _with_any_of(store: LmdbStore, texts: set[str], gone: Collection[DeltaId]) -> list[Held]:
+    """The entries that may have one of the texts. It blocks."""
+    last_row = store.last_row()
+    if len(texts) <= _FEW_TEXTS:
+        needles = [text.encode() for text in texts]
+
+        def has_needle(content: bytes) -> bool:
+            return any(needle in content for needle in needles)
+
+        rows = rows_with(store, has_needle, range(1, last_row + 1), last_row)
+        return [held for held in entries_at(store, rows) if held.delta.id not in gone]
+    first_fields = {text.partition("\0")[0] for text in texts}
+
+    def has_field(body: bytes) -> bool:
+        return not first_fields.isdisjoint(text_in(body).split("\0"))
+
+    found: list[Held] = []
+    row = 0
+    while (page := scan_bodies(store, row, PAGE_COUNT, has_field)).last_row > row:
+        row = page.last_row
+        found += (held for held in page.hits if held.delta.id not in gone)
+        if row >= last_row:
+            break
+    return found

@@ -25,17 +25,9 @@ class ScannedPage:
 
 
 def scan_bodies(
-    reader: LmdbReader,
-    after: int,
-    count: int,
-    is_wanted: Callable[[bytes], bool],
-    *,
-    checks_bodies: bool = True,
+    reader: LmdbReader, after: int, count: int, is_wanted: Callable[[bytes], bool]
 ) -> ScannedPage:
-    """Examines about `count` rows after a row, in one snapshot.
-
-    `checks_bodies` hashes every body to find damage, which takes most of the time.
-    """
+    """Examines about `count` rows after a row, in one snapshot."""
     page = ScannedPage(after)
     with reader.view() as (txn, tables), txn.cursor(db=tables.log) as cursor:
         entries = EntryReader(txn, tables)
@@ -52,12 +44,12 @@ def scan_bodies(
                         for nth, body in enumerate(run.columns.bodies)
                         if row + nth > after and is_wanted(body)
                     ]
-                    page.damaged_count += checks_bodies and not run.matches_ids()
+                    page.damaged_count += not run.matches_ids()
                 elif body := txn.get(key, db=tables.bodies):
                     if is_wanted(body):
                         page.hits.append(entries.unpack(key, value))
                     # The row contains the encoded header, and with it the body's commitment.
-                    page.damaged_count += checks_bodies and commitment_of(body) not in value
+                    page.damaged_count += commitment_of(body) not in value
             except StoreError:
                 page.damaged_count += 1
             if page.last_row - after >= count:
