@@ -148,17 +148,23 @@ class Job:
 
     def files(self) -> tuple[list[Path], list[Path]]:
         """As `files_of`. It names the files that git ignores, and leaves them out on request."""
-        from hive.importers.files import files_of
+        from hive.importers.files import files_of, raise_unreadable
         from hive.importers.ignored import ignored_files
 
-        files, others = files_of(self.path)
+        errors: list[OSError] = []
+        files, others = files_of(self.path, errors.append if self.gitignore else None)
+        unreadable = [Path(error.filename) for error in errors]
         try:
-            ignored = ignored_files(self.path, files + others) if self.path.is_dir() else []
+            is_folder = self.path.is_dir()
+            ignored = ignored_files(self.path, files + others, unreadable) if is_folder else []
         except ConfigError as error:
             if self.gitignore:
                 raise
             self.session.say(str(error))
             return files, others
+        for error, folder in zip(errors, unreadable, strict=True):
+            if folder not in ignored:
+                raise_unreadable(error)
         unread = {file for file in others if file.suffix.lower() != ".graphml"}
         if named := [file.relative_to(self.path) for file in ignored if file not in unread]:
             start = "Left out" if self.gitignore else "Without `--gitignore`, this includes"

@@ -5,9 +5,12 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
+from cli.memory.import_job import Job
+from hive.errors import ConfigError
 from hive.importers.ignored import ignored_files
 
 
@@ -84,3 +87,21 @@ os.execve(GIT, [GIT, *sys.argv[1:]], {{**os.environ, "GIT_CEILING_DIRECTORIES": 
     wrap_git(tmp_path, monkeypatch, program)
     monkeypatch.chdir(tmp_path)
     assert ignored_names(Path("notes"), "public.md", "private/me.md") == ["me.md"]
+
+
+def test_an_import_needs_to_read_only_the_folders_that_are_not_ignored(notes, monkeypatch):
+    """Root can read any folder, so the error is injected."""
+    scandir, closed = os.scandir, {"private"}
+
+    def guarded(path):
+        if not isinstance(path, int) and Path(path).name in closed:
+            raise PermissionError(13, "Permission denied", os.fspath(path))
+        return scandir(path)
+
+    (notes / "other").mkdir()
+    monkeypatch.setattr(os, "scandir", guarded)
+    job = Mock(path=notes, gitignore=True)
+    assert Job.files(job) == ([notes / "public.md"], [])
+    closed.add("other")
+    with pytest.raises(ConfigError, match="other cannot be read"):
+        Job.files(job)
