@@ -120,10 +120,10 @@ def _run(
     with job.connected() as (client, marks):
         outcome = job.run(client, marks, documents, present, has_only_links=readers is not None)
         call = with_patience(client, job.session.say).call
-        for namespace, importer in outcome.importers.items():
+        for importer in outcome.importers.values():
             for reader, document in zip(readers or (), documents, strict=False):
                 ids = {fact: id for fact in document.links if (id := importer.id_of(fact))}
-                where = {"namespace": namespace, "agent": job.agent}
+                where = {"namespace": importer.namespace, "agent": job.agent}
                 _restore(job.session, call, where, reader.exported, ids)
     return outcome
 

@@ -1,10 +1,16 @@
 """All namespaces of a project use one import record."""
 
 import subprocess
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
 from hive import connect
+from hive.errors import StateError
+from hive.importers.files import read
+from hive.importers.marks import Marks
+from hive.importers.writing import Importer
 from tests.compatibility.release import Federation
 from tests.support.importers.spaces import run, write
 
@@ -97,3 +103,40 @@ def test_a_sync_follows_a_start_and_a_stop(space, private):
     for day, options in {"Tuesday": ["-n", f"commons/{space.name}"], "Friday": ["--undo"]}.items():
         sync(present := share(space, *options), day)
         assert passages(space, present) == [f"Deploy on {day}", f"Only {day}", "Tabs"]
+
+
+def test_a_sync_from_before_a_stop_follows_the_project_and_a_new_one_does_not(space, private):
+    shared = share(space, "-n", f"commons/{space.name}")
+    write("notes/a.md", "Old")
+    run(space.home, "import", "notes", "--sync", "-n", shared)
+    present = share(space, "--undo")
+    write("notes/b.md", "Secret")
+    for _ in range(2):
+        done = run(space.home, "import", "notes", "--sync", "-n", shared)
+        assert f"use --namespace {present}" in done["warnings"][0]
+    assert (passages(space, shared), passages(space, present)) == (["Old"], ["Old", "Secret"])
+    for text in ("Goodbye", "Goodbye\n\nThanks"):
+        write("farewell.md", text)
+        run(space.home, "import", "farewell.md", "--sync", "-n", shared)
+    assert passages(space, shared) == ["Goodbye", "Old", "Thanks"]
+
+
+def test_an_import_with_a_token_or_in_progress_is_refused_after_a_stop(space, private):
+    def with_token(verb, **arguments):
+        result = space.client.call(verb, **arguments)
+        return {name: result[name] for name in result if not name.endswith("_namespaces")}
+
+    def plan(text):
+        write("a.md", text)
+        documents = [read(Path("a.md"), "a.md")]
+        return Importer(SimpleNamespace(call=with_token), Marks(None), documents, namespace=shared)
+
+    shared = share(space, "-n", f"commons/{space.name}")
+    plan("Old").run()
+    running = plan("Old\n\nSecret")
+    present = share(space, "--undo")
+    for attempt in (running.run, lambda: plan("Old\n\nSecret")):
+        with pytest.raises(StateError, match="no longer shared") as caught:
+            attempt()
+        assert caught.value.hint.endswith(f"--namespace {present}")
+    assert passages(space, shared) == ["Old"]

@@ -78,6 +78,19 @@ def project_counterparts(call: Call, namespace: str) -> dict[str, bool]:
     return found
 
 
+def left_at_ms(call: Call, namespace: str) -> int:
+    """When its project left a namespace, at the latest. A pause has no recorded start."""
+    node = call.node
+    times = []
+    for entry in node.projects.current:
+        project = project_of(node, entry, node.settings.namespace)
+        if project.only_reads(namespace):
+            times.append(call.now_ms)
+        elif project.has_left(namespace):
+            times.append(node.relocator.changed_here_ms(entry))
+    return max(times, default=call.now_ms)
+
+
 def is_paused_in_project(call: Call, namespace: str) -> bool:
     """Whether hosts still read a namespace that counts as left. Its memories may lack copies."""
     node = call.node

@@ -127,6 +127,8 @@ class History:
         self._client = client
         self._place = {"namespace": destination["namespace"], "agent": destination["author"]}
         self.sources: dict[str, Source] = {}
+        self.begun_ms: dict[str, int] = {}
+        """When each source was first declared."""
         self.checked: set[str] = set()
         """The sources that were compared with the store since the last `recheck`."""
         self.isolated: set[str] = set()
@@ -239,6 +241,7 @@ class History:
         if kind == SOURCE:
             id, source_kind, author, location, path, *key = map(str, values)
             self.sources[id] = Source(id, Kind(source_kind), author, location, path, key)
+            self.begun_ms.setdefault(id, entry.clock)
             self.declarations.pop((id, author), None)
             self.declarations[id, author] = self.sources[id]
             self.checked.add(id)
