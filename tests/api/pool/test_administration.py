@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.errors import HiveError, Refused
+from hive.errors import HiveError, Refused, StoreError, Unauthenticated
 from simulations.nodes import operators
 from simulations.nodes.pools.templates import POOL, await_ready
 from tests.node.pool.test_staging import cut_off_after_staging, recover, texts
@@ -89,3 +89,15 @@ def test_the_next_primary_finishes_a_write_under_a_policy(in_pool):
             await world.call(primary, "remember", text="staged", **PLACE)
         await await_ready(world, [follower, other])
         assert await texts(world, follower) == ["staged"]
+
+
+def test_a_token_revoked_on_a_full_primary_ends_in_the_whole_pool(in_pool):
+    @in_pool
+    async def _(world, primary, follower, other):
+        token = await new_token(world, follower, "scribe")
+        world.fill_disk(primary)
+        with pytest.raises(StoreError, match="disk is full"):
+            await world.call(primary, "token_revoke", id=token)
+        for node in (primary, follower, other):
+            with pytest.raises(Unauthenticated):
+                await world.call(node, "remember", None, token, text="By the revoked token")
