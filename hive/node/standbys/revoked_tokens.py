@@ -33,6 +33,8 @@ from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import PeerId, RecordId
 
+TOKENS_KIND: Final = "tokens"
+"""The kind in which full standbys share all tokens, both valid and revoked."""
 SAVE_WAIT_S: Final = 2
 """How long a merge waits for the disk. It is below the deadline of the peer's request."""
 

@@ -22,14 +22,13 @@ from hive.node.facades.all import Facades
 from hive.node.relay.relays import Relays
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
-from hive.node.standbys.agents.tokens import SharedTokens
 from hive.node.standbys.channel import Admit, Channel, Session
 from hive.node.standbys.exchange import Exchange
 from hive.node.standbys.kind import Kind
 from hive.node.standbys.messages import Compare, Differences, Fetch, Outcome, Rows
 from hive.node.standbys.remote import connect, pull
 from hive.node.standbys.replica import Replica
-from hive.node.standbys.revoked_tokens import RevocationExchange, RevokedHashes
+from hive.node.standbys.revoked_tokens import TOKENS_KIND, RevocationExchange, RevokedHashes
 from hive.trust.identity.standbys import has_standby_mark, marked_nodes
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import PeerId
@@ -84,7 +83,7 @@ class Standbys(Exchange):
     def _tokens_revoked(self, hashes: Sequence[str]) -> None:
         keys = list(map(bytes.fromhex, hashes))
         self.revocations.changed(RevokedHashes.name, keys)
-        self.changed(SharedTokens.name, keys)
+        self.changed(TOKENS_KIND, keys)
 
     async def deliver_revoked_tokens(self, hashes: Sequence[str]) -> list[str]:
         """Like `deliver`, in both exchanges: a standby of release 0.10 has only this one."""
@@ -92,7 +91,7 @@ class Standbys(Exchange):
         unreached: list[str] = []
 
         async def deliver_as_state() -> None:
-            unreached.extend(await self.deliver(SharedTokens.name, keys))
+            unreached.extend(await self.deliver(TOKENS_KIND, keys))
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(deliver_as_state)

@@ -153,6 +153,23 @@ def test_a_revocation_on_a_full_disk_is_delivered_and_stored_once_there_is_room(
         assert not await works(world, FIRST, token)
 
 
+@pytest.mark.release
+@pytest.mark.parametrize("partition_s", [14, 50])
+def test_a_revocation_arrives_within_ten_seconds_of_a_partitions_end(partition_s):
+    @with_standby
+    async def scenario(world):
+        token = await issue(world, FIRST, "bot")
+        world.partition(STANDBY)
+        await world.call(FIRST, "token_revoke", id=token)
+        await world.advance(partition_s)
+        world.heal()
+        first = world.node(FIRST)
+        while not first.network.is_connected(world.node(STANDBY).own.peer):
+            await world.advance(0.5)
+        await world.advance(10)
+        assert not await works(world, STANDBY, token)
+
+
 def test_a_stopping_node_stores_its_unsaved_revocations(in_world):
     async def scenario(world):
         token = await issue(world, FIRST, "bot")

@@ -7,6 +7,7 @@ from typing import Final
 
 from hive.node.credentials.tokens import StoredToken, TokenTable
 from hive.node.standbys.kind import Kind, Row
+from hive.node.standbys.revoked_tokens import TOKENS_KIND
 from hive.wire.codec import Fields, Integer, Octets, Text, decode_untrusted, encode
 from hive.wire.ids import DIGEST_BYTES
 
@@ -17,7 +18,7 @@ _VALUE: Final = Fields(
 
 
 class SharedTokens(Kind):
-    name = "tokens"
+    name = TOKENS_KIND
 
     def __init__(self, table: TokenTable) -> None:
         self._table = table
