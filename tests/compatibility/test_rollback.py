@@ -1,8 +1,8 @@
-"""The upgrade notes' table for a rollback to release 0.9. Each home is then upgraded again."""
+"""The upgrade notes' rollbacks to releases 0.9 and 0.10. Each home is then upgraded again."""
 
 import pytest
 
-from tests.compatibility.installation import from_0_9
+from tests.compatibility.installation import from_0_9, from_0_10
 from tests.compatibility.pool_states import remember
 from tests.compatibility.release import eventually
 from tests.compatibility.test_project_repairs import (
@@ -12,9 +12,10 @@ from tests.compatibility.test_project_repairs import (
     copy_diary_to_a_new_laptop,
 )
 
-pytestmark = [pytest.mark.slow, pytest.mark.release, from_0_9]
+pytestmark = [pytest.mark.slow, pytest.mark.release]
 
 
+@from_0_9
 def test_a_lone_node_keeps_its_data_but_not_its_new_idempotency_keys(site, release):
     def order(key):
         return remember(site.addresses["ann/http"], token, key, key).json()["id"]
@@ -44,6 +45,7 @@ def test_a_lone_node_keeps_its_data_but_not_its_new_idempotency_keys(site, relea
     assert site.texts() == ["Before", "Meanwhile", "Since", "Since", "The gate closes at ten."]
 
 
+@from_0_9
 def test_a_project_stays_shared_and_one_without_an_origin_can_be_turned_off(site, release):
     for home in ("ann", "bob"):
         site.create(home, LAPTOP)
@@ -64,3 +66,29 @@ def test_a_project_stays_shared_and_one_without_an_origin_can_be_turned_off(site
     assert not capture_in_diary(site, "A third day")
     shop.share("ann", "--undo")
     assert shop.seen("ann") == ["Before", "Meanwhile"]
+
+
+@from_0_10
+def test_memories_erasures_and_revoked_tokens_survive_a_rollback_to_0_10(site, release):
+    def sync(*items):
+        site.write("notes.md", "The gate closes at nine.\n", *(f"- {item}" for item in items))
+        site.run("import notes.md --sync")
+
+    site.create("ann", "init --upgraded")
+    kept, revoked = (site.run("token create")["token"] for _ in range(2))
+    sync("Ann Weller owes money")
+    site.install()
+    site.run(f"token revoke {revoked}")
+    site.run("subject erase 'Ann Weller' --yes")
+    sync("Ann Weller owes money")
+
+    site.install(release)
+    assert remember(site.addresses["ann/http"], revoked, "Refused").status_code == 401
+    assert remember(site.addresses["ann/http"], kept, "Meanwhile").status_code == 200
+    sync("Ann Weller owes money")
+    assert site.texts() == ["Meanwhile", "The gate closes at nine."]
+
+    site.install()
+    sync("Ann Weller owes money", "Bo keeps bees")
+    assert "Weller" not in str(site.texts())
+    assert "The gate closes at nine." in site.texts()

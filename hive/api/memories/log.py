@@ -17,6 +17,7 @@ from hive.api.calls.operation import operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Changes, Entry, Provenance, Warned
 from hive.api.calls.schema import Range
+from hive.api.graph.evidence import revocation_reason
 from hive.api.reach.gathering import Reach
 from hive.api.watches.entries import entry
 from hive.api.watches.feed import Feed, Position
@@ -62,6 +63,7 @@ class Shown(Provenance):
     blinded_id: NotRequired[str]
     body: dict[str, Any]
     forgotten_by: list[str]
+    author_revoked: NotRequired[Annotated[str, "Why the key that signed it was revoked later."]]
     cluster: Annotated[str, "The cluster of the node that admitted it."]
     capabilities: list[UsedCapability]
 
@@ -92,7 +94,10 @@ async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
     held = call.find(id)
     now = call.node.retention.as_of_now(held)
-    return cast("Shown", call.node.render.delta(now) | views.ended_state(held, now))
+    shown = cast("Shown", call.node.render.delta(now) | views.ended_state(held, now))
+    if reason := revocation_reason(call, held, call.now_ms):
+        shown["author_revoked"] = reason
+    return shown
 
 
 @operation(agents=True, read_only=True, needs=RECALL)

@@ -54,6 +54,17 @@ def test_the_command_in_a_refusals_hint_grants_the_right(laptop):
     assert laptop.type("show", id).stdout.startswith("    Pump made_by Acme\n")
 
 
+def test_show_says_when_the_author_was_revoked_and_when_the_memory_was_forgotten(laptop):
+    laptop.ask("agent", "issue", "bot")
+    id = laptop.ask("remember", "Otters", "--agent", "bot")["id"]
+    laptop.ask("revoke", "bot", "--reason", "compromised", "--yes")
+    assert "revoked later as compromised" in laptop.type("show", id).stdout
+    laptop.ask("forget", id)
+    shown = laptop.type("show", id).stdout
+    assert "Otters" not in shown
+    assert "forgotten; only the proof" in shown
+
+
 def test_text_that_starts_with_a_dash_gets_a_double_dash_hint(laptop: Laptop) -> None:
     refused = laptop.type("remember", "-5 degrees in the cellar")
     assert (refused.exit_code, "`--`" in refused.stderr) == (2, True)
