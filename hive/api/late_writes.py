@@ -104,6 +104,13 @@ class LateWrites:
                 await trio.lowlevel.checkpoint()
         return found
 
+    def closed_namespaces(self) -> list[str]:
+        """The namespaces whose late writes are not restored, because sharing has stopped."""
+        node = self._node
+        late = filter(node.history.is_late_write, all_cut_offs(node.store))
+        names = {kept.delta.header.namespace for kept in late}
+        return sorted(filter(node.relocator.is_closed, names))
+
     def _may_restore(self, kept: CutOff) -> bool:
         """Where sharing has stopped, a restore would send the write to the former partners."""
         node = self._node

@@ -162,7 +162,8 @@ class BranchFetcher(Component):
             deltas = [parse_delta_untrusted(untrusted) for untrusted in page.envelopes]
             effects = self._verify([one for one in deltas if self._is_lacking(one)], sender)
             is_full = self.core.quotas.cut_off_bytes.get(self.core.own.org, 0) >= SEALED_BYTES_MAX
-            if not is_full and (sealed := [one for one in deltas if self._may_keep_sealed(one)]):
+            sealed = [one for one in deltas if one.body and self._may_keep_sealed(one)]
+            if sealed and not is_full:
                 each.has_news = True
                 effects += self._keep_sealed(sealed, sender, now)
         except MalformedFrame:
@@ -180,7 +181,7 @@ class BranchFetcher(Component):
 
     def _may_keep_sealed(self, delta: Delta) -> bool:
         core, header = self.core, delta.header
-        if core.reader.cut_off(delta.id) or not delta.body:
+        if core.reader.cut_off(delta.id):
             return False
         if is_abandoned(core.access, core.trust, delta):
             is_logged = core.pending.state(delta.id) not in (None, State.VOID)
@@ -237,14 +238,22 @@ class BranchFetcher(Component):
             if self._is_lacking(delta):  # the branch that a revert destroyed, for `replay`
                 if has_room and self._found(delta, now):
                     writes.append(PutCutOff(delta, at_ms))
+            elif has_room and self._is_worth_keeping(delta) and self._may_keep_sealed(delta):
+                writes.append(PutCutOff(delta, at_ms))
             elif not delta.body or reader.cut_off(delta.id) or was_dropped(reader, delta.header):
                 settled_count += 1
-            elif has_room and self._may_keep_sealed(delta):
-                writes.append(PutCutOff(delta, at_ms))
         self._keeping = self.core.tokens.fresh()
         store = self._write_queue.store(self._keeping, tuple(writes))
         self._write_queue.decline_on_failure(store.token, request)
         return [store, Reply(request, Imported(settled_count + len(writes)))]
+
+    def _is_worth_keeping(self, delta: Delta) -> bool:
+        """An erased write's header lets its cut-off forget be repeated.
+
+        Without that forget, an import would take the memory for lost, and write it again.
+        """
+        core = self.core
+        return bool(delta.body) or (not core.reader.has(delta.id) and _is_sealed(core, delta))
 
     def stored(self, token: Token, now: Now) -> Effects:
         if token == self._keeping:  # an expiry, or a forget of another version, may apply to them

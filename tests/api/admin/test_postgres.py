@@ -57,7 +57,9 @@ def test_a_restore_after_the_retirement_keeps_audited_writes(tmp_path, postgres_
         assert hive(f"get {sold} --home new")["text"] == "Sold 40 lots"
 
 
-def test_retire_collects_from_postgres_before_it_seals(tmp_path, postgres_url, monkeypatch):
+def test_retire_takes_the_writes_in_postgres_once_it_is_confirmed(
+    tmp_path, postgres_url, monkeypatch
+):
     monkeypatch.chdir(tmp_path)
     hive(f"init --upgraded --listen {free_addresses(1)[0]} --home first")
     with Federation(tmp_path, {}) as nodes:
@@ -69,6 +71,9 @@ def test_retire_collects_from_postgres_before_it_seals(tmp_path, postgres_url, m
     hive("postgres sync --home lost")
 
     assert "What may be lost" in Laptop(tmp_path / "first").type("retire", "lost").stderr
+    asked = Laptop(tmp_path / "first").type("retire", "lost", "--from", postgres_url)
+    assert "confirmation is required" in asked.stderr
+    assert hive("list --home first")["memories"] == []
     done = hive(f"retire lost --from {shlex.quote(postgres_url)} --yes --home first")
     assert done["state"] == "retired"
     assert hive(f"get {sold} --home first")["text"] == "Sold 40 lots"

@@ -45,7 +45,7 @@ def test_a_former_partner_gets_nothing_that_lost_machines_wrote_after_the_stop(i
             await world.remove(name)
 
         done = await retire_from_home(world, DESK)
-        assert "hive cut-off list" in str(done["warnings"])
+        assert "sends them to the former partners" in str(done["warnings"])
         assert "unsent writes of acme-3" in str(done["warnings"])
         await retire_from_home(world, "acme-3", home=DESK)
         assert not world.files_containing(bob.node, SECRET)
@@ -84,6 +84,9 @@ def test_a_plan_a_refusal_and_a_bad_source_change_nothing(tmp_path):
         draft = await world.call(STANDBY, "remember", bearer=token, text="Draft")
         await world.call(STANDBY, "update", id=draft["id"], text="Unsent")
         await world.call(STANDBY, "forget", ids=[gone["id"]])
+        first = (await world.call(STANDBY, "remember", text="Never sent"))["id"]
+        second = (await world.call(STANDBY, "update", id=first, text="Never sent either"))["id"]
+        await world.call(STANDBY, "forget", ids=[second])
         await world.remove(STANDBY)
         terms = {"name": STANDBY, "sources": [str(world.machines[STANDBY].home.store)]}
 
@@ -100,6 +103,9 @@ def test_a_plan_a_refusal_and_a_bad_source_change_nothing(tmp_path):
         assert done["state"] == "retired"
         assert await texts(world, FIRST) == ["Unsent"]
         assert (await world.call(FIRST, "get", id=draft["id"]))["text"] == "Unsent"
+        states = await world.call(FIRST, "import_states", versions=[first, second])
+        assert sorted(states["forgotten"]) == sorted([first, second])
+        assert "hive cut-off list" not in str(done["warnings"])
 
     with_standby(scenario)
 
