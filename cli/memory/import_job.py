@@ -67,6 +67,8 @@ class Outcome(NamedTuple):
     """Those that ran, by namespace."""
     examples: dict[str, list[str]] | None = None
     """Set in a dry run."""
+    file_name: str = ""
+    """Set if the places begin with the name of a source, which stands for this file."""
 
     def emit(self, session: Session, data: Mapping[str, Any], text: str) -> None:
         if self.examples is not None:
@@ -76,7 +78,7 @@ class Outcome(NamedTuple):
         session.emit(data, text)
         report = self.report
         if report.withheld:
-            session.say(_withheld_text(report))
+            session.say(_withheld_text(report, self.file_name))
         for missing in report.missing_sources[:MISSING_COUNT_MAX]:
             session.say(_missing_text(missing))
         if (surplus := len(report.missing_sources) - MISSING_COUNT_MAX) > 0:
@@ -212,6 +214,9 @@ class Job:
         has_only_links: bool = False,
     ) -> Outcome:
         """`present` has all the source's files, also those that were not read."""
+        file_name = self.path.name if self.source and self.path.is_file() else ""
+        if file_name:
+            self.places = [_renamed(place, file_name, documents[0].name) for place in self.places]
         _require_places(documents, self.places)
         importers = self._plan(client, marks, documents, present, has_only_links)
         has_writes = any(importer.write_count for importer in importers.values())
@@ -226,7 +231,7 @@ class Job:
         doubts = [x.preview.doubt() for x in importers.values() if self.sync and not self.yes]
         doubt = "; ".join(filter(None, doubts))
         if self.dry_run:
-            return _previewed(list(importers.values()), doubt)
+            return _previewed(list(importers.values()), doubt)._replace(file_name=file_name)
         if doubt and not self.session.can_ask:
             hint = "check it with `--dry-run`, and pass `--yes` if that is intended"
             raise StateError(f"{doubt}; nothing was changed", hint=hint)
@@ -243,7 +248,7 @@ class Job:
                 reports.append(importer.run(advance))
                 if self.may_skip_files and not self.keep_old:
                     importer.note_fingerprints()
-        return Outcome(_total(reports), importers)
+        return Outcome(_total(reports), importers, file_name=file_name)
 
     def _ending_command(self, missing: Mapping[str, Any], has_only_links: bool) -> str:
         """A sync of nothing, under the name of a missing source."""
@@ -308,10 +313,16 @@ class Job:
         }
 
 
-def _withheld_text(report: Report) -> str:
+def _renamed(place: str, old: str, new: str) -> str:
+    name, _, line = place.rpartition(":")
+    return f"{new}:{line}" if name == old else place
+
+
+def _withheld_text(report: Report, file_name: str) -> str:
     by_reason: dict[str, dict[str, None]] = defaultdict(dict)
     for place, reason in zip(report.withheld, report.withheld_reasons, strict=True):
-        by_reason[reason][place] = None
+        name, colon, line = place.rpartition(":")
+        by_reason[reason][f"{file_name or name}:{line}" if colon else place] = None
     count = len(report.withheld)
     lines = [f"{count:,} {'entry stays' if count == 1 else 'entries stay'} out:"]
     lines += [f"  {_listed(list(places))}: {reason}" for reason, places in by_reason.items()]

@@ -96,6 +96,8 @@ def test_a_link_that_was_erased_with_another_source_is_named(space):
         space.load_links(f"{name}.csv", ["Dev,in,Ops", f"{name},in,Ops"], "--source", name)
     space.client.forget_matching(prefix=space.name, source="hr", links=True)
     assert space.load_links("it.csv", None, "--source", "it")["withheld"] == ["it:2"]
+    assert "it.csv:2: erased" in space.said("kg", "import", "it.csv", "--source", "it")
+    assert space.load_links("it.csv", None, "--source", "it", "--again", "it.csv:2")["written"] == 1
 
 
 @pytest.mark.parametrize(
