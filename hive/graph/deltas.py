@@ -41,7 +41,9 @@ class Deltas(Protocol):
 class StoredDeltas:
     """A delta that a revocation or fork cut off appears as void and without its body."""
 
-    def __init__(self, store: StoreReader, as_shown: Callable[[Held], Held] = lambda held: held):
+    def __init__(
+        self, store: StoreReader, as_shown: Callable[[Held], Held] = lambda held: held
+    ) -> None:
         """`as_shown` is that of `HiddenDeltas`, for readers whose results are not stored."""
         self._store = store
         self._as_shown = as_shown

@@ -20,7 +20,7 @@ from itertools import islice
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, Header, Kind
+from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, Header, Kind, commitment_of
 from hive.memory.deltas.run import Run
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
@@ -33,7 +33,6 @@ from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Token, earliest
 from hive.protocol.messages import IDS_PER_CHECK, WantRecords
-from hive.protocol.recall import is_intact
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
@@ -305,8 +304,7 @@ class ForgetExchange(Component):
                     return
                 for held in self.core.reader.chain_slice(chain, sequence, 1):
                     delta = held.delta
-                    is_forget = delta.header.kind == Kind.FORGET and is_intact(held)
-                    if is_forget and self._may_hold(peer, delta.header):
+                    if _is_intact_forget(delta) and self._may_hold(peer, delta.header):
                         yield delta
             position = page[-1] + 1
         for delta in sorted(self._early.deltas(chain), key=lambda delta: delta.header.sequence):
@@ -439,6 +437,13 @@ class ForgetExchange(Component):
         if sender is not None and refusal.is_blamed:
             self.core.budgets.blame(sender, now.monotonic_us)
         return RefusedNews(refusal, sender, b"")
+
+
+def _is_intact_forget(delta: Delta) -> bool:
+    """The receiver would blame this node for a delta that its disk has changed."""
+    header = delta.header
+    is_intact = delta.is_its_own and commitment_of(delta.body) == header.commitment
+    return header.kind == Kind.FORGET and is_intact
 
 
 def _frame(peer: PeerId, message: Record) -> SendFrame:

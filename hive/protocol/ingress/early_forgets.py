@@ -201,8 +201,9 @@ class EarlyForgets:
         """The delta in its log. If it was cut off, that copy and those that restore it."""
         if (delta := self._view.store.delta(target)) is not None:
             return [delta]
-        restored = map(self._reader.delta, self._reader.reissues_of(target))
-        return [held.delta for held in (self._reader.cut_off(target), *restored) if held]
+        kept = self._reader.cut_off(target)
+        restored = filter(None, map(self._reader.delta, self._reader.reissues_of(target)))
+        return [*([kept.delta] if kept else []), *(held.delta for held in restored)]
 
     def _hide(self, entry: _Entry, forget: Forget, delta: Delta) -> bool:
         if not delta.body or delta.id in entry.hidden:

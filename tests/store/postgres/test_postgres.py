@@ -227,6 +227,25 @@ def test_only_the_owner_changes_the_database(home, postgres_url, tmp_path):
     assert hive.ask("remember", "fenced")["id"] not in copied(postgres_url)
 
 
+def test_a_search_in_postgres_leaves_out_a_hidden_memory_until_it_is_shown_again(home):
+    async def main():
+        async with living(home) as node:
+
+            async def found():
+                hits = (await node.call("recall", text="otter"))["hits"]
+                listed = (await node.call("list", count=1))["memories"]
+                return id in [hit["id"] for hit in hits], [memory["id"] for memory in listed]
+
+            older = await remember(node, "heron")
+            id = await remember(node, "otter")
+            node.node.peer.core.hidden.add(bytes.fromhex(id))
+            assert await found() == (False, [older])
+            node.node.peer.core.hidden.remove(bytes.fromhex(id))
+            assert await found() == (True, [id])
+
+    run(main)
+
+
 def test_a_running_node_refills_an_emptied_database_and_passes_on_forgets(home, postgres_url):
     async def main():
         async with living(home) as node:
