@@ -167,8 +167,6 @@ class Hit:
     copies: tuple[Held, ...] = ()
     """Other memories that state the same fact, up to `DUPLICATE_COUNT_MAX`."""
     copy_count: int = 0
-    vector: bytes = b""
-    """As `Candidate.vector`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -103,6 +103,19 @@ def test_an_identifier_counts_inside_a_question():
 
 
 @contract
+def test_frequencies_count_only_current_memories_of_the_namespaces_and_organisations():
+    others = memory("pump four", org=b"bell"), memory("pump five", namespace="private")
+    memories = Memories(["pump one", "pump two", "pump three", "valve", *others])
+    memories.add(update("valve two", "pump two", 2))
+    memories.index.forget([memories.rows["pump three"]])
+    wanted = terms("pump valve crane").tolist()
+    assert memories.index.frequencies(("n",), NO_FILTER, wanted) == (4, [2, 2, 0])
+    own = RecallFilter(orgs=(b"acme",))
+    assert memories.index.frequencies(("n",), own, wanted) == (3, [1, 2, 0])
+    assert memories.index.frequencies(("absent",), own, wanted) == (0, [0, 0, 0])
+
+
+@contract
 def test_an_acronym_is_not_a_stop_word():
     memories = Memories(["IT budget", "A budget"])
     assert memories.find("the IT budget", is_keyword=True) == ["IT budget"]

@@ -17,8 +17,10 @@ from hive.node.presentation.views import content_in
 from hive.protocol.commands import Hit, Recall, Recalled
 from hive.search.ranking import relevance
 
-SCORE_MIN: Final = 0.15
+COSINE_MIN: Final = 0.03
 """Lower than for a prompt, because a wrong guess here only changes the order."""
+SCORE_PERCENT: Final = 40
+"""The share of the best score that a weak hit needs. Unlike the cosine, it reflects meaning."""
 
 
 async def knowledge_first(
@@ -44,12 +46,18 @@ async def _on_subject(rank: Rank, asked: Recall) -> list[Hit]:
     for hit in found.hits:  # other holders do not get that filter
         if (content := content_in(hit.held.delta)) and content.kind != MESSAGE_KIND:
             hits.append(hit)
-            candidates.append(relevance.Candidate(content.title, content.text, hit.is_strong))
+            candidates.append(relevance.Candidate(content.title, content.text))
     if asked.is_keyword:
         return hits
-    close = await trio.to_thread.run_sync(relevance.matches, asked.text, candidates, SCORE_MIN)
-    positions = {each.position for each in close}
-    return [hit for at, hit in enumerate(hits) if hit.is_strong or at in positions]
+    cosines = await trio.to_thread.run_sync(
+        lambda: relevance.Comparison([asked.text], candidates).cosines(asked.text)
+    )
+    score_min = max((hit.score for hit in hits), default=0) * SCORE_PERCENT / 100
+    return [
+        hit
+        for hit, cosine in zip(hits, cosines, strict=True)
+        if hit.is_strong or (cosine >= COSINE_MIN and hit.score >= score_min)
+    ]
 
 
 def _is_message(hit: Hit) -> bool:

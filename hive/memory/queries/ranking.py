@@ -92,8 +92,6 @@ class Candidate(NamedTuple):
     """It belongs to a period that the question names."""
     lacks_identifier: bool = False
     """It has at most parts of the identifiers that the question names, so it is never strong."""
-    vector: bytes = b""
-    """For a prompt: the default model's vector. On a page, a hit with duplicates has none."""
 
     @property
     def ids(self) -> list[bytes]:

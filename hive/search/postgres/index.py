@@ -310,6 +310,19 @@ class PostgresIndex:
         with self._transaction() as connection:
             return dict.fromkeys(namespaces, 0) | dict(connection.execute(sql, values).fetchall())
 
+    def frequencies(
+        self, namespaces: tuple[str, ...], filter: RecallFilter, terms: Sequence[int]
+    ) -> tuple[int, list[int]]:
+        """In a large scope, replaced and ended versions count too, as they do for BM25."""
+        sketch = self._loaded_sketch()
+        allowed = sketch.matching(namespaces, filter)
+        if np.count_nonzero(allowed) <= FILTERED_ROWS_MAX:
+            with self._transaction() as connection:
+                condition = visible(namespaces, filter, ranked=True)
+                rows = Shortlist(connection, condition, sketch.namespaces_of).passing()
+            allowed &= mask_of(sketch, rows, len(allowed))
+        return sketch.frequencies(terms, allowed)
+
     def invalidations(self, row_ids: Sequence[int]) -> list[bytes]:
         with self._transaction() as connection:
             return [id for (id,) in connection.execute(_INVALIDATIONS, [list(row_ids)])]

@@ -19,8 +19,10 @@ from hive.memory.queries.filters import RecallFilter
 from hive.search.ranking.scoring import TRAILER_TERMS, UNIT
 from hive.search.storage.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
 from hive.search.storage.contents import inner_products
+from hive.search.storage.frequencies import count_rows
 from hive.search.storage.postings import (
     NO_POSTING,
+    Piece,
     Posting,
     Postings,
     SealedPostings,
@@ -192,16 +194,25 @@ class Sketch:
 
     def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""
+        found = [NO_POSTING] * len(terms)
+        for number, (slots, frequencies) in joined_postings(self._lookups(terms), rows_min).items():
+            end = slots.searchsorted(count)
+            found[number] = slots[:end], frequencies[:end]
+        return found
+
+    def frequencies(self, terms: Sequence[int], allowed: Mask) -> tuple[int, list[int]]:
+        """See `SearchBackend.frequencies`. Rows that were added after `allowed` do not count."""
+        lookups = self._lookups(terms)
+        with self._lock:
+            added_count = self.count - len(allowed)
+        return count_rows(lookups, len(terms), np.pad(allowed, (0, added_count)))
+
+    def _lookups(self, terms: Sequence[int]) -> list[tuple[int, list[Piece]]]:
         wanted = np.array(terms, dtype=np.uint32)
         with self._lock:
             self._recent.update(self._recent_terms, self._recent_ends)
             lookups = [(first, list(sealed.lookup(wanted))) for first, sealed in self._sealed]
-            lookups.append((self._sealed_count, list(self._recent.lookup(wanted))))
-        found = [NO_POSTING] * len(terms)
-        for number, (slots, frequencies) in joined_postings(lookups, rows_min).items():
-            end = slots.searchsorted(count)
-            found[number] = slots[:end], frequencies[:end]
-        return found
+            return [*lookups, (self._sealed_count, list(self._recent.lookup(wanted)))]
 
     def rows_at(self, slots: Integers) -> Integers:
         return self.rows.take(slots)

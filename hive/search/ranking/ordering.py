@@ -54,7 +54,7 @@ class Ordering:
         self._periods = read_dates(query.text, now_ms)
         self.names_past_period = any(each.until_ms < now_ms for each in self._periods)
 
-    def ordered(self, ranked: list[Candidate], *, seeks_updates: bool = True) -> list[Candidate]:
+    def ordered(self, ranked: list[Candidate]) -> list[Candidate]:
         """The same hits with their final order, scores and strengths."""
         if not ranked:
             return ranked
@@ -69,7 +69,7 @@ class Ordering:
             ranked = self._classified(ranked)
         ranked = _with_later_strong(_valid_first(ranked))
         is_read = reader.can_read if has_facts else reader.is_fact
-        return self._updates_first(ranked, prefers, is_read) if seeks_updates else ranked
+        return self._updates_first(ranked, prefers, is_read)
 
     def _preference(self, best: Candidate) -> Prefer:
         if self.names_past_period:

@@ -14,7 +14,6 @@ from typing import Final
 
 from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate, Page
 from hive.search.backend import Query
-from hive.search.embedders.static import StaticEmbedder
 from hive.search.ranking.flooding import (
     best_rivals,
     crowd_of,
@@ -22,9 +21,8 @@ from hive.search.ranking.flooding import (
     is_relevant,
     separate_echoes,
 )
-from hive.search.ranking.ordering import COMPARED_COUNT, Ordering
+from hive.search.ranking.ordering import Ordering
 from hive.search.ranking.reranking import Reranker
-from hive.search.text.languages import detect
 
 SPARE_COUNT: Final = 5
 """Candidates beyond the page, among which later statements and floods are also sought."""
@@ -55,11 +53,15 @@ class _Builder:
 
     def page(self) -> Page:
         found = self._find(self._query.filter.orgs)
-        if len({each.org for each in found}) > 1:
-            ranked, rivals = self._protected(found)
+        if len({each.org for each in found}) <= 1:
+            ranked, rivals = self._arranged(found), list[Candidate]()
+        elif self._query.is_for_prompt:
+            # `context` ranks its own organisation's memories apart, so nothing is asked again.
+            ranked = self._arranged(found)
+            crowd = crowd_of(ranked[: self._query.count])
+            rivals = best_rivals([each for each in ranked if crowd and each.org not in crowd])
         else:
-            ranked = self._arranged(found, seeks_updates=self._needs_updates(found))
-            rivals = []
+            ranked, rivals = self._protected(found)
         # A ranking without some organisation lacks its duplicates.
         complete = {self._key(each): each for each in reversed(found) if each.duplicates}
 
@@ -72,16 +74,6 @@ class _Builder:
 
         hits = sorted(ranked[: self._query.count], key=attrgetter("is_ended"))
         return Page(finished(hits), finished(rivals), self._is_exact)
-
-    def _needs_updates(self, found: list[Candidate]) -> bool:
-        """An update moves up and becomes strong.
-
-        `context` ignores both, but only where the default model has a vector for prompt and hit.
-        """
-        if self._is_exact or not self._query.is_for_prompt:
-            return True
-        has_vectors = all(any(hit.vector) for hit in found[:COMPARED_COUNT])
-        return not (has_vectors and detect(self._query.text).code in StaticEmbedder.languages)
 
     def _protected(self, found: list[Candidate]) -> tuple[list[Candidate], list[Candidate]]:
         """The hits under both flood rules, and the best of those outside a crowd."""
@@ -112,14 +104,12 @@ class _Builder:
         self._is_exact &= is_exact
         return found
 
-    def _arranged(
-        self, found: Iterable[Candidate], *, seeks_updates: bool = True
-    ) -> list[Candidate]:
+    def _arranged(self, found: Iterable[Candidate]) -> list[Candidate]:
         """One hit per statement. Ended ones take at most a third of the page from current ones."""
         ranked: list[Candidate] = []
         late: list[Candidate] = []
         ended_count = 0
-        for each in self._ordering.ordered(self._folded(found), seeks_updates=seeks_updates):
+        for each in self._ordering.ordered(self._folded(found)):
             ended_count += each.is_ended
             is_late = each.is_ended and ended_count > (self._query.count + 1) // 3
             (late if is_late else ranked).append(each)
@@ -150,5 +140,4 @@ class _Builder:
             org=first.org,
             duplicates=others[1 - len(hit.duplicates) :],
             duplicate_count=hit.duplicate_count - 1,
-            vector=b"",  # duplicates can differ in spelling
         )

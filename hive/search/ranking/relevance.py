@@ -1,17 +1,16 @@
 """Decides which of a recall's hits concern a prompt.
 
-A task such as "add a VAT column to the export" is no question, so few memories are strong hits for
-it. And the larger a store is, the more of its memories resemble any prompt by chance. A memory is
-therefore compared with the other hits, in two ways that are added:
+A task such as "add a VAT column to the export" is no question, so the strength of a hit says little
+about it. The test is the same in every language and with every embedder:
 
-- its cosine with the prompt, less the tenth-best cosine;
-- the cosine of their words, each weighted by how few hits have it (inverse document frequency).
+1. The TF-IDF cosine of prompt and memory must reach `SCORE_MIN`. A word's weight comes from the
+   number of memories that contain it. Words that no memory has weigh the most, so a prompt about
+   something else scores low.
+2. The words that they share must together be as rare as a word that only this memory has. Among
+   thousands of memories, some contain any one common word.
 
-It must also share a word with the prompt. The vectors are always the default model's, so that the
-threshold holds with any embedder. For a prompt in a language that this model lacks, strong hits are
-relevant. For an English prompt, a strong hit in such a language must reach the score by its words.
-
-With the embedder `minilm`, the first hits are also relevant if that model alone finds them close.
+The prompt's first and last sentences are also tested alone, and so is each item of a list.
+`tests/measurements/real_prompts.py` measures the result.
 """
 
 from __future__ import annotations
@@ -19,77 +18,92 @@ from __future__ import annotations
 import math
 import re
 from collections import Counter
-from collections.abc import Sequence
-from functools import cache
+from collections.abc import Mapping, Sequence
+from functools import partial
 from itertools import chain
 from operator import eq
 from typing import Final, NamedTuple
 
-import numpy as np
-from numpy.typing import NDArray
-
-from hive.search.embedders.coverage import embed_covered
-from hive.search.embedders.static import VECTOR_LENGTH, StaticEmbedder
-from hive.search.text.analysis import STOP_TERMS, stem_terms, whole_identifiers
-from hive.search.text.languages import detect
+from hive.search.text.analysis import plain_terms, whole_identifiers, without_function_words
 
 CANDIDATE_COUNT: Final = 30
-SCORE_MIN: Final = 0.25
-SENTENCE_SCORE_MIN: Final = 0.45
-"""For one sentence of a prompt. Each is a further chance of an accidental match."""
-CHANCE_RANK: Final = 10
-CHANCE_COSINES: Final = (0.2, 0.5)
-"""The bounds of the tenth-best cosine: for a small store, and for many memories on one subject."""
+SCORE_MIN: Final = 0.085
+ITEM_SCORE_MIN: Final = 0.12
+"""The threshold for an item of a list. It is higher, because each item adds false matches."""
+PADDING_WORD_COUNT: Final = 5
+"""Unknown words added to a prompt and to an item. Otherwise one word would decide a short text."""
+MEMORY_COUNT_MIN: Final = 100
+"""A smaller store counts as this large. In a store of one memory, no word would be rare."""
 QUERY_BYTES_MIN: Final = 12
-"""A reply such as "continue" would match every memory with that word."""
-TEXT_LENGTH_MAX: Final = 1_000
+"""A reply such as "continue" would match a memory with that word."""
+TEXT_LENGTH_MAX: Final = 8_000
 END_COUNT: Final = 2
-"""The sentences at each end of a prompt that are also searched alone."""
-ITEM_COUNT_MAX: Final = 3
-"""Of a list, the items that share the most words with the prompt are compared."""
-ITEM_WORD_COUNT: Final = 9
-MISSING_WORD_PENALTY: Final = 0.05
-"""For each word that an item has fewer. One word dominates both cosines of a short item."""
-MINILM_HIT_COUNT: Final = 3
-"""Each costs a run of the model, and the recall has already ranked them with it."""
-MINILM_COSINE_MIN: Final = 0.5
-"""A leading hit that is this close needs no common word. The value is not tuned."""
+"""The sentences at each end of a prompt that are also tested alone."""
+SEARCHED_LENGTH_MAX: Final = 640
+"""The ranking reads 64 terms, which is about so many characters."""
 
-_SENTENCE_END: Final = re.compile(r"\n|(?<=[.?!:])\s")
+_SENTENCE_END: Final = re.compile(r"\n|(?<=[.?!:])\s|(?<=[\u3002\uff01\uff1f])")
 _BULLET: Final = r"(?:[-*+•]|\d{1,3}[.)])[ \t]"
 _FIRST_BULLET: Final = re.compile(rf"^([ \t]{{0,8}}){_BULLET}", re.MULTILINE)
-_embedder = cache(StaticEmbedder)
 
 
 class Candidate(NamedTuple):
     title: str
     text: str
-    is_strong: bool
-    vector: bytes = b""
-    """Of the whole title and text, if the index has it."""
+    copy_count: int = 0
+    """Other memories that state the same."""
+
+
+class Statistics(NamedTuple):
+    """The number of searched memories, and how many of them contain each term."""
+
+    memory_count: int
+    frequencies: Mapping[int, int]
+
+    def rarity(self, frequency: int) -> float:
+        """The inverse document frequency."""
+        return math.log((max(self.memory_count, MEMORY_COUNT_MIN) + 1) / (frequency + 0.5))
 
 
 class Match(NamedTuple):
-    """A relevant candidate. `item` is the relevant item of a list, or "" for the whole text."""
+    """A relevant candidate. `items` are the relevant items of its list, the best first."""
 
-    margin: float
+    score: float
     position: int
-    item: str
+    items: list[str]
 
 
-class Analysed(NamedTuple):
-    vector: NDArray[np.int8]
-    words: set[int]
+class _Vector(NamedTuple):
+    weights: dict[int, float]
+    length: float
+
+    def cosine(self, other: _Vector) -> float:
+        shared = self.weights.keys() & other.weights.keys()
+        product = math.fsum(self.weights[term] * other.weights[term] for term in shared)
+        return product and product / (self.length * other.length)
 
 
 def queries_of(prompt: str) -> list[str]:
     """The prompt, and its first and last sentences, because pasted text would hide the request."""
-    parts = [each.strip() for each in _SENTENCE_END.split(prompt)]
-    parts = [each for each in parts if len(each.encode()) >= QUERY_BYTES_MIN]
-    whole = [prompt.strip()] if len(prompt.strip().encode()) >= QUERY_BYTES_MIN else []
-    starts = (each[:TEXT_LENGTH_MAX] for each in (*whole, *parts[:END_COUNT]))
-    ends = (each[-TEXT_LENGTH_MAX:] for each in parts[-END_COUNT:])
+    if len((prompt := prompt.strip()).encode()) < QUERY_BYTES_MIN:
+        return []
+    sentences = map(str.strip, _SENTENCE_END.split(prompt))
+    parts = [sentence for sentence in sentences if len(sentence.encode()) >= QUERY_BYTES_MIN]
+    starts = (text[:TEXT_LENGTH_MAX] for text in (prompt, *parts[:END_COUNT]))
+    ends = (text[-TEXT_LENGTH_MAX:] for text in parts[-END_COUNT:])
     return list(dict.fromkeys((*starts, *ends)))
+
+
+def searched_text(queries: Sequence[str]) -> str:
+    """The one text for which hits are ranked: a short prompt, or the ends of a long one.
+
+    The middle of a long prompt is often pasted text, whose own matches would fill the page.
+    """
+    whole, *sentences = queries
+    if len(whole) <= SEARCHED_LENGTH_MAX // 2 or not sentences:
+        return whole[:SEARCHED_LENGTH_MAX]
+    share = SEARCHED_LENGTH_MAX // len(sentences)
+    return "\n".join(sentence[:share] for sentence in reversed(sentences))
 
 
 def split_list(text: str) -> tuple[str, list[str]]:
@@ -97,110 +111,103 @@ def split_list(text: str) -> tuple[str, list[str]]:
     if (first := _FIRST_BULLET.search(text)) is None:
         return text, []
     lead, *items = re.split(rf"(?m)^(?={first[1]}{_BULLET})", text)
-    return lead.strip(), [each.strip() for each in items]
+    return lead.strip(), [item.strip() for item in items]
 
 
-def matches(
-    query: str,
-    candidates: Sequence[Candidate],
-    score_min: float,
-    analysed: dict[str, Analysed] | None = None,
-) -> list[Match]:
-    """The candidates, and the items of their lists, that reach the score.
+class Comparison:
+    """The words of a prompt's queries and of its candidates.
 
-    The queries of one prompt share `analysed`, to which each adds the texts that are new.
+    A caller looks up the frequencies of `terms` in the index, and passes them to `matches`.
     """
-    asked = _words(query)
-    parts = [(at, "", f"{x.title}\n{x.text}".strip()) for at, x in enumerate(candidates)]
-    parts += [(at, x, x) for at, each in enumerate(candidates) for x in _items(each.text, asked)]
-    texts = [text[:TEXT_LENGTH_MAX] for _, _, text in parts]
-    known = {} if analysed is None else analysed
-    for candidate, text in zip(candidates, texts, strict=False):
-        if candidate.vector and len(text) < TEXT_LENGTH_MAX and text not in known:
-            known[text] = Analysed(np.frombuffer(candidate.vector, np.int8), _words(text))
-    read = _analyse([query, *texts], known)
-    vectors = np.array([vector for vector, _ in read]) / VECTOR_LENGTH
-    cosines = (vectors[1:] @ vectors[0]).tolist()
-    is_query_embedded, *are_embedded = np.count_nonzero(vectors, axis=1).tolist()
-    words = [own for _, own in read[1:]]
-    chance = _chance_cosine(cosines)
-    counts = Counter(chain(*words[: len(candidates)]))
-    rarities = [
-        math.log((CANDIDATE_COUNT + 1) / (count + 0.5)) ** 2 for count in range(len(candidates) + 1)
-    ]
 
-    def weight(some: set[int]) -> float:
-        return math.fsum([rarities[counts[word]] for word in some])
+    def __init__(self, queries: Sequence[str], candidates: Sequence[Candidate]) -> None:
+        self._candidates = candidates
+        self._asked = {
+            query: Counter(set(plain_terms(without_function_words(query)))) for query in queries
+        }
+        self._wholes: list[Counter[int]] = []
+        self._items: list[dict[str, Counter[int]]] = []
+        for title, text, _ in candidates:
+            lead, items = split_list(text)
+            terms = {part: plain_terms(part[:TEXT_LENGTH_MAX]) for part in (title, lead, *items)}
+            self._wholes.append(Counter(chain(*map(terms.__getitem__, (title, lead, *items)))))
+            self._items.append({item: Counter(terms[item]) for item in items})
+        self._stored_terms = set(chain(*self._wholes))
+        self.terms = sorted(self._stored_terms.union(*self._asked.values()))
 
-    asked_weight = weight(asked)
-    found = []
-    languages = detect(query).candidates  # a short prompt counts as English, whatever these are
-    for (at, item, text), is_embedded, cosine, own in zip(
-        parts, are_embedded, cosines, words, strict=True
-    ):
-        shared = asked & own
-        overlap = weight(shared) / math.sqrt(asked_weight * weight(own)) if shared else 0
-        if is_query_embedded and is_embedded:
-            missing_count = max(0, ITEM_WORD_COUNT - len(own)) if item else 0
-            score = cosine - chance + overlap - MISSING_WORD_PENALTY * missing_count
-            if shared and score >= score_min:
-                found.append(Match(score - score_min, at, item))
-        elif candidates[at].is_strong and not item:
-            is_other_language = not is_query_embedded or detect(text).code in languages
-            if is_other_language or overlap >= score_min:
-                found.append(Match(0, at, ""))
-    return found
+    def matches(self, statistics: Statistics) -> list[Match]:
+        """The candidates that are relevant as a whole, or through an item."""
+        frequencies = {  # a write that waits in the outbox is in no index
+            term: max(statistics.frequencies[term], term in self._stored_terms)
+            for term in self.terms
+        }
+        statistics = statistics._replace(frequencies=frequencies)
+        asked = {
+            query: _vector(words, statistics, PADDING_WORD_COUNT)
+            for query, words in self._asked.items()
+        }
+        found = []
+        for position, (title, text, copy_count) in enumerate(self._candidates):
+            score = partial(_score, asked, statistics, copy_count)
+            whole = score(f"{title}\n{text}", self._wholes[position], 0)
+            scores = {
+                item: own
+                for item, words in self._items[position].items()
+                if (own := score(item, words, PADDING_WORD_COUNT)) >= ITEM_SCORE_MIN
+            }
+            items = sorted(scores, key=scores.__getitem__, reverse=True)
+            if best := whole or max(scores.values(), default=0) * SCORE_MIN / ITEM_SCORE_MIN:
+                found.append(Match(best, position, items))
+        return found
+
+    def cosines(self, query: str) -> list[float]:
+        """Each candidate's cosine with one of the queries, by frequencies among the candidates."""
+        statistics = Statistics(len(self._wholes), Counter(chain(*self._wholes)))
+        asked = _vector(self._asked[query], statistics, PADDING_WORD_COUNT)
+        return [asked.cosine(_vector(words, statistics, 0)) for words in self._wholes]
 
 
-def minilm_matches(query: bytes, vectors: Sequence[bytes]) -> list[Match]:
-    """The vectors that are close to the query's. A text that the model cannot read has none."""
-    wanted = np.frombuffer(query, np.int8) / VECTOR_LENGTH**2
-    margins = {
-        position: float(np.frombuffer(vector, np.int8) @ wanted) - MINILM_COSINE_MIN
-        for position, vector in enumerate(vectors)
-        if query and vector
+def _score(
+    asked: Mapping[str, _Vector],
+    statistics: Statistics,
+    copy_count: int,
+    text: str,
+    words: Counter[int],
+    padding_count: int,
+) -> float:
+    """A text's best cosine with a query for which it is relevant, or 0."""
+    own: _Vector | None = None
+    best = 0.0
+    for query, vector in asked.items():
+        if _are_rare(words.keys() & vector.weights.keys(), statistics, copy_count):
+            own = own or _vector(words, statistics, padding_count)
+            cosine = own.cosine(vector)
+            if cosine >= max(best, SCORE_MIN) and not _has_only_other_numbers(text, query):
+                best = cosine
+    return best
+
+
+def _vector(words: Counter[int], statistics: Statistics, padding_count: int) -> _Vector:
+    weights = {
+        term: (1 + math.log(count)) * statistics.rarity(statistics.frequencies[term])
+        for term, count in words.items()
     }
-    return [Match(margin, position, "") for position, margin in margins.items() if margin >= 0]
+    padding = [statistics.rarity(0)] * padding_count
+    return _Vector(weights, math.hypot(*weights.values(), *padding))
 
 
-def without_other_numbers(
-    prompt: str, candidates: Sequence[Candidate], found: Sequence[Match]
-) -> list[Match]:
-    """Drops a text about `CVE-2031-1` if the prompt names only `CVE-2031-2`."""
-    asked = [identifier for identifier in whole_identifiers(prompt) if identifier.series]
+def _are_rare(terms: set[int], statistics: Statistics, copy_count: int) -> bool:
+    """Whether these terms are together as rare as a term that only one statement has."""
+    frequencies = (max(1, statistics.frequencies[term] - copy_count) for term in terms)
+    return bool(terms) and math.fsum(map(statistics.rarity, frequencies)) >= statistics.rarity(1)
+
+
+def _has_only_other_numbers(text: str, query: str) -> bool:
+    """True for a text about `CVE-2031-1` if the query names only `CVE-2031-2`."""
+    if not (asked := [identifier for identifier in whole_identifiers(query) if identifier.series]):
+        return False
     series = {identifier.series for identifier in asked}
-
-    def has_only_others(match: Match) -> bool:
-        candidate = candidates[match.position]
-        named = whole_identifiers(match.item or f"{candidate.title}\n{candidate.text}")
-        numbers = [identifier.parts for identifier in named if identifier.series in series]
-        # One may continue the other, as the branch `OPS-12-export` continues `OPS-12`.
-        pairs = ((wanted.parts, parts) for wanted in asked for parts in numbers)
-        return bool(numbers) and not any(all(map(eq, *pair)) for pair in pairs)
-
-    return [match for match in found if not (asked and has_only_others(match))]
-
-
-def _analyse(texts: list[str], known: dict[str, Analysed]) -> list[Analysed]:
-    if new := [text for text in texts if text not in known]:
-        for text, vector in zip(new, embed_covered(_embedder(), new), strict=True):
-            known[text] = Analysed(vector, _words(text))
-    return [known[text] for text in texts]
-
-
-def _words(text: str) -> set[int]:
-    return set(stem_terms(text)) - STOP_TERMS
-
-
-def _items(text: str, asked: set[int]) -> list[str]:
-    if not (items := split_list(text)[1]):
-        return []
-    shared = Counter({item: len(asked & _words(item)) for item in items})
-    return [item for item, count in shared.most_common(ITEM_COUNT_MAX) if count]
-
-
-def _chance_cosine(cosines: Sequence[float]) -> float:
-    low, high = CHANCE_COSINES
-    return (
-        min(high, max(low, sorted(cosines)[-CHANCE_RANK])) if len(cosines) >= CHANCE_RANK else low
-    )
+    numbers = [named.parts for named in whole_identifiers(text) if named.series in series]
+    # One may continue the other, as the branch `OPS-12-export` continues `OPS-12`.
+    pairs = ((wanted.parts, parts) for wanted in asked for parts in numbers)
+    return bool(numbers) and not any(all(map(eq, *pair)) for pair in pairs)

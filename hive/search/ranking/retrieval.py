@@ -355,7 +355,6 @@ class Retrieval:
         taken = *corpus.clocks(positions), *(column.take(positions) for column in columns)
         rows = zip(*(column.tolist() for column in taken), strict=True)
         is_upcoming = (corpus.starts(positions) > question.at_ms).tolist()
-        with_vectors = self._query.is_for_prompt and question.embedder.name == StaticEmbedder.name
         found = []
         for n, (hlc, stated, org, mask, is_ended, is_subject, is_dated) in enumerate(rows):
             vector_of = partial(corpus.vector, places[n])
@@ -385,7 +384,6 @@ class Retrieval:
                     has_all_terms=mask == question.all_terms,
                     is_dated=is_dated,
                     lacks_identifier=question.lacks_identifier(mask, words[n], is_dated),
-                    vector=vector_of().tobytes() if with_vectors else b"",
                 )
             )
         return found

@@ -12,7 +12,7 @@ A row's similarity also moves part of the way towards that of a more similar nei
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property
 from itertools import accumulate, groupby
@@ -27,8 +27,9 @@ from hive.memory.queries.ranking import SCORE_SCALE, RankingConfig, inverse_docu
 from hive.search.ranking.folding import fingerprint
 from hive.search.storage.catalogue import SPARSE_DIVISOR, Integers, Mask
 from hive.search.storage.contents import Contents, Scalar, inner_products
+from hive.search.storage.frequencies import count_rows
 from hive.search.storage.layout import Layout
-from hive.search.storage.postings import Postings, run_bounds
+from hive.search.storage.postings import Piece, Postings, run_bounds
 from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns
 from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
 from hive.search.text.languages import WITH_VARIANTS
@@ -299,6 +300,14 @@ class Corpus:
             if len(positions) >= count_min:
                 found[distinct[number]] = positions
         return found
+
+    def frequencies(
+        self, terms: NDArray[np.uint32], orgs: tuple[bytes, ...]
+    ) -> tuple[int, list[int]]:
+        """See `SearchBackend.frequencies`. Without `orgs`, all organisations count."""
+        is_wanted = np.array([not orgs or org in orgs for org in self.org_ids], dtype=np.bool_)
+        visible = self.visible & is_wanted.take(self.orgs)
+        return count_rows(lookups_in(self._indexes, terms), len(terms), visible)
 
     def score_words(
         self, query: QueryTerms, *, with_context: bool, statistics: Statistics | None = None
@@ -577,6 +586,15 @@ def inverted_indexes(
         else:
             found += [(columns.postings, offset) for columns, offset in run]
     return found
+
+
+def lookups_in(
+    indexes: Sequence[tuple[Postings | SegmentedColumns, int]], wanted: NDArray[np.uint32]
+) -> Iterator[tuple[int, Iterable[Piece]]]:
+    """The first position of each block of these inverted indexes, and its postings of the terms."""
+    for index, offset in indexes:
+        for first, pieces in index.lookups(wanted):
+            yield offset + first, pieces
 
 
 def languages_in(indexes: Sequence[tuple[Postings | SegmentedColumns, int]]) -> list[str]:

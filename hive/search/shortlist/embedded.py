@@ -20,7 +20,7 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.ranking import Candidate, RankingConfig
 from hive.search.backend import Query
 from hive.search.ranking.question import Question
-from hive.search.ranking.scoring import Part, inverted_indexes, languages_in
+from hive.search.ranking.scoring import Part, inverted_indexes, languages_in, lookups_in
 from hive.search.shortlist.allowed import Allowed
 from hive.search.shortlist.by_words import deciding_slots
 from hive.search.shortlist.estimate import Estimate
@@ -28,6 +28,7 @@ from hive.search.shortlist.links import Links
 from hive.search.shortlist.ranking import rank_shortlist, score_chosen
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import inner_products
+from hive.search.storage.frequencies import count_rows
 from hive.search.storage.layout import Layout
 from hive.search.storage.postings import NO_POSTING, Posting, joined_postings
 from hive.search.storage.segments.columns import AnyColumns, Filtered, SegmentedColumns, split
@@ -39,7 +40,7 @@ from hive.search.text.dates import Period
 CHOSEN_DIVISOR: Final = 32
 """If more than one row in so many needs a score, scoring all is as fast."""
 REUSE_COUNT_MAX: Final = 16
-"""Queries that share postings, which bounds their memory. A prompt needs up to 15."""
+"""Queries that share postings, which bounds their memory."""
 GRAPH_COUNT: Final = 512
 """The nearest rows that an HNSW graph proposes."""
 
@@ -84,7 +85,7 @@ class ScopeSketch:
         self._asked_terms: frozenset[int] = frozenset()
         self._reuse_count = 0
         self._postings: dict[int, dict[int, Posting]] = {}
-        """By `rows_min`. The sentences of a prompt reuse those of the whole prompt."""
+        """By `rows_min`. A repeat of the question reuses them."""
         columns = [part.columns for part in self.parts]
         self.org_numbers: dict[bytes, int] = {}
         self.orgs = np.concatenate([_owners(own, self.org_numbers) for own in columns])
@@ -133,6 +134,12 @@ class ScopeSketch:
             linked = self.postings(retrieval.followed, len(allowed), rows_min=2)
             slots = np.concatenate([slots[:0], *(own[allowed.take(own)] for own, _ in linked)])
         return None
+
+    def frequencies(
+        self, terms: NDArray[np.uint32], orgs: tuple[bytes, ...]
+    ) -> tuple[int, list[int]]:
+        """See `SearchBackend.frequencies`. Without `orgs`, all organisations count."""
+        return count_rows(lookups_in(self._indexes, terms), len(terms), self._allowed(orgs).mask)
 
     def _estimate(self, query: Query, question: Question) -> Estimate:
         if (
@@ -183,12 +190,7 @@ class ScopeSketch:
         known = self._postings.setdefault(rows_min, {})
         if missing := sorted(set(terms).difference(known)):
             wanted = np.array(missing, dtype=np.uint32)
-            lookups = (
-                (offset + first, hits)
-                for index, offset in self._indexes
-                for first, hits in index.lookups(wanted)
-            )
-            found = joined_postings(lookups, rows_min)
+            found = joined_postings(lookups_in(self._indexes, wanted), rows_min)
             known.update((term, found.get(at, NO_POSTING)) for at, term in enumerate(missing))
         return [known[term] for term in terms]
 

@@ -37,8 +37,6 @@ from hive.search.storage.signs import Probe
 
 POOL_RATIO: Final = 16
 """Rows that each of the steps 2 and 3 adds to the pool, for each row that is fetched."""
-PROMPT_POOL_RATIO: Final = 24
-"""`context` compares each hit with all others, so even a missing last hit can change its choice."""
 UNMATCHED_SIMILARITY: Final = 0.7
 """A row without any word of the question is rarely more similar to it."""
 COARSE_WEIGHT: Final = 0.7
@@ -125,7 +123,7 @@ class Estimate:
 
     @cached_property
     def _words(self) -> WordEstimate:
-        pool_count = self.depth * self._pool_ratio
+        pool_count = self.depth * POOL_RATIO
         return WordEstimate(
             self.sketch, self._matched, self.matches, self.question, self.config, pool_count
         )
@@ -236,7 +234,7 @@ class Estimate:
         if self._words.common and distinct_count(self.sketch.fingerprints.take(best)) < depth:
             self._words.add_common_terms(group)
             best = self._statements(*self._words.among(group), depth)
-        has_all_matches = len(best) < depth * self._pool_ratio
+        has_all_matches = len(best) < depth * POOL_RATIO
         outside = 0 if has_all_matches else int(self._words.scores.take(best).min())
         # A rare word dominates a vector, so its rows can be far more similar than other matches.
         rare = [slots for slots in self.matches.by_term if len(slots) <= depth]
@@ -276,11 +274,6 @@ class Estimate:
             hit_count = min(hit_count, FIRST_PAGE_COUNT)
         return distinct_count(self.sketch.fingerprints.take(above)) >= hit_count
 
-    @property
-    def _pool_ratio(self) -> int:
-        is_for_prompt = self.query.is_for_prompt and not self.query.is_narrowed
-        return PROMPT_POOL_RATIO if is_for_prompt else POOL_RATIO
-
     def _rough_scores(self, group: Allowed) -> Steps:
         """For the group's `few`, or else for all slots, where those outside it have 0."""
         scores = self._rough_similarities(group)
@@ -318,8 +311,8 @@ class Estimate:
         return self.matches.stored_count >= POOL_RATIO * self.depth
 
     def _statements(self, slots: Integers | None, scores: Steps, depth: int) -> Integers:
-        """The `_highest` slots, enough for about `_pool_ratio` times `depth` statements."""
-        wanted = depth * self._pool_ratio
+        """The `_highest` slots, enough for about `POOL_RATIO` times `depth` statements."""
+        wanted = depth * POOL_RATIO
         count = wanted
         while len(found := self._highest(slots, scores, count)) == count:
             statement_count = distinct_count(self.sketch.fingerprints.take(found))

@@ -104,6 +104,7 @@ _JOINED_PAIR: Final = re.compile(r"(?<![^\W_])([^\W_]++)([-._@/:])(?=([^\W_]+))"
 _NUMBER_SEQUENCE: Final = re.compile(r"(?<!\d)\d++([-.:/])\d++(?:\1\d++)+")
 _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
 _WORD: Final = re.compile(r"[^\W_]+")
+_SHORT_WORD: Final = re.compile(r"\b[a-z]{1,2}\b")
 _COMPOUND: Final = re.compile(r"[^\W_]++(?>(?:[-._@/:][^\W_]++)*)(?:\+\+|#(?!\w))?")
 _PATH_SEPARATOR: Final = re.compile(r"(?<!\d)/|/(?!\d)")
 # Such as 2.5, 10:30, 128gb or 10-year-old.
@@ -285,6 +286,27 @@ def query_terms(text: str, count_max: int) -> list[int]:
 def stem_terms(text: str) -> list[int]:
     """Only the terms of a text's plain words, which is several times faster than `terms`."""
     return _hashes(_stems(text.lower() if text.isascii() else _folded(text)))
+
+
+def plain_terms(text: str) -> list[int]:
+    """The terms of a text's words and character pairs, without English stop words."""
+    spaced, runs = _split_scripts(text)
+    found = _hashes([*_stems(spaced), *_bigrams(runs)])
+    return list(filterfalse(STOP_TERMS.__contains__, found))
+
+
+def without_function_words(text: str) -> str:
+    """Removes the function words of each language that the text may be in, such as `the` or `que`.
+
+    Latin words of one or two small letters go too, because the lists lack many: `go`, `up`, `ok`.
+    """
+    codes = detect(text.lower()).candidates
+    if not text.isascii():
+        text = re.sub(UNSPACED_WORDS, ",", text)
+    words = _SHORT_WORD.sub(" ", split_elisions(_CONTRACTION.sub("", text))).lower().split()
+    return " ".join(
+        word for word in words if not any(_is_stop_word(word, 0, code) for code in codes)
+    )
 
 
 def word_terms(text: str) -> list[tuple[str, int]]:

@@ -38,6 +38,7 @@ the question. chromadb gets ready vectors and searches no keywords.
 With `--texts`, the table is instead that of `hive bench latency --texts`, with a column for the
 baseline. The programs take turns, and the goals are relative to release 0.9 at a million memories.
 An "agreement" is the share of the prompts for which `context` chose the same memories in both.
+It has no goal, because releases before 0.11 chose by another rule.
 `calls_only=1` leaves out the restarts, the routine jobs and the bulk write. The partner then stops
 after writing its twentieth, so nobody writes during the calls, and filling takes half as long.
 """

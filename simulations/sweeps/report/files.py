@@ -209,6 +209,11 @@ _KINDS: Final[tuple[tuple[set[str], str, Callable[[Sequence[Document]], tuple[st
     ({"stream_count", "missed_count"}, "python tests/measurements/resume_cost.py", _watch_cost),
     ({"memory_count", "share_cpu_s"}, "python tests/measurements/project_cost.py", _among_memories),
     (
+        {"memory_count", "repository_count"},
+        "python tests/measurements/real_prompts.py",
+        _among_memories,
+    ),
+    (
         {"memory_count", "task_count"},
         "python tests/measurements/prompt_quality.py",
         _among_memories,

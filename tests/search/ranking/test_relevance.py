@@ -1,8 +1,11 @@
 """Which hits concern a prompt. The examples are model-labelled."""
 
+from collections import Counter
+
 import pytest
 
-from hive.search.ranking.relevance import SCORE_MIN, Candidate, matches
+from hive.search.ranking.relevance import Candidate, Comparison, Statistics, queries_of
+from hive.search.text.analysis import plain_terms
 
 SUMMARY = """Overview of the warehouse service, which reserves stock and prints shipping labels.
 - Added retry limits
@@ -13,6 +16,16 @@ GERMAN = (
     "Die Rechnungen werden am ersten Werktag erzeugt und danach an die Buchhaltung geschickt. "
     "Wenn ein error auftritt, prüft Stripe den webhook erneut, bevor jemand von Hand eingreift."
 )
+SPANISH = "Lo que hay que hacer con las facturas es que no se borren, porque son para el auditor."
+KAFKA = "Kafka brokers restart on Sundays"
+
+
+def matches(prompt, text, others=(), copy_count=0):
+    """Of one hit, in a store that also has its copies and the other texts."""
+    store = [*[text] * (1 + copy_count), *others]
+    frequencies = Counter(term for stored in store for term in set(plain_terms(stored)))
+    comparison = Comparison(queries_of(prompt), [Candidate("", text, copy_count)])
+    return comparison.matches(Statistics(len(store), frequencies))
 
 
 @pytest.mark.parametrize(
@@ -25,10 +38,45 @@ GERMAN = (
         (GERMAN, "I still get that error", False),
         (GERMAN, "the Stripe webhook error", True),
         (GERMAN, "Wann werden die Rechnungen erzeugt?", True),
-        (GERMAN, "zeige die Rechnungen", True),
+        (GERMAN, "zeige die Rechnungen der Buchhaltung", True),
+        (SPANISH, "no, lo que hay que hacer es que se vea el menú", False),
+        (SPANISH, "envía las facturas al auditor", True),
+        (
+            "The Stripe webhook retries for a day.",
+            "¿por qué falla el webhook de Stripe?",
+            True,
+        ),
         ("数据库迁移必须先在测试环境执行。", "执行数据库迁移", True),
+        ("数据库迁移必须先在测试环境执行。", "把按钮的颜色改成蓝色", False),
+        ("Миграции базы данных запускают только ночью.", "запусти миграцию базы", True),
+        ("Миграции базы данных запускают только ночью.", "только не надо это менять", False),
     ],
     ids=lambda value: str(value)[:20],
 )
-def test_one_common_word_does_not_make_a_strong_hit_relevant(text, prompt, is_relevant):
-    assert bool(matches(prompt, [Candidate("", text, True)], SCORE_MIN)) == is_relevant
+def test_a_memory_needs_more_than_one_common_word_in_any_language(text, prompt, is_relevant):
+    assert bool(matches(prompt, text)) == is_relevant
+
+
+def test_one_shared_word_is_enough_only_if_no_other_statement_has_it():
+    prompt = "upgrade Kafka"
+    assert matches(prompt, KAFKA)
+    assert matches(prompt, KAFKA, copy_count=2)
+    assert not matches(prompt, KAFKA, ["Franz Kafka lived in Prague"])
+    assert matches("upgrade the Kafka brokers", KAFKA, ["Franz Kafka lived in Prague"])
+
+
+def test_words_that_most_of_the_store_has_count_little():
+    prompt = "restart the brokers"
+    assert matches(prompt, KAFKA, [f"Shelf {n} is counted" for n in range(300)])
+    assert not matches(prompt, KAFKA, [f"Broker {n} had a restart" for n in range(300)])
+
+
+def test_a_memory_that_the_index_lacks_scores_as_if_it_were_indexed():
+    prompt = "restart the brokers"
+    comparison = Comparison([prompt], [Candidate("", KAFKA)])
+    assert comparison.matches(Statistics(0, Counter())) == matches(prompt, KAFKA) != []
+
+
+def test_a_list_names_its_relevant_items():
+    (match,) = matches("force push this branch", SUMMARY)
+    assert match.items == ["- Never force push"]

@@ -17,7 +17,6 @@ from hive.search import selection
 from hive.search.backend import Attributes, Entry, Query, Role
 from hive.search.embedders.static import StaticEmbedder
 from hive.search.index import SearchIndex, SearchIndexConfig
-from hive.search.ranking import relevance
 from hive.search.ranking.page import build_page
 from hive.search.ranking.question import read_question
 from hive.search.ranking.scoring import Corpus
@@ -412,7 +411,6 @@ def test_a_word_that_a_flood_made_common_still_finds_an_answer(texts, flood, own
 
 @pytest.mark.parametrize("prompt", ["Wo wohnt Anna?", "Annas Wohnort Berlin"])
 def test_a_prompt_gets_the_update_of_a_text_without_a_vector(prompt):
-    """`context` judges such hits by their strength, and keeps their order."""
     old = entry(1, "Annas Wohnort ist die Stadt Berlin")
     new = entry(2, "Annas Wohnort ist nicht mehr Berlin, sondern jetzt die Stadt Hamburg")
     index = index_of([old, new])
@@ -423,7 +421,7 @@ def test_a_prompt_gets_the_update_of_a_text_without_a_vector(prompt):
     assert approximate.hits == build_page(index.query, query, text_of).hits
 
 
-def test_a_sentence_reuses_the_postings_of_its_prompt(large):
+def test_a_query_reuses_the_postings_of_the_one_before(large):
     prompt = Query("Open the file. Return the value.", ("n",), 10, is_for_prompt=True)
     large.query(prompt)
     with counted(columns.SegmentedColumns, "lookups") as lookups:
@@ -446,21 +444,13 @@ def test_a_change_frees_the_sketch_and_its_segments_without_the_garbage_collecto
         gc.enable()
 
 
-def test_context_renders_only_what_it_chooses_and_embeds_no_hit(in_world, texts):
+def test_context_renders_only_what_it_chooses(in_world, texts):
     @in_world
     async def _(world):
         items = [{"text": text, "title": "Note" * (len(text) % 2)} for text in texts[:60]]
         await world.call("acme-1", "remember_many", items=items, namespace="acme/notes")
-        with (
-            counted(Renderer, "hit") as rendered,
-            counted(relevance, "matches") as judged,
-            counted(relevance, "embed_covered") as embedded,
-        ):
+        with counted(Renderer, "hit") as rendered:
             chosen = (await world.call("acme-1", "context", prompt=texts[7]))["memories"]
-        query, candidates, *_ = judged.call_args_list[0].args
-        assert 0 < rendered.call_count == len(chosen) < len(candidates)
-        assert all(len(call.args[1]) == 1 for call in embedded.call_args_list)
-        unembedded = [candidate._replace(vector=b"") for candidate in candidates]
-        assert relevance.matches(query, candidates, -1) == relevance.matches(query, unembedded, -1)
         hits = (await world.call("acme-1", "recall", text=texts[7], count=30))["hits"]
+        assert 0 < rendered.call_count == len(chosen) < len(hits)
         assert chosen[0] in hits

@@ -191,11 +191,6 @@ class Vectoriser(StoreFollower):
             return found, ""
         return found, "Some hits are ranked by words only: the endpoint is slow."
 
-    async def local_vectors(self, texts: Sequence[str]) -> list[bytes]:
-        """Runs a model on this machine. Raises `ModelUnavailable`."""
-        assert not self._embedding.is_remote
-        return await self._embed_texts(texts)
-
     async def matcher(self, query: str) -> Matcher:
         """Prepares a query, which `compare` then runs. Watches of one query share the result.
 
