@@ -78,7 +78,7 @@ def _origin(entry: _Entry) -> _Rows:
 
 
 def _standing(entry: _Entry) -> _Rows:
-    yield "State", _STATES.get(entry["state"], entry["state"])
+    yield "State", _STATES.get(entry["state"]) or entry["state"]
     if entry["forgotten_by"]:
         yield "Forgotten by", first_few([id[:12] for id in entry["forgotten_by"]])
     if entry["state"] == "damaged":
