@@ -16,6 +16,7 @@ FAULTS: Final = (
 OTHER_FAULTS: Final = (
     *("absent-founder", "offline", "restore-backup", "retire-node", "hand-over"),
     *("rotate-issuer", "roll-setting", "full-disk", "hung-disk"),
+    *("over-quota", "backlog", "narrow-interest"),
 )
 """A run counts these too."""
 DEPLOYMENT_FEATURES: Final = ("pool", "standby", "sync", "token", "residency", "full-disk")

@@ -13,6 +13,7 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from .deployment_shapes import Deployment, draw_deployment
+from .deployments.generator import add_obstacles
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
 from .script import (
@@ -26,6 +27,7 @@ from .script import (
     REGIONAL,
     VERBS,
     Step,
+    drawn_options,
 )
 from .sharing.generator import draw_sharing_script
 
@@ -242,7 +244,14 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     if focus := focus_of(settings):
         return _draw_focused(Stream(seed, "script"), focus, settings.length)
     if SHARING not in settings.without and Stream(seed, "kind").below(100) < SHARING_PERCENT:
-        return draw_sharing_script(seed, settings.length, settings.without)
+        script = draw_sharing_script(seed, settings.length, settings.without)
+    else:
+        script = _draw_memory_script(seed, settings)
+    has_all_features = set(settings.without) <= {SHARING}
+    return add_obstacles(Stream(seed, "obstacles"), script) if has_all_features else script
+
+
+def _draw_memory_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
     deployment = draw_deployment(Stream(seed, "deployment"), settings.without)
     stream = Stream(seed, "script")
     unused = set(_draw_unused(stream))
@@ -428,7 +437,7 @@ class _Generator:
         return self._backed_up if verb in ("backup", "restore-backup") else drawn
 
     def _options(self, verb: str, node: str, known: dict[str, str]) -> dict[str, str]:
-        required, optional = (each.split() for each in VERBS[verb])
+        required, optional = drawn_options(verb)
         options = {name: known.get(name) or self._value(name) for name in required}
         percent = OPTION_PERCENT | ({"queue": 90} if node == self._offline else {})
         if "queue" in known and node == self._offline:  # only its author sees a queued write

@@ -87,6 +87,12 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "how": ("crash", "partition", "heal", "backup", "restore", "new-disk"),
     "fault": ("crash", "partition"),
+    "obstacle": ("full-disk", "hung-disk", "over-quota", "backlog", "narrow-interest"),
+    "peer": ALL_NODES,
+    "match": ("text",),
+    "amid": ("crash", "partition"),
+    "rule": ("residency",),
+    "regional": ("in-use",),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
 
@@ -99,16 +105,20 @@ namespaces. `secret` puts a credential into the text or the reason, which every 
 _CALL: Final = "by as secret queue strike"
 
 DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
-    "deploy": ("shape", "writer partners"),
+    "deploy": ("shape", "writer partners regional"),
     "order": ("", "area durability strike victim route files us"),
     "erase-order": ("", ""),
     "token": ("", ""),
     "token-revoke": ("", ""),
     "residency": ("", ""),
-    "rotate-issuer": ("", ""),
-    "roll-setting": ("", ""),
+    "rotate-issuer": ("", "amid"),
+    "roll-setting": ("", "rule"),
     "disrupt": ("outage victim ms seconds", "files"),
+    "obstructed-forget": ("obstacle peer", "files match"),
+    "obstructed-revoke": ("obstacle peer", "files"),
 }
+ADDED_OPTIONS: Final = ("amid", "rule", "regional")
+"""Only `simulations.nodes.deployments.generator` draws these."""
 
 SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "host-store": ("", "project key ttl about"),
@@ -176,7 +186,7 @@ VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "limit-volume": ("mib", ""),
     "limit-index": ("mib", ""),
     "flood": ("load kib", ""),
-    "hand-over": ("post kill ms", "after"),
+    "hand-over": ("post kill ms", "after amid"),
     "forget-flood": ("", ""),
     "bulk": ("count bytes", ""),
     "capture": ("project about", ""),
@@ -235,6 +245,12 @@ REVOCATION_VERBS: Final = tuple(VERBS)[tuple(VERBS).index("enrol") :]
 DAY_S: Final = 86_400
 
 _NUMBER: Final = re.compile(r"[0-9]{1,8}")
+
+
+def drawn_options(verb: str) -> tuple[list[str], list[str]]:
+    """The required and the optional ones, without `ADDED_OPTIONS`."""
+    required, optional = (names.split() for names in VERBS[verb])
+    return required, [name for name in optional if name not in ADDED_OPTIONS]
 
 
 def agent_name(role: str, node: str) -> str:

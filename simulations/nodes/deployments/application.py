@@ -58,6 +58,7 @@ class Application:
         ]
         token.revocation_copies = len(reached)
         await self._guarantees.check_refused(token, reached)
+        await self._guarantees.check_revocation_spreads(token, step.node)
         session.touch_held(step.node, "token")
 
     async def store_order(self, step: Step) -> None:

@@ -21,7 +21,7 @@ from ..pools.templates import await_ready, primary_of, reconfigure
 from ..script import FOUNDER, Step
 from ..session import Session
 from .faults import DISK_OUTAGES, strike, victim_of
-from .guarantees import RESUME_S_MAX, Guarantees, retry
+from .guarantees import PRIVATE_APP, RESUME_S_MAX, Guarantees, retry
 from .pool_clients import GUARANTEE, Clients
 
 BEAT_S: Final = 1
@@ -43,23 +43,48 @@ class Disruptions:
         self._stream = session.world.stream("disruptions")
         self._clients: dict[int, Clients] = {}
         """By the number of the last step that used them. Consecutive steps share one history."""
+        self._has_rotated = False
+        self._invited: set[bytes] = set()
+        """The restored standbys that the operator has invited again."""
 
     async def run(self, step: Step) -> None:
         if step.verb == "rotate-issuer":
-            await self._invite_restored_standbys()
+            self._has_rotated = True
+            await self.invite_restored_standbys()
         if self._pool:
             await self._run_with_clients(step)
         else:
             await self._act(step)
         self._session.is_calm = False
 
-    async def _invite_restored_standbys(self) -> None:
-        """A restore gives a node a new identity, which gets no later key without an invite."""
+    async def rotate_unsettled(self, step: Step) -> str:
+        """Rotates the issuer key while acme's last node has a fault. All faults go on."""
+        session = self._session
+        victim = session.deployment.own_nodes[-1]
+        was_calm = session.is_calm
+        await self._world.restart(FOUNDER)
+        if victim != FOUNDER:
+            await strike(session, victim, step.options["amid"])
+        session.is_calm = False
+        try:
+            await self._rotate_key()
+        except HiveError:
+            if was_calm:
+                raise
+            return "unavailable"
+        session.note_fault(step.verb)
+        return "done"
+
+    async def invite_restored_standbys(self) -> None:
+        """A restored node has a new identity, which needs an invite once the key has changed."""
+        if not self._has_rotated:
+            return
         world = self._world
         first = world.node(FOUNDER)
         restored = {record.inception for record in clones_in(first.trust, first.own.org)}
         for node in self._session.deployment.issuers[1:]:
-            if world.node(node).own.inception in restored:
+            if (identity := world.node(node).own.inception) in restored - self._invited:
+                self._invited.add(identity)
                 await operators.promote(world.machines[FOUNDER], world.machines[node])
                 await world.settle()
 
@@ -119,21 +144,37 @@ class Disruptions:
             return
         self._session.note_fault(step.verb)
         await (self._rotate_issuer() if step.verb == "rotate-issuer" else self._roll_setting(step))
-        for node in self._session.deployment.own_nodes:
-            await self._world.snapshot(node)  # an older image has the former key or setting
+
+    async def _rotate_key(self) -> None:
+        """The other nodes may later be reverted to a time before it."""
+        self._has_rotated = True
+        await self._session.call(FOUNDER, "org_rotate", key="issuer")
+        await self._world.snapshot(FOUNDER)  # an older image lacks the key that it has made
+        self._session.touch_held(FOUNDER, "rotate")
 
     async def _rotate_issuer(self) -> None:
-        await self._session.call(FOUNDER, "org_rotate", key="issuer")
-        self._session.touch_held(FOUNDER, "rotate")
+        await self._rotate_key()
         await self._world.advance(ROTATION_S)
         for node in self._session.deployment.issuers:
             await self._guarantees.check_writable(node)
 
     async def _roll_setting(self, step: Step) -> None:
-        issuers = self._session.deployment.issuers
-        for node in self._stream.sample(issuers, len(issuers)):
-            await reconfigure(self._world, node, retention=(f"acme/chat={30 + step.number}",))
+        """A `residency` rule covers namespaces in use, and allows all of acme's regions."""
+        deployment = self._session.deployment
+        nodes = deployment.issuers
+        settings = {"retention": (f"acme/chat={30 + step.number}",)}
+        if "rule" in step.options:
+            nodes = deployment.own_nodes
+            regions = "+".join(sorted(set(map(deployment.region_of, nodes))))
+            prefixes = PRIVATE_APP, f"acme/{step.number}"
+            settings = {"residency": tuple(f"{prefix}={regions}" for prefix in prefixes)}
+        for node in self._stream.sample(nodes, len(nodes)):
+            if "rule" in step.options:
+                await self._guarantees.check_writable(node)
+            await reconfigure(self._world, node, **settings)
             await await_ready(self._world, self._pool)
+        for node in deployment.own_nodes:
+            await self._world.snapshot(node)  # an older image has the former setting
 
     async def _disrupt(self, step: Step) -> None:
         session = self._session

@@ -24,6 +24,7 @@ from typing import Any, Final
 import trio
 
 from hive.errors import HiveError
+from hive.node.concurrency.waiting import until
 from hive.node.standbys.remote import PULL_INTERVAL_S
 
 from ..script import FOUNDER, RESTRICTED
@@ -33,6 +34,9 @@ from .http_calls import post
 PRIVATE_APP: Final = "acme/app"
 REGIONAL_APP: Final = f"{RESTRICTED}/app"
 RESUME_S_MAX: Final = 10
+EFFECT_S_MAX: Final = 10
+"""A forget or a revocation takes effect on a node within this time of its contact."""
+CONTACT_S_MAX: Final = 20
 HEARD_S_MAX: Final = PULL_INTERVAL_S + 5
 """Connected standbys have exchanged their state after this time."""
 _MARKER: Final = re.compile(rb"z[oq][0-9]{4,8}[oq]z")
@@ -231,6 +235,24 @@ class Guarantees:
             if problem and within_s:
                 problem = await retry(partial(attempt, node), within_s)
             self._session.expect("P4", node, "a revoked token", problem, "")
+
+    async def await_contact(self, node: str, other: str) -> bool:
+        """Whether the two nodes have a link, or soon get one. The overlay does not promise it."""
+        world = self._world
+
+        def is_linked() -> bool:
+            return world.node(other).network.is_connected(world.node(node).own.peer)
+
+        return world.reaches(node, other) and await until(is_linked, 0.1, CONTACT_S_MAX)
+
+    async def check_revocation_spreads(self, token: Token, revoker: str) -> list[str]:
+        """Returns the nodes in contact with `revoker`, which must all refuse the token in time."""
+        reached = []
+        for node in token.nodes:
+            if node == revoker or await self.await_contact(revoker, node):
+                await self.check_refused(token, [node], EFFECT_S_MAX)
+                reached.append(node)
+        return reached
 
     async def check_writes_resume(self, victim: str) -> None:
         """Call it while the failure of `victim` is the only fault."""

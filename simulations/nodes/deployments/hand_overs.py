@@ -118,14 +118,18 @@ class HandOvers:
             await self._settler.settle()
         else:
             await self._add(spare, post)
-        identity = session.note_lost(post)
         session.is_calm = False
+        laggard = await self._fall_behind(step, post)
+        identity = session.note_lost(post)
         if is_absent:
             terms |= await self._take_away(post, step)
+        world.heal()
         if joins_late:
             with world.without(post):
                 await self._add(spare, post)
         at = spare if is_absent and post not in self._deployment.writers else issuer
+        if laggard:
+            await world.restart(laggard)
         await self._retire_under_load(step, post, spare, at, terms)
         world.swap_names(post, spare)
         session.lost[identity].machine = spare
@@ -136,6 +140,26 @@ class HandOvers:
         world.names = tuple(node for node in world.names if node != spare)
         if after:
             session.retired.append(spare)
+
+    async def _fall_behind(self, step: Step, post: str) -> str:
+        """With `amid`, the old node keeps a write that it cannot send, or another node misses one.
+
+        Returns that other node, which is down. The retirement starts without waiting for either.
+        """
+        world = self._world
+        if (fault := step.options.get("amid")) is None:
+            return ""
+        others = [node for node in self._deployment.nodes if node != post]
+        laggard = others[-1] if others and fault == "crash" else ""
+        self._session.note_fault("crash" if laggard else "partition")
+        if laggard:
+            await world.crash(laggard)
+        else:
+            world.partition(post)
+        if step.options["kill"] != "disk":
+            with suppress(HiveError):
+                await self._write(post, self._namespace(post))
+        return laggard
 
     async def _add(self, spare: str, post: str) -> None:
         world = self._world

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Final
 
 from hive.errors import HiveError
+from hive.node.concurrency.waiting import until
+from hive.protocol.ports import StoreReader
 
 from ..retirements.templates import set_policy
 from ..script import FOUNDER, RESTRICTED, Step
@@ -13,15 +16,21 @@ from ..session import Session
 from .application import Application
 from .disruptions import Disruptions
 from .faults import LEASE_S, strike
-from .guarantees import Guarantees
+from .guarantees import REGIONAL_APP, Guarantees, Order
+from .obstacles import Obstacles
 
 _OLDEST_TOKEN: Final = Step(0, FOUNDER, "token-revoke")
+HANDOVER_S_MAX: Final = 60
+
+
+def _lacks(store: StoreReader, namespace: str) -> bool:
+    return namespace not in store.namespaces()
 
 
 class DeploymentSteps:
     """Runs `DEPLOYMENT_VERBS`. `settle` must end all faults and set `Session.is_calm`.
 
-    The caller tells `guarantees` of lost disks, and lets it check whenever the nodes have settled.
+    The caller tells `guarantees` of lost disks, and calls `note_settled` after each `settle`.
     """
 
     def __init__(self, session: Session, settle: Callable[[], Awaitable[None]]) -> None:
@@ -30,6 +39,12 @@ class DeploymentSteps:
         self.guarantees = Guarantees(session)
         self._application = Application(session, self.guarantees)
         self._disruptions = Disruptions(session, self.guarantees)
+        self._obstacles = Obstacles(session, self.guarantees, self._application)
+        self._is_region_in_use = False
+
+    async def note_settled(self) -> None:
+        await self.guarantees.check_settled()
+        await self._disruptions.invite_restored_standbys()
 
     async def run(self, step: Step) -> str:
         """Returns the outcome."""
@@ -38,28 +53,38 @@ class DeploymentSteps:
             return "skipped"
         if step.verb == "residency":
             await self.restrict_region()
+        elif step.verb == "deploy":
+            self._is_region_in_use = "regional" in step.options
+        elif "amid" in step.options:
+            return await self._disruptions.rotate_unsettled(step)
         elif step.verb in ("disrupt", "rotate-issuer", "roll-setting"):
             await self._settle()
             await self._disruptions.run(step)
             await self._settle()
-        elif step.verb != "deploy":
-            return await self._call(step)
+        else:
+            was_calm = session.is_calm
+            outcome = await self._call(step)
+            if was_calm and "obstacle" in step.options:
+                await self._settle()
+            return outcome
         return "done"
 
     async def _call(self, step: Step) -> str:
-        actions = {
+        was_calm = self._session.is_calm
+        actions: dict[str, Callable[[Step], Awaitable[str | None]]] = {
+            "obstructed-forget": self._obstacles.forget,
+            "obstructed-revoke": self._obstacles.revoke,
             "order": self._application.store_order,
             "erase-order": self._application.erase_customer,
             "token": self._application.read_with_token,
             "token-revoke": self._application.revoke_token,
         }
         try:
-            await actions[step.verb](self._session.balanced(step))
+            return await actions[step.verb](self._session.balanced(step)) or "done"
         except HiveError:
-            if self._session.is_calm:
+            if self._session.is_calm or (was_calm and "obstacle" in step.options):
                 raise
             return "unavailable"
-        return "done"
 
     async def restrict_region(self) -> None:
         """Adopts the policy of `RESTRICTED`, once. No disk is reverted to a time before it."""
@@ -67,12 +92,31 @@ class DeploymentSteps:
         if session.has_residency:
             return
         await self._settle()
+        order = Order(0, REGIONAL_APP)
+        if self._is_region_in_use:
+            author = session.deployment.owners(REGIONAL_APP)[0]
+            await session.call(author, "remember", text=order.text, namespace=order.namespace)
+            await session.world.settle()
         rules = f'regions = ["{session.deployment.restricted_region}"]'
         await set_policy(session.world, RESTRICTED, rules)
         session.has_residency = True
         await self._settle()
+        if self._is_region_in_use:
+            await self._check_handover(order)
         for node in session.world.names:
             await session.world.snapshot(node)
+
+    async def _check_handover(self, order: Order) -> None:
+        """An order from before the policy must stay in its region, and leave all other disks."""
+        session = self._session
+        for node in session.world.names:
+            if not session.deployment.may_hold(node, order.namespace):
+                store = session.world.node(node).store
+                await until(partial(_lacks, store, order.namespace), 0.5, HANDOVER_S_MAX)
+                await session.call(node, "compact")
+        order.copies = 1
+        self.guarantees.orders[order.number] = order
+        await self.guarantees.check_settled()
 
     async def conclude(self) -> None:
         """Call it on settled nodes."""

@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from ..deployment_shapes import Deployment, draw_deployment
-from ..script import BACKED_UP, CHOICES, DEPLOYMENT_VERBS, FOUNDER, VERBS, Step
+from ..script import BACKED_UP, CHOICES, DEPLOYMENT_VERBS, FOUNDER, VERBS, Step, drawn_options
 
 T = TypeVar("T")
 
@@ -192,7 +192,7 @@ class _Generator:
         step = Step(len(self._steps) + 1, node, verb)
         if not (self._uses(verb) and self._is_useful(step, project)):
             return
-        required, optional = (names.split() for names in VERBS[verb])
+        required, optional = drawn_options(verb)
         optional = [name for name in optional if self._chance(OPTION_PERCENT.get(name, 50))]
         names = (*required, *filter(self._uses, optional))
         options = {name: self._value(name, step, project) for name in names}

@@ -123,7 +123,7 @@ class Machines:
         await await_ready(world, self._session.deployment.pool)
         await self.converge()
         self._session.is_calm = True
-        await self.deployment.guarantees.check_settled()
+        await self.deployment.note_settled()
         for node in self._model.replicas:  # now, because a later command may share the same text
             self._checks.check_disclosure(node)
 
@@ -254,9 +254,11 @@ class Machines:
         had_residency = self._session.has_residency
         outcome = await self.deployment.run(step)
         is_new_rule = self._session.has_residency and not had_residency
-        if is_new_rule or step.verb in ("rotate-issuer", "roll-setting"):
+        if is_new_rule or step.verb == "roll-setting":
             for node in self._session.deployment.own_nodes:
-                self._model.replicas[node].backup = None  # it has the former keys and rules
+                self._model.replicas[node].backup = None  # it has the former rules
+        elif step.verb == "rotate-issuer":
+            self._model.replicas[FOUNDER].backup = None  # it lacks the key that its node made
         return outcome != "skipped"
 
     async def _end_identity(self, step: Step) -> None:

@@ -1,0 +1,101 @@
+"""Adds steps and options to a drawn script that meet nodes while they are full, behind or restored.
+
+It has its own random stream, so the other steps of a seed do not depend on it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from typing import Final, TypeVar
+
+from hive.wire.randomness import Stream
+
+from ..deployment_shapes import Deployment
+from ..script import CHOICES, FOUNDER, Step, is_sharing
+
+T = TypeVar("T")
+
+FORGET_PERCENT: Final = 60
+REVOCATION_PERCENT: Final = 45
+RESTORE_PERCENT: Final = 30
+OPTION_OF: Final = {
+    "deploy": "regional",
+    "roll-setting": "rule",
+    "rotate-issuer": "amid",
+    "hand-over": "amid",
+}
+"""Half of the steps with these verbs get the option."""
+OPENING_COUNT: Final = 6
+"""These steps stay first, and the last third of a script stays last. Both may be planned."""
+
+
+def add_obstacles(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
+    return _Generator(stream, script).draw()
+
+
+class _Generator:
+    def __init__(self, stream: Stream, script: Sequence[Step]) -> None:
+        self._stream = stream
+        self._deployment = Deployment.of(script)
+        self._steps = list(script)
+
+    def _chance(self, percent: int) -> bool:
+        return self._stream.below(100) < percent
+
+    def _choose(self, items: Sequence[T]) -> T:
+        return items[self._stream.below(len(items))]
+
+    def draw(self) -> tuple[Step, ...]:
+        deployment = self._deployment
+        if len(self._steps) < 3 * OPENING_COUNT:
+            return tuple(self._steps)
+        if len(deployment.nodes) > 1 and self._chance(FORGET_PERCENT):
+            node = self._choose(deployment.own_nodes)
+            peer = self._choose([other for other in deployment.nodes if other != node])
+            options = self._obstacle(node, peer) | ({"match": "text"} if self._chance(30) else {})
+            self._insert([Step(0, node, "obstructed-forget", options)])
+        if self._chance(REVOCATION_PERCENT):
+            node = self._choose(deployment.issuers)
+            options = self._obstacle(node, self._choose(deployment.issuers))
+            self._insert([Step(0, node, "obstructed-revoke", options)])
+        if len(deployment.issuers) > 1 and self._chance(RESTORE_PERCENT):
+            self._restore_to_before_rotation(self._choose(deployment.issuers[1:]))
+        return tuple(map(self._with_option, self._steps))
+
+    def _obstacle(self, node: str, peer: str) -> dict[str, str]:
+        obstacles = ["full-disk", "full-disk", "hung-disk"]
+        if peer != node:
+            obstacles += ["backlog"]
+            obstacles += ["over-quota", "narrow-interest"] * (peer not in self._deployment.pool)
+        options = {"obstacle": self._choose(obstacles), "peer": peer}
+        if options["obstacle"].endswith("-disk") and self._chance(30):
+            options["files"] = self._choose(CHOICES["files"])
+        return options
+
+    def _restore_to_before_rotation(self, standby: str) -> None:
+        """It replaces the script's own rotation, which costs as much as many other steps."""
+        self._steps = [step for step in self._steps if step.verb != "rotate-issuer"]
+        other = "new-disk" if is_sharing(self._steps) else "revert"
+        restore = self._choose(("restore-backup", "restore-backup", other))
+        self._insert(
+            [Step(0, FOUNDER, "token"), Step(0, standby, "backup")],
+            [Step(0, FOUNDER, "rotate-issuer")],
+            [Step(0, standby, restore), Step(0, FOUNDER, "token-revoke")],
+        )
+
+    def _insert(self, *groups: Sequence[Step]) -> None:
+        """Puts the groups at random places, in this order, and numbers their steps."""
+        place_count = len(self._steps) * 2 // 3 - OPENING_COUNT
+        places = sorted(OPENING_COUNT + self._stream.below(place_count) for _ in groups)
+        added_count = 0
+        for place, group in zip(places, groups, strict=True):
+            for step in group:
+                number = max(known.number for known in self._steps) + 1
+                self._steps.insert(place + added_count, replace(step, number=number))
+                added_count += 1
+
+    def _with_option(self, step: Step) -> Step:
+        if (name := OPTION_OF.get(step.verb)) is None or self._chance(50):
+            return step
+        return replace(step, options={**step.options, name: self._choose(CHOICES[name])})
