@@ -179,7 +179,8 @@ class Runner:
         self._hand_overs = HandOvers(session, self._settler, _configure)
         self._shared = SharedState(session, self._settler.settle)
         self._sources = Sources(session, self._clients)
-        self._settler.on_settled.append(self._deployment.note_settled)
+        self._settler.on_converged.append(self._deployment.invite_restored_standbys)
+        self._settler.on_settled.append(self._deployment.guarantees.check_settled)
         self._settler.on_settled += [self._shared.note_settled, self._sources.note_settled]
         session.observer.follows = is_modelled
         self._at_risk: set[Write] = set()

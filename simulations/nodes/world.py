@@ -310,6 +310,12 @@ class World:
             if waited_s > SETTLE_S_MAX:
                 raise NotSettled(f"after {SETTLE_S_MAX} s, " + "; ".join((first, *found)))
 
+    async def await_first_catch_ups(self) -> None:
+        """Until then, new nodes are more cautious than the others."""
+        with trio.fail_after(SETTLE_S_MAX):
+            while any(self.node(x).networking.first_catch_up.is_pending() for x in self.names):
+                await self.advance(0.1)
+
 
 def run_world(
     seed: int,
@@ -357,9 +363,7 @@ def _template(
             else:
                 await operators.enrol_node(issuer, machine)
         await world.settle()
-        with trio.fail_after(SETTLE_S_MAX):
-            while any(world.node(x).networking.first_catch_up.is_pending() for x in names):
-                await world.advance(0.1)
+        await world.await_first_catch_ups()
         if is_upgraded and is_governed:
             await operators.enable_governance(founder)
             await world.settle()

@@ -48,7 +48,7 @@ class Disruptions:
         """The restored standbys that the operator has invited again."""
 
     async def run(self, step: Step) -> None:
-        if step.verb == "rotate-issuer":
+        if step.verb == "rotate-issuer" and self._pool:  # a member without the key stops serving
             self._has_rotated = True
             await self.invite_restored_standbys()
         if self._pool:

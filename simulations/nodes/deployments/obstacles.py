@@ -30,6 +30,7 @@ ARRIVAL_S_MAX: Final = 2
 POLL_S: Final = 0.5
 SAVE_S: Final = 3
 """After this time with room on its disk, a node must have stored a revocation."""
+HANG_S_MAX: Final = EFFECT_S_MAX + 3
 BACKLOG_COUNT: Final = 20
 BACKLOG_TEXT_BYTES: Final = 32_000
 BACKLOG_KBIT: Final = 256
@@ -105,7 +106,7 @@ class Obstacles:
         """A call that waits for a hung disk cannot be cancelled, so the disk must resume."""
 
         async def resume() -> None:
-            await trio.sleep(RESUME_S_MAX + EFFECT_S_MAX + 1)
+            await trio.sleep(HANG_S_MAX)
             self._world.repair_disk(peer)
 
         async with trio.open_nursery() as timer:

@@ -30,7 +30,8 @@ def _lacks(store: StoreReader, namespace: str) -> bool:
 class DeploymentSteps:
     """Runs `DEPLOYMENT_VERBS`. `settle` must end all faults and set `Session.is_calm`.
 
-    The caller tells `guarantees` of lost disks, and calls `note_settled` after each `settle`.
+    The caller tells `guarantees` of lost disks, and lets it check whenever the nodes have settled.
+    `settle` calls `invite_restored_standbys` once the replicas agree.
     """
 
     def __init__(self, session: Session, settle: Callable[[], Awaitable[None]]) -> None:
@@ -41,10 +42,7 @@ class DeploymentSteps:
         self._disruptions = Disruptions(session, self.guarantees)
         self._obstacles = Obstacles(session, self.guarantees, self._application)
         self._is_region_in_use = False
-
-    async def note_settled(self) -> None:
-        await self.guarantees.check_settled()
-        await self._disruptions.invite_restored_standbys()
+        self.invite_restored_standbys = self._disruptions.invite_restored_standbys
 
     async def run(self, step: Step) -> str:
         """Returns the outcome."""

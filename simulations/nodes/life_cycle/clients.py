@@ -347,6 +347,7 @@ def _is_quiet(before: Model, after: Model, own: list[Write]) -> bool:
     old, new = before.holdings, after.holdings
     is_same = (new.logged | new.held_back) - {*own} == old.logged | old.held_back
     is_same &= new.logged - {*own} == old.logged and new.retired == old.retired
+    is_same &= new.early == old.early
     return is_same and new.refused <= old.refused and after.expired == before.expired
 
 

@@ -27,6 +27,8 @@ class Settler:
     def __init__(self, session: Session, outboxes: Outboxes) -> None:
         self._session, self._world, self._outboxes = session, session.world, outboxes
         self._nodes = session.deployment.nodes
+        self.on_converged: list[Callable[[], Awaitable[None]]] = []
+        """What the operator does before a pool can be ready."""
         self.on_settled: list[Callable[[], Awaitable[None]]] = []
         self.revert_count = 0
         """The reverts and lost machines since the nodes last settled."""
@@ -94,6 +96,8 @@ class Settler:
         session, queued_reads = self._session, await self._outboxes.read_as_authors()
         for _ in range(ACTION_S_MAX):
             await self.retire_lost_nodes()
+            for repair in self.on_converged:
+                await repair()
             await await_ready(self._world, session.deployment.pool)
             actions = await self.open_actions()
             running = [each for each in actions if each["state"] in ("prepared", "approved")]

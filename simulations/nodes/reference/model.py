@@ -64,6 +64,8 @@ class Holdings:
     held_back: frozenset[Write] = frozenset()
     """Writes that a later policy voided, or that an orderer never committed. They have no effect,
     but their text is kept."""
+    early: frozenset[Write] = frozenset()
+    """Forgets that it has ahead of their logs. They hide their targets, whose text is kept."""
     queued: frozenset[Write] = frozenset()
     """The writes in its outbox that wait for a connection or an approval."""
     refused: frozenset[Write] = frozenset()
@@ -114,20 +116,23 @@ class Model:
         held = holdings.logged | holdings.cut_off | holdings.held_back
         self._held = held = held | holdings.outbox
         applied = holdings.logged | holdings.cut_off  # cutting a forget off does not undo it
-        named = {id for each in applied if each.kind == "forget" for id in each.targets}
-        named |= {id for each in held if each.id in named for id in each.origins}
-        self.forgotten = {x for x in held if named & {x.id, *x.origins, *x.text_from}}
+        self.forgotten = self._forgotten_by(applied)
         self.expired = {each for each in held if 0 < each.expires_at_ms <= now_ms}
         for each in self.expired & holdings.logged:
             self.expired |= self._ancestors[each]
         for each in self.expired & holdings.cut_off:  # cutting it off brings no body back
             self.expired |= self._ancestors.get(each, set()) & holdings.dropped
         self.expired |= holdings.expired & held
-        self.erased = self.forgotten | self.expired
-        self.kept = held - self.erased
+        self.erased = self.forgotten | self.expired | self._forgotten_by(holdings.early)
+        self.kept = held - self.forgotten - self.expired
         """The writes whose text may be in the node's files after an erasure pass."""
         self.readable = holdings.logged - holdings.bodiless - self.erased
         self.memories = [self._memory(versions) for versions in self._connected()]
+
+    def _forgotten_by(self, writes: Iterable[Write]) -> set[Write]:
+        named = {id for each in writes if each.kind == "forget" for id in each.targets}
+        named |= {id for each in self._held if each.id in named for id in each.origins}
+        return {x for x in self._held if named & {x.id, *x.origins, *x.text_from}}
 
     def seen_by(self, author: str | None, *, with_forgets: bool = True) -> Model:
         """The model once an author's queued writes are sent; with None, every author's. A queued

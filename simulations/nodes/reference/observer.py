@@ -166,9 +166,16 @@ class Observer:
     def holdings(self, node: str, store: ports.StoreReader | None = None) -> Holdings:
         """What a node holds now. A stopped one needs its `store`."""
         found = self._read(node, store or self._world.node(node).store)
+        if store is None and (early := self._early_forgets(node) - found.logged):
+            found = replace(found, early=frozenset(early))
         if not (ignored := {x for x in found.logged if x.original in self.uncommitted}):
             return found
         return replace(found, logged=found.logged - ignored, held_back=found.held_back | ignored)
+
+    def _early_forgets(self, node: str) -> set[Write]:
+        by_target = self._world.node(node).peer.core.hidden.forgets
+        ids = {id.hex() for forgets in by_target.values() for id in forgets}
+        return {self.writes[id] for id in ids if id in self.writes}
 
     def model(self, node: str) -> Model:
         """The model of a running node. It holds now, although its `now_ms` may be earlier."""

@@ -117,13 +117,14 @@ class Machines:
             await self._retire(node, identity)
         self._former_identities.clear()
         await self.converge()
+        await self.deployment.invite_restored_standbys()
         await world.advance(SWEEP_S)
         relocators = [world.node(node).relocator for node in world.members]
         await until(lambda: not any(each.failure for each in relocators), POLL_S, RELOCATION_S_MAX)
         await await_ready(world, self._session.deployment.pool)
         await self.converge()
         self._session.is_calm = True
-        await self.deployment.note_settled()
+        await self.deployment.guarantees.check_settled()
         for node in self._model.replicas:  # now, because a later command may share the same text
             self._checks.check_disclosure(node)
 

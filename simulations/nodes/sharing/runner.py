@@ -55,6 +55,7 @@ class _SetUp:
 
     async def __call__(self, world: World) -> None:
         await add_nodes(world, self.deployment)
+        await world.await_first_catch_ups()
         for node in self.deployment.nodes:
             await install_host(world, node)
             enable_outbox(world, node)

@@ -74,9 +74,13 @@ def test_every_shape_is_drawn_with_and_without_a_writer():
 @pytest.mark.release
 @pytest.mark.parametrize("name", MUTANTS)
 def test_a_drawn_script_finds_that(monkeypatch, name):
-    """The planned endings are left out, so that only random steps can find the fault."""
+    """The planned endings are left out, so that only random steps can find the fault.
+
+    So are the obstacles, which these faults do not need.
+    """
     patches, seed, check = MUTANTS[name]
     monkeypatch.setattr("simulations.nodes.generator.draw_ending", lambda *_: [])
+    monkeypatch.setattr("simulations.nodes.generator.add_obstacles", lambda _, script: script)
     case = case_of(SCENARIO, seed)
     assert run(case).violations == ()
     for target, mutant in patches.items():
