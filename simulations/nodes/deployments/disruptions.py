@@ -58,9 +58,9 @@ class Disruptions:
         self._session.is_calm = False
 
     async def rotate_unsettled(self, step: Step) -> str:
-        """Rotates the issuer key while acme's last node has a fault. All faults go on."""
+        """Rotates the issuer key at the first node, while another has a fault. All faults go on."""
         session = self._session
-        victim = session.deployment.own_nodes[-1]
+        victim = session.deployment.own_nodes[-1] if step.node == FOUNDER else step.node
         was_calm = session.is_calm
         await self._world.restart(FOUNDER)
         if victim != FOUNDER:

@@ -77,11 +77,14 @@ class _Generator:
         """It replaces the script's own rotation, which costs as much as many other steps."""
         self._steps = [step for step in self._steps if step.verb != "rotate-issuer"]
         other = "new-disk" if is_sharing(self._steps) else "revert"
-        restore = self._choose(("restore-backup", "restore-backup", other))
+        restore, misses_key = self._choose(
+            (("restore-backup", True), ("restore-backup", False), (other, False))
+        )
+        rotation = [Step(0, standby, "rotate-issuer", {"amid": "partition"} if misses_key else {})]
+        last = [Step(0, standby, restore), Step(0, FOUNDER, "token-revoke")]
         self._insert(
             [Step(0, FOUNDER, "token"), Step(0, standby, "backup")],
-            [Step(0, FOUNDER, "rotate-issuer")],
-            [Step(0, standby, restore), Step(0, FOUNDER, "token-revoke")],
+            *(([], rotation + last) if misses_key else (rotation, last)),
         )
 
     def _insert(self, *groups: Sequence[Step]) -> None:
@@ -98,4 +101,4 @@ class _Generator:
     def _with_option(self, step: Step) -> Step:
         if (name := OPTION_OF.get(step.verb)) is None or self._chance(50):
             return step
-        return replace(step, options={**step.options, name: self._choose(CHOICES[name])})
+        return replace(step, options={name: self._choose(CHOICES[name]), **step.options})
