@@ -3,7 +3,7 @@
 Guarantee P11: within ten seconds of its contact with a holder of the forget, no read on that node
 shows the text. Guarantee P4: within the same time, the token fails on every connected node.
 
-The step's `peer` has the obstacle, which ends with the step. The script's other faults go on.
+The step's `peer` has the obstacle, which ends with the step.
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class Obstacles:
         peer = step.options["peer"]
         if peer in self._deployment.pool and step.options["obstacle"] in SETTINGS:
             return False  # a pool applies each member's settings to all writes
-        return peer in self._world.members and self._world.reaches(step.node, peer)
+        return peer in self._world.members
 
     @asynccontextmanager
     async def _obstructing(self, step: Step) -> AsyncIterator[None]:

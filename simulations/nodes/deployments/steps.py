@@ -59,30 +59,46 @@ class DeploymentSteps:
             await self._settle()
             await self._disruptions.run(step)
             await self._settle()
+        elif "obstacle" in step.options:
+            return await self._obstruct(step)
         else:
-            was_calm = session.is_calm
-            outcome = await self._call(step)
-            if was_calm and "obstacle" in step.options:
-                await self._settle()
-            return outcome
+            return await self._call(step)
         return "done"
 
+    async def _obstruct(self, step: Step) -> str:
+        """The script's faults go on, unless they separate the step's two nodes."""
+        session = self._session
+        peer = step.options["peer"]
+        if peer not in session.deployment.nodes:
+            return "skipped"
+        if not (session.is_serving(step.node) and session.world.reaches(step.node, peer)):
+            await self._settle()
+        was_calm = session.is_calm
+        run = self._obstacles.forget if step.verb == "obstructed-forget" else self._obstacles.revoke
+        try:
+            outcome = await run(step)
+        except HiveError:
+            if was_calm:
+                raise
+            return "unavailable"
+        if was_calm:
+            await self._settle()
+        return outcome
+
     async def _call(self, step: Step) -> str:
-        was_calm = self._session.is_calm
-        actions: dict[str, Callable[[Step], Awaitable[str | None]]] = {
-            "obstructed-forget": self._obstacles.forget,
-            "obstructed-revoke": self._obstacles.revoke,
+        actions = {
             "order": self._application.store_order,
             "erase-order": self._application.erase_customer,
             "token": self._application.read_with_token,
             "token-revoke": self._application.revoke_token,
         }
         try:
-            return await actions[step.verb](self._session.balanced(step)) or "done"
+            await actions[step.verb](self._session.balanced(step))
         except HiveError:
-            if self._session.is_calm or (was_calm and "obstacle" in step.options):
+            if self._session.is_calm:
                 raise
             return "unavailable"
+        return "done"
 
     async def restrict_region(self) -> None:
         """Adopts the policy of `RESTRICTED`, once. No disk is reverted to a time before it."""

@@ -48,7 +48,7 @@ MUTANTS = {
             f"{REVOKED_TOKENS}.RevocationReplica.require_peer": Replica.require_standby,
             f"{REVOKED_TOKENS}.RevocationExchange.obstacle": lambda _: None,
         },
-        1197,
+        707,
         ACCEPTED,
     ),
 }
