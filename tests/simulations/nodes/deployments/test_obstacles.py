@@ -22,6 +22,10 @@ def saved_revocations(table, revoked=TokenTable.revoked):
     return (sha256 for sha256 in revoked(table) if sha256 not in table._unsaved)
 
 
+async def never_save(table):
+    await trio.sleep_forever()
+
+
 MUTANTS = {
     "a forget waits for a full disk": (NO_HIDING, 759, SERVED),
     "a forget waits for a hung disk": (NO_HIDING, 117, SERVED),
@@ -29,7 +33,7 @@ MUTANTS = {
     "a forget waits behind a quota": (NO_HIDING, 1289, SERVED),
     "a forget misses a narrowed interest": (NO_HIDING, 674, SERVED),
     "a revocation that a full disk refused is never stored": (
-        {"hive.node.credentials.tokens.TokenTable.keep_saving": lambda _: trio.sleep_forever()},
+        {"hive.node.credentials.tokens.TokenTable.keep_saving": never_save},
         886,
         ACCEPTED,
     ),
