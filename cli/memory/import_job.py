@@ -164,9 +164,9 @@ class Job:
                 raise
             self.session.say(str(error))
             return files, others
-        for error, folder in zip(errors, unreadable, strict=True):
+        for failure, folder in zip(errors, unreadable, strict=True):
             if folder not in ignored:
-                raise_unreadable(error)
+                raise_unreadable(failure)
         unread = {file for file in others if file.suffix.lower() != ".graphml"}
         if named := [file.relative_to(self.path) for file in ignored if file not in unread]:
             start = "Left out" if self.gitignore else "Without `--gitignore`, this includes"

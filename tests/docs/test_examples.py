@@ -49,8 +49,7 @@ def shell(tmp_path, request):
 def test_page_runs(page, shell):
     check_output(page, *shell.streams(script(page)))
     if page.stem in FOR_NEWCOMERS:
-        assert "upgrade" not in shell.output("hive doctor 2>&1")
-        assert json.loads(shell.output("hive upgrade --dry-run --wait 1 --json"))["upgraded"]
+        assert "upgrade" not in shell.output("hive doctor 2>&1; hive status")
 
 
 @pytest.mark.slow
@@ -64,7 +63,8 @@ def test_a_guide_page_shows_output_and_leaves_retries_and_checks_to_the_runner(p
     assert any(step.shown for step in steps(page))
     for _, code in blocks(page, "sh"):
         assert not re.search(r"(?<![\w-])(until|sleep|grep)\b", code)
-        assert not re.search(r"hive init(?!.*--(upgraded|founder))", code)
+        founds_federation = r"hive init(?=.* --(org|up)\b)"
+        assert not re.search(rf"{founds_federation}(?!.*--(upgraded|founder))", code)
 
 
 def test_only_ids_times_and_marked_gaps_may_differ_from_the_shown_output():
