@@ -27,7 +27,7 @@ from typing import Final, NamedTuple
 from hive.search.text.analysis import plain_terms, whole_identifiers, without_function_words
 
 CANDIDATE_COUNT: Final = 30
-SCORE_MIN: Final = 0.085
+SCORE_MIN: Final = 0.09
 ITEM_SCORE_MIN: Final = 0.12
 """The threshold for an item of a list. It is higher, because each item adds false matches."""
 PADDING_WORD_COUNT: Final = 5
