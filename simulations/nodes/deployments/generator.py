@@ -83,7 +83,7 @@ class _Generator:
         rotation = [Step(0, standby, "rotate-issuer", {"amid": "partition"} if misses_key else {})]
         last = [Step(0, standby, restore), Step(0, FOUNDER, "token-revoke")]
         self._insert(
-            [Step(0, FOUNDER, "token"), Step(0, standby, "backup")],
+            [Step(0, FOUNDER, "settle"), Step(0, FOUNDER, "token"), Step(0, standby, "backup")],
             *(([], rotation + last) if misses_key else (rotation, last)),
         )
 
