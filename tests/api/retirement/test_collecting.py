@@ -54,6 +54,7 @@ def test_a_former_partner_gets_nothing_that_lost_machines_wrote_after_the_stop(i
     in_world(scenario, names=PAIR)
 
 
+@pytest.mark.release
 def test_a_stop_that_only_the_lost_machine_knew_takes_effect(in_world):
     async def scenario(world):
         ann, bob = await share_with_desks(world, DESK)

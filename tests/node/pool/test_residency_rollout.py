@@ -67,6 +67,7 @@ def test_a_node_without_the_rule_edits_and_forgets_what_was_written_under_it(in_
     in_world(scenario, names=POOL[:2])
 
 
+@pytest.mark.release
 def test_a_policy_restricts_a_namespace_that_a_pool_uses(in_pool):
     @in_pool
     async def _(world, *names):
