@@ -219,8 +219,8 @@ class Job:
             self.places = [_renamed(place, file_name, documents[0].name) for place in self.places]
         _require_places(documents, self.places)
         importers = self._plan(client, marks, documents, present, has_only_links)
-        has_writes = any(importer.write_count for importer in importers.values())
-        if _MISSING_NAME.fullmatch(self.source or "") and not has_writes:
+        is_missing = any(importer.ends_missing_source for importer in importers.values())
+        if _MISSING_NAME.fullmatch(self.source or "") and not is_missing:
             raise ConfigError(
                 f"{self.source} names no missing source with current entries",
                 hint="it has ended or is back; a sync reports the sources that are missing now",
