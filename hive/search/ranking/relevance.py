@@ -29,7 +29,8 @@ from hive.search.text.analysis import plain_terms, whole_identifiers, without_fu
 CANDIDATE_COUNT: Final = 30
 SCORE_MIN: Final = 0.09
 ITEM_SCORE_MIN: Final = 0.12
-"""The threshold for an item of a list. It is higher, because each item adds false matches."""
+ITEM_RARE_COUNT: Final = 2
+"""An item of a list needs more than a whole memory, because each item adds false matches."""
 PADDING_WORD_COUNT: Final = 5
 """Unknown words added to a prompt and to an item. Otherwise one word would decide a short text."""
 MEMORY_COUNT_MIN: Final = 100
@@ -149,11 +150,11 @@ class Comparison:
         found = []
         for position, (title, text, copy_count) in enumerate(self._candidates):
             score = partial(_score, asked, statistics, copy_count)
-            whole = score(f"{title}\n{text}", self._wholes[position], 0)
+            whole = score(f"{title}\n{text}", self._wholes[position], is_item=False)
             scores = {
                 item: own
                 for item, words in self._items[position].items()
-                if (own := score(item, words, PADDING_WORD_COUNT)) >= ITEM_SCORE_MIN
+                if (own := score(item, words, is_item=True)) >= ITEM_SCORE_MIN
             }
             items = sorted(scores, key=scores.__getitem__, reverse=True)
             if best := whole or max(scores.values(), default=0) * SCORE_MIN / ITEM_SCORE_MIN:
@@ -173,14 +174,16 @@ def _score(
     copy_count: int,
     text: str,
     words: Counter[int],
-    padding_count: int,
+    *,
+    is_item: bool,
 ) -> float:
     """A text's best cosine with a query for which it is relevant, or 0."""
+    rarity_min = statistics.rarity(1) * (ITEM_RARE_COUNT if is_item else 1)
     own: _Vector | None = None
     best = 0.0
     for query, vector in asked.items():
-        if _are_rare(words.keys() & vector.weights.keys(), statistics, copy_count):
-            own = own or _vector(words, statistics, padding_count)
+        if _rarity(words.keys() & vector.weights.keys(), statistics, copy_count) >= rarity_min:
+            own = own or _vector(words, statistics, PADDING_WORD_COUNT if is_item else 0)
             cosine = own.cosine(vector)
             if cosine >= max(best, SCORE_MIN) and not _has_only_other_numbers(text, query):
                 best = cosine
@@ -196,10 +199,10 @@ def _vector(words: Counter[int], statistics: Statistics, padding_count: int) -> 
     return _Vector(weights, math.hypot(*weights.values(), *padding))
 
 
-def _are_rare(terms: set[int], statistics: Statistics, copy_count: int) -> bool:
-    """Whether these terms are together as rare as a term that only one statement has."""
+def _rarity(terms: set[int], statistics: Statistics, copy_count: int) -> float:
+    """How unlikely one memory is to have all of these terms by chance. Its copies do not count."""
     frequencies = (max(1, statistics.frequencies[term] - copy_count) for term in terms)
-    return bool(terms) and math.fsum(map(statistics.rarity, frequencies)) >= statistics.rarity(1)
+    return math.fsum(map(statistics.rarity, frequencies))
 
 
 def _has_only_other_numbers(text: str, query: str) -> bool:

@@ -77,6 +77,15 @@ def test_a_memory_that_the_index_lacks_scores_as_if_it_were_indexed():
     assert comparison.matches(Statistics(0, Counter())) == matches(prompt, KAFKA) != []
 
 
+def test_an_item_needs_rarer_words_than_a_whole_memory():
+    rules = "\n".join([SUMMARY, *(f"- Shelf {n} is counted weekly" for n in range(40))])
+    prompt = "force push this branch"
+    others = ["Push the trolley", "Force the lock"]
+    assert matches(prompt, rules)
+    assert matches(prompt, "Never force push", others)
+    assert not matches(prompt, rules, others)
+
+
 def test_a_list_names_its_relevant_items():
     (match,) = matches("force push this branch", SUMMARY)
     assert match.items == ["- Never force push"]
