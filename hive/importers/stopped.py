@@ -63,5 +63,6 @@ class UntilStopped:
 def _stopped(found: Mapping[str, Any], effect: str) -> StateError:
     return StateError(
         f"this project is no longer shared in {found['namespace']}; {effect}",
-        hint=f"repeat the import with --namespace {found['present_namespace']}",
+        hint="as an agent that may read and write there, "
+        f"repeat the import with --namespace {found['present_namespace']}",
     )

@@ -26,7 +26,7 @@ from hive.importers.rows.identities import (
     text_rows,
 )
 from hive.importers.rows.missing import MissingSources
-from hive.importers.rows.planning import Action, Reason, Record, Row, State, plan_rows
+from hive.importers.rows.planning import Action, Event, Reason, Record, Row, State, plan_rows
 from hive.importers.rows.renames import file_id, keeps_words
 from hive.importers.rows.sharing import SharedRecords
 from hive.importers.rows.sketches import event_for, lacks_items, sketch_of
@@ -394,7 +394,18 @@ class Changes:
             for row, record in plan.known
             if record.last.identity != row.identity or lacks_items(record.last, row)
         ]
+        events += self._items_of_erased_lists(change)
         self._history.note(change.source.id, change.document.name, events)
+
+    def _items_of_erased_lists(self, change: Change) -> list[Event]:
+        """Releases before 0.11 recorded no items. A file that still has the list supplies them."""
+        withheld = {row.content: row for row, _ in change.plan.withheld}
+        return [
+            record.last._replace(sketch=sketch_of(row))
+            for record in (self._history.records(change.source.id) if withheld else ())
+            if record.state is State.ERASED and record.last.id
+            if (row := withheld.get(record.last.content)) and lacks_items(record.last, row)
+        ]
 
     def _newly_withheld(self, change: Change) -> list[Row]:
         """The rows that get an erased record, so that they stay out when they change further.

@@ -10,13 +10,17 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 from functools import cached_property
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hive.importers.rows.history import History, Source
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Action, Record, State
 from hive.importers.rows.sources import Sources
 from hive.importers.scope import Scope
+from hive.store.import_history import hash_path
+
+_PIPES: Final = tuple(f"{hash_path(folder)}/" for folder in ("/dev/stdin", "/dev/fd", "/proc"))
+"""A pipe's path ends with its command, so it is never missing."""
 
 
 class MissingPath(NamedTuple):
@@ -39,7 +43,9 @@ class MissingSources:
         vanished = {source.id for source in self._sources.vanished()}
         found = defaultdict(list)
         for source in self._sources.unreached():
-            if source.id not in vanished and not finder.may_exist(source.location):
+            if source.id in vanished or source.location.startswith(_PIPES):
+                continue
+            if not finder.may_exist(source.location):
                 folder, hashed = finder.split_missing(source.location)
                 found[MissingPath(f"missing:{digest_of(hashed)[:12]}", folder)].append(source)
         return found

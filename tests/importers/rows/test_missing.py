@@ -1,5 +1,7 @@
 """A source is what the user typed, and only the user ends one that is missing."""
 
+import fcntl
+import os
 import shutil
 from pathlib import Path
 
@@ -98,3 +100,16 @@ def test_an_import_without_sync_reports_only_a_source_that_it_resembles(space):
     shutil.rmtree("old")
     assert space.load("other.md", "Other.")["missing_sources"] == []
     assert space.load("b.md", "One.\n\nTwo.\n\nFour.")["missing_sources"]
+
+
+def test_a_pipe_is_no_missing_source(space):
+    for *command, content in (("kg", "import", "subject,relation,object\na,r,b"), ("import", "A")):
+        reading, writing = os.pipe()
+        high = fcntl.fcntl(reading, fcntl.F_DUPFD, 200)  # no later file gets this number
+        os.write(writing, content.encode())
+        os.close(writing)
+        space.said(*command, f"/dev/fd/{high}")
+        os.close(high)
+        os.close(reading)
+    assert space.load_links("l.csv", ["c,r,d"], *SYNC)["missing_sources"] == []
+    assert space.load("a.md", "B", *SYNC)["missing_sources"] == []

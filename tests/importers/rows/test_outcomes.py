@@ -133,6 +133,18 @@ def test_a_list_that_was_recorded_without_its_items_stays_out(space, monkeypatch
     assert withheld(space.load("a.md", edited)) == {"a.md:1": Reason.SAME_ITEM}
 
 
+def test_a_sync_records_the_items_of_a_list_that_an_earlier_release_erased(space, monkeypatch):
+    with monkeypatch.context() as release_0_10:
+        release_0_10.setattr(sketches, "items_of", lambda row: [])
+        space.load("a.md", GUESTS, *SYNC)
+    erase(space, "peanuts")
+    for _ in range(2):
+        assert withheld(space.load("a.md", None, *SYNC)) == {"a.md:1": Reason.ERASED}
+    edited = f"- Al: eggs\n{GUESTS}\n- Cleo: milk"
+    assert withheld(space.load("a.md", edited)) == {"a.md:1": Reason.SAME_ITEM}
+    assert space.load("a.md", "- Al: eggs\n- Cleo: milk")["imported"] == 1
+
+
 def test_an_expiry_keeps_out_only_the_identical_row(space):
     space.load("a.csv", WELLER, *SYNC)
     space.client.update(space.id("Ann Weller wants a refund"), ttl_s=1)
