@@ -113,7 +113,7 @@ def forget(
             session.warn({"warnings": other_warnings(done)})
             session.confirm(f"Permanently forget {_described(done)}?")
             done = _forget_confirmed(call, done, filters)
-    report(session, done)
+    report(session, done, agent)
     if done.get("more") and yes and not dry_run:
         raise StateError(
             "more memories match, but this command could not erase them",

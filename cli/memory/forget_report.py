@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
 from hive.api.calls.results import COPIES_LEFT
 
+from ..common.flags import typed_flags
 from ..common.output import line, unbroken
 from ..common.session import Session
 
@@ -29,7 +31,7 @@ def other_warnings(done: dict[str, Any]) -> list[str]:
     return [text for text in done.get("warnings", ()) if not text.startswith(COPIES_LEFT)]
 
 
-def report(session: Session, done: dict[str, Any]) -> None:
+def report(session: Session, done: dict[str, Any], agent: str | None) -> None:
     session.drop_warnings("forget")
     session.drop_warnings("forget_matching")
     warnings = other_warnings(done)
@@ -37,8 +39,10 @@ def report(session: Session, done: dict[str, Any]) -> None:
     if "warnings" in done:
         done = done | {"warnings": warnings}
     if copies := done.get("copies"):
-        ids = " ".join(copy["id"][:12] for copy in copies)
-        done = done | {"copies_command": f"hive forget {ids}"}
+        words = ["hive", "forget", *(copy["id"][:12] for copy in copies)]
+        words += ["-a", agent] if agent else []
+        words += ["--home", str(session.home)] if typed_flags("--home") else []
+        done = done | {"copies_command": shlex.join(words)}
     session.emit(done, "\n".join(_lines(done)))
     if copies and session.is_json:
         session.say(f"warning: {COPIES_LEFT} other memories ({len(copies):,}): see `copies`")

@@ -1,11 +1,12 @@
-"""Lists the removed memories, whose earlier versions still have their text."""
+"""Lists removed memories and invalidated links, which still have their text."""
 
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from typing import Final
 
+from hive.graph.index import GraphIndex
 from hive.graph.versions import VersionTable
 from hive.memory.life_cycle import BodyState
 from hive.wire.ids import DeltaId
@@ -21,6 +22,16 @@ _VERSIONS: Final = f"""
     AND body = {BodyState.STORED:d} AND NOT (is_removal OR is_forgotten)
     ORDER BY hlc DESC
 """
+_STATEMENT: Final = """
+    SELECT subject, relation, object, space, org FROM links
+    WHERE substr(id, 1, 6) = substr(?1, 1, 6) AND id = ?1
+"""
+_INVALIDATED: Final = """
+    SELECT id FROM links INDEXED BY links_by_ends
+    WHERE subject = ? AND relation = ? AND object = ? AND space = ? AND org = ?
+    AND EXISTS (SELECT 1 FROM invalidations WHERE target = links.id AND org = links.org)
+    ORDER BY hlc DESC
+"""
 
 
 def removed_versions(
@@ -32,3 +43,9 @@ def removed_versions(
     for namespace, id in table.db.execute(_VERSIONS, (json.dumps(namespaces), org)):
         found.setdefault(namespace, []).append(id)
     return found
+
+
+def invalidated_like(index: GraphIndex, links: Iterable[DeltaId]) -> list[DeltaId]:
+    """The invalidated links with the triple, namespace and organisation of one of these links."""
+    statements = dict.fromkeys(row for id in links for row in index.db.execute(_STATEMENT, (id,)))
+    return [id for row in statements for (id,) in index.db.execute(_INVALIDATED, row)]

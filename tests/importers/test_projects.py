@@ -140,3 +140,11 @@ def test_an_import_with_a_token_or_in_progress_is_refused_after_a_stop(space, pr
             attempt()
         assert caught.value.hint.endswith(f"--namespace {present}")
     assert passages(space, shared) == ["Old"]
+
+
+def test_a_forget_names_a_copy_that_was_removed_before_the_project_was_shared(space, private):
+    removed = space.client.call("remember", text="Ann has asthma.", namespace=private)["id"]
+    space.client.update(removed, text="[removed]")
+    shared = share(space, "-n", f"commons/{space.name}")
+    id = space.client.call("remember", text="Ann has mild asthma.", namespace=shared)["id"]
+    assert [copy["id"] for copy in space.client.call("forget", ids=[id])["copies"]] == [removed]

@@ -21,7 +21,7 @@ from hive.api.erasure.selection import (
 from hive.api.erasure.similar import copies_left
 from hive.api.graph.evidence import evidence_need
 from hive.api.memories.versions import version_ids
-from hive.api.watches.entries import entry
+from hive.api.watches.entries import entry, with_link_text
 from hive.errors import ConfigError, StoreError
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
@@ -121,7 +121,7 @@ class Leftovers:
                 f"{COPIES_LEFT} other memories ({len(found):,}), listed in `copies`. If they are "
                 f"about the same thing, erase {which} with `hive forget {ids}`"
             )
-        return await paced_map(lambda held: entry(call, held), found)
+        return await paced_map(lambda held: with_link_text(call, entry(call, held), held), found)
 
     async def _add_referring(self, targets: Sequence[Held]) -> None:
         ids = [each.delta.id for each in targets]

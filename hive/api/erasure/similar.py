@@ -4,10 +4,13 @@ An import cannot always tell that a paragraph was moved or reworded. It then rem
 adds another, and the removed one keeps the text in its history. Equal text can also be about two
 people, and erasure is final. So these memories are only reported, and the comparison is generous.
 
-Two kinds are found, among the own organisation's memories in the targets' namespaces:
+Three kinds are found, among the own organisation's entries in the targets' namespaces:
 
 - Removed memories with similar words in any version. The graph index lists them.
 - Memories with exactly the text of an imported target. That takes a scan of the stored bodies.
+- Invalidated links with a target's subject, relation and object. An edited link leaves one.
+
+Memories are also compared in the other namespaces that a target's project has had.
 """
 
 from __future__ import annotations
@@ -15,6 +18,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
+from functools import cache
 from itertools import chain, compress, islice
 from typing import Final
 
@@ -24,10 +28,12 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.erasure.filtering import queued_forget_of
 from hive.api.erasure.selection import MATCH_COUNT_MAX, PAGE_COUNT
+from hive.api.memories.import_lookups import project_counterparts
 from hive.api.memories.versions import version_ids
 from hive.errors import StoreError
-from hive.graph.removals import removed_versions
+from hive.graph.removals import invalidated_like, removed_versions
 from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.erasure.terms import text_in
 from hive.node.presentation import views
@@ -79,12 +85,19 @@ class SimilarTexts:
 
 async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[DeltaId]) -> list[Held]:
     """One version of each memory that keeps a target's text. `gone` is all that is being erased."""
+
+    @cache
+    def searched(namespace: str) -> list[str]:
+        return list(filter(call.may_read, project_counterparts(call, namespace) or [namespace]))
+
     contents: dict[str, list[Content]] = defaultdict(list)
     for held, content in zip(targets, await paced_map(_content, targets), strict=True):
         if content and call.may_read(namespace := held.delta.header.namespace):
-            contents[namespace].append(content)
+            for name in searched(namespace):
+                contents[name].append(content)
     found = await _removed_with_similar_text(call, contents, gone) if contents else []
     found += await _with_imported_text(call, contents, gone)
+    found += await _invalidated_links(call, targets, gone)
     covered: set[DeltaId] = set()
     copies: list[Held] = []
     for held in found:
@@ -136,6 +149,29 @@ async def _removed_with_similar_text(
     for namespace, ids in removed.items():
         found += await trio.to_thread.run_sync(matching, namespace, ids)
     return found
+
+
+async def _invalidated_links(
+    call: Call, targets: Sequence[Held], gone: Collection[DeltaId]
+) -> list[Held]:
+    node = call.node
+    links = {
+        held.delta.id: held.delta.header.namespace
+        for held in targets
+        if held.delta.header.kind == Kind.LINK and call.may_read(held.delta.header.namespace)
+    }
+    if not links:
+        return []
+    try:
+        ids = await node.graph.read_always(
+            lambda index: invalidated_like(index, links),
+            need=Need(list(dict.fromkeys(links.values())), lambda lane: lane.org == node.own.org),
+        )
+    except StoreError as error:
+        call.warnings.append(f"invalidated links were not searched for copies: {error}")
+        return []
+    stored = await paced_map(node.store.delta, [id for id in ids if id not in gone])
+    return [held for held in stored if held and node.retention.as_of_now(held).delta.body]
 
 
 async def _with_imported_text(

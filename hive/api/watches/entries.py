@@ -42,11 +42,12 @@ def change_of(call: Call, event: Event) -> Change:
         change["event"] = event.name
         change["reason"] = event.reason
     if event.about:
-        change["about"] = _with_link_text(call, entry(call, event.about), event.about)
-    return _with_link_text(call, change, event.held) if event.name == "link" else change
+        change["about"] = with_link_text(call, entry(call, event.about), event.about)
+    return with_link_text(call, change, event.held) if event.name == "link" else change
 
 
-def _with_link_text(call: Call, line: E, held: Held) -> E:
+def with_link_text(call: Call, line: E, held: Held) -> E:
+    """Gives the entry of a link its subject, relation and object as text."""
     body = views.body_of(call.node.retention.as_of_now(held).delta)
     if isinstance(body, LinkBody | LinkBodyV2):
         text = searchable_text(body)

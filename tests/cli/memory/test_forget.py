@@ -134,6 +134,24 @@ def test_a_forget_names_a_current_copy_of_imported_text_and_does_not_erase_it(
     assert equal in _readable(laptop, "peanuts")
 
 
+def test_a_forget_names_the_link_that_an_edit_retracted(laptop: Laptop, tmp_path: Path) -> None:
+    table = tmp_path / "links.csv"
+    for end in ("", "2090"):
+        rows = f"Ann,has,asthma,{end}\nAnn,has,a car,{end}\n"
+        table.write_text(f"subject,relation,object,valid_until\n{rows}")
+        laptop.ask("kg", "import", str(table), "--sync")
+    with connect(laptop.home) as hive:
+        (link,) = (x["id"] for x in hive.call("kg_links")["links"] if x["object"] == "asthma")
+    options = ["-a", "me", "--home", str(laptop.home)]
+    done = laptop.ask("forget", link, *options)
+    (copy,) = done["copies"]
+    assert "asthma" in copy["text"]
+    words = shlex.split(done["copies_command"])[1:]
+    assert words == ["forget", copy["id"][:12], *options]
+    assert "copies" not in laptop.ask(*words)
+    assert copy["id"][:12] not in laptop.type("subject", "find", "asthma").output
+
+
 def test_a_forget_by_filter_runs_until_nothing_matches_and_prints_the_first_few(
     laptop: Laptop, monkeypatch: pytest.MonkeyPatch
 ) -> None:
