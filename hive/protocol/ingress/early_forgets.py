@@ -1,10 +1,10 @@
 """Hides the targets of verified forgets that are not in their logs on this node yet.
 
 A log has no gaps, so whatever keeps one delta out also keeps the later forgets out: a backlog, a
-quota, a disk that fails, or an interest that no longer covers the namespace. Such an *early forget*
-has passed every ingress check except those about its place in the log. It may still prove to be
-forked, cut off by a seal or void. It therefore erases nothing, and only hides its targets in
-`HiddenDeltas`.
+quota, a disk that fails, an interest that no longer covers the namespace, or a partner's
+`residency` rule that this node lacks. Such an *early forget* has passed every ingress check except
+those that decide whether its log can take it. It may still prove to be forked, cut off by a seal or
+void. It therefore erases nothing, and only hides its targets in `HiddenDeltas`.
 
 Each early forget is checked again regularly. It leaves the table when the stored log reaches its
 position, or when a check refuses it. Its targets are then either erased or readable again.
@@ -50,6 +50,7 @@ REVIEWED_COUNT: Final = 128
 
 _LOG_CHECKS: Final = (
     checks.is_new,
+    checks.residency_matches_policy,  # only a stored header restricts its namespace
     checks.log_is_current_for_forget,
     checks.log_is_open,
     checks.continues_log,

@@ -83,6 +83,20 @@ def test_it_hides_a_target_that_arrives_later():
     assert not scene.is_hidden(scene.target)
 
 
+def test_it_hides_although_a_partners_residency_rule_keeps_its_log_out():
+    scene = Scene()
+    scene.store(*scene.log[1:])
+    forget = scene.forget(scene.target, residency=(scene.node.peer.core.own.region,))
+    scene.store(forget)
+    assert not scene.node.store.has(forget.id)
+
+    scene.offer(forget)
+    scene.world.run(1)
+    assert scene.is_hidden(scene.target)
+    assert scene.has_body(scene.target)
+    assert scene.node.peer.core.access.rules.regions(COMMONS) == ()
+
+
 def test_a_hidden_body_is_not_served_to_peers():
     scene = Scene()
 
