@@ -38,6 +38,7 @@ from hive.node.standbys.agents.identities import SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles
 from hive.node.trust import signing
 from hive.protocol.refusals import STORE_FAILED, STORE_FULL
+from hive.store.errors import DiskFull
 from hive.trust.capability import (
     ACTIONS,
     FOREVER_MS,
@@ -370,8 +371,12 @@ async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
     """Admits records signed on this node. Raises a `HiveError` unless all are stored."""
     outcomes = await node.admit(envelopes)
     if STORE_FAILED.code in outcomes or STORE_FULL.code in outcomes:
+        is_full = isinstance(node.store.write_failure, DiskFull)
+        is_full = is_full or not node.store.volume_space().free_bytes
+        cause = "the disk is full: " if is_full else ""
         raise StoreError(
-            "the change could not be written to disk, so a restart of this node may undo it",
+            f"{cause}the change could not be written to disk, "
+            "so a restart of this node may undo it",
             hint="free disk space and repeat the command, or run it on a standby",
         )
     refused = [outcome for outcome in outcomes if outcome != "admitted"]

@@ -217,7 +217,7 @@ async def _namings(
         ]
 
     # The query has already waited for the rows that it used.
-    return await call.node.graph.read(
+    return await call.node.graph.read_always(
         read, need=need_of(scope)._replace(accepts=lambda lane: False)
     )
 

@@ -310,7 +310,7 @@ async def _aliases(
         return {(org, each) for org, name in named for each in entities.names(org.hex(), name)}
 
     try:
-        aliases = await call.node.graph.read(resolve, need=need_of(scope))
+        aliases = await call.node.graph.read_always(resolve, need=need_of(scope))
         return {(org, name) for org, name in aliases if not term.is_in(name)}
     except WorkLimitReached:
         hint = "take one namespace at a time with --namespace"

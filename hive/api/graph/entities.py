@@ -205,7 +205,7 @@ async def entity_get_by_alias(
 
 async def _read(call: Call, scope: Scope, function: Callable[[Graph], T]) -> T:
     try:
-        return await call.node.graph.read(
+        return await call.node.graph.read_always(
             lambda index: function(Graph(View(index, scope))), need=need_of(scope)
         )
     except WorkLimitReached:

@@ -194,7 +194,7 @@ async def _read(
     now_ms = call.now_ms
     if reach == "local" or start is None:
         need = await _need(call, start, frozenset(namespaces))
-        read = partial(call.node.graph.read, need=need)
+        read = partial(call.node.graph.read_always, need=need)
         return *await read(lambda index: walk(EvidenceReader(index, scope, now_ms))), {}
     everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope, now_ms)
     found, is_truncated = await everywhere.read(walk, [start.delta])
@@ -215,7 +215,7 @@ async def _need(call: Call, start: Held | None, readable: frozenset[str]) -> Nee
         return _take(chain(reader.lineage.walk(start, "up"), down), COUNT_MAX, COUNT_MAX)
 
     own_rows = evidence_need(call, [start], None)
-    found, is_truncated = await graph.read(relatives, need=own_rows)
+    found, is_truncated = await graph.read_always(relatives, need=own_rows)
     stored = [relative.held for relative in found if relative.held]
     is_whole = not is_truncated and len(stored) == len(found)
     return own_rows if is_whole and are_private(call, stored) else Need(readable)
@@ -246,7 +246,7 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
         ancestors = Lineage(index, call.node.store, readable).walk(held, "up")
         return _take(ancestors, DELTA_COUNT_MAX, DELTA_COUNT_MAX)
 
-    ancestors, is_truncated = await call.node.graph.read(walk, need=Need(readable))
+    ancestors, is_truncated = await call.node.graph.read_always(walk, need=Need(readable))
     if is_truncated:
         raise DeltaTooLarge(
             f"the lineage of {id} exceeds {DELTA_COUNT_MAX:,} deltas or {PART_BYTES_MAX:,} bytes",

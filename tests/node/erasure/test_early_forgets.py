@@ -7,10 +7,11 @@ from contextlib import suppress
 import pytest
 
 from hive.api.calls.missing_forgets import OLDER_SENDER, OVERFLOW
-from hive.errors import NotFound
+from hive.errors import NotFound, StoreError
 from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
 from hive.protocol.erasure.forget_exchange import ForgetExchange
 from hive.protocol.ingress import early_forgets
+from hive.protocol.pool.messages import WantDeltas
 from simulations.nodes.floods.loads import restart_with
 from tests.node.storage.helpers import ACME, BELL, CORA, flood, has_text, until
 
@@ -126,6 +127,39 @@ def test_no_read_shows_a_forgotten_text_on_a_full_disk(in_world):
         status = await world.call(BELL, "forget_status", id=ids[0], wait_s=1)
         states = {holder["name"]: holder["state"] for holder in status["unconfirmed"]}
         assert states[ACME] == "not_forgotten"
+
+
+def test_other_reads_go_on_if_the_disk_fills_before_the_graph_is_indexed(in_world):
+    @in_world
+    async def _(world):
+        world.fill_disk(ACME, "graph")
+        kept, ids = await write_secrets(world)
+        world.fill_disk(ACME)
+        await world.call(BELL, "forget", ids=ids)
+        await world.advance(2)
+        assert await leaks(world, [kept, *ids]) == set()
+        assert await is_served(world, kept)
+        with pytest.raises(StoreError, match="disk is full"):
+            await world.call(ACME, "revoke", name=THIEF, wait_s=1)
+
+
+def test_a_pool_member_does_not_send_a_hidden_body_to_another(in_pool):
+    @in_pool
+    async def _(world, primary, full, other):
+        id = (await world.call(primary, "remember", text=SECRET))["id"]
+        await until(world, lambda: has_text(world, id, full))
+
+        async def sent():
+            request = WantDeltas((bytes.fromhex(id),))
+            reply = await world.node(full).pool.source.deltas(world.node(other).own.peer, request)
+            return b"".join(reply.envelopes)
+
+        assert SECRET.encode() in await sent()
+        world.fill_disk(full, "store")
+        await world.call(primary, "forget", ids=[id])
+        await world.advance(2)
+        assert has_text(world, id, full)
+        assert SECRET.encode() not in await sent()
 
 
 def test_a_forget_overtakes_a_backlog(in_world):

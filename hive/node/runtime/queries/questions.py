@@ -117,7 +117,7 @@ class Questions:
             asked.include_invalidated,
             self._hidden(job.namespaces, as_of_ms),
         )
-        read = partial(self._graph.read, need=Need(job.namespaces))
+        read = partial(self._graph.read_always, need=Need(job.namespaces))
         if is_about_evidence(asked.lookups):
             now_ms = clocks.read().wall_us // 1_000
             if any(what == ERASED for what, _ in asked.lookups):
