@@ -213,7 +213,7 @@ def test_a_revocation_on_a_full_disk_fails_and_can_be_repeated(in_world, restart
         await world.call("acme-1", "agent_issue", name="thief")
         world.fill_disk("acme-1")
         for _ in range(2):
-            with pytest.raises(StoreError, match="restart of this node would undo"):
+            with pytest.raises(StoreError, match=r"disk is full.*restart of this node may undo"):
                 await world.call("acme-1", "revoke", name="thief")
             await world.advance(0.1)
         if restarts:
