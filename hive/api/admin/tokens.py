@@ -82,7 +82,10 @@ async def create_tokens(
     await call.shared.tokens.add(*stored)
     call.node.standbys.changed(SharedTokens.name, map(_key, stored))
     if unreached := ", ".join(await call.node.standbys.flush()):
-        call.warnings.append(f"{unreached} not reached: new tokens work there after it reconnects")
+        call.warnings.append(
+            f"{unreached} not reached: new tokens work there after it reconnects. "
+            "If it is connected, run `hive doctor` there"
+        )
     return [{**_info(each), "token": secret} for each, secret in zip(stored, secrets, strict=True)]
 
 

@@ -90,8 +90,9 @@ def _key_remedy(node: Node) -> str:
         return _STANDBY_REMEDY
     return (
         "This node fetches the key once it reaches its inviter, or a standby that it invited. "
-        f"If those are gone or were restored, {promotion_step(node)}. If no node has the key yet, "
-        "run `hive org standby --dir DIR` with the keyring that rotated it."
+        f"If this node or those were restored, or those are gone, {promotion_step(node)}. "
+        "If no node has the key yet, run `hive org standby --dir DIR` with the keyring that "
+        "rotated it."
     )
 
 
