@@ -366,6 +366,8 @@ class Api:
             resolved = resolve_scope(call, found, named)
             confine_to_own(call, verb, resolved)
             result = cast("View", await found.handler(call, **resolved))
+            if is_brief_read and not caller.is_operator:
+                self.require_credential(caller)  # it may have been revoked during a long read
             result = own_part(result, call.chain.org_name) if call.reads_own_only else result
         except NotFound as error:
             error.hint = " ".join([*hidden, error.hint]).strip()

@@ -5,9 +5,10 @@ from contextlib import nullcontext
 import pytest
 import trio
 
-from hive.errors import ResourceError, StoreError
+from hive.errors import ResourceError, StoreError, Unauthenticated
 from hive.node.credentials.tokens import token_hash
 from hive.node.monitoring import health
+from hive.node.runtime.followers.indexer import Indexer
 from hive.node.standbys.service import Standbys
 from simulations.nodes import homes
 from simulations.nodes.world import run_world
@@ -62,12 +63,37 @@ def test_a_standby_restored_across_an_issuer_rotation_gives_and_takes_revocation
         await world.restart(STANDBY)
         assert not await works(world, STANDBY, missed)
 
-        later = await token_of(world, FIRST, "bot")
+        later = await world.machines[FIRST].call("token_create", None, {"agent": "bot"})
         await world.advance(35)
-        assert not world.files_containing(STANDBY, token_hash(later))
+        assert not world.files_containing(STANDBY, token_hash(later["token"]))
+        assert "hive doctor" in later["warnings"][0]
+        findings = {found["code"]: found for found in health.findings(world.node(STANDBY))}
+        assert "If this node or those were restored" in findings["issuer_rotated"]["remedy"]
         world.node(STANDBY).tokens.refuse(["ab" * 32])
         await world.advance(1)
         assert not world.node(FIRST).tokens.is_revoked("ab" * 32)
+
+
+def test_a_read_that_waits_for_the_index_fails_if_its_token_is_revoked_meanwhile(monkeypatch):
+    select = Indexer.select
+
+    async def slow_select(*arguments, **options):
+        await trio.sleep(20)  # as while a restored node builds its index
+        return await select(*arguments, **options)
+
+    @with_standby
+    async def scenario(world):
+        token = await issue(world, FIRST, "bot")
+        monkeypatch.setattr(Indexer, "select", slow_select)
+
+        async def list_memories():
+            with pytest.raises(Unauthenticated):
+                await world.call(STANDBY, "list", bearer=token)
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(list_memories)
+            await world.advance(6)
+            await world.call(FIRST, "token_revoke", id=token)
 
 
 @pytest.mark.release
