@@ -110,11 +110,12 @@ def test_a_sync_from_before_a_stop_follows_the_project_and_a_new_one_does_not(sp
     write("notes/a.md", "Old")
     run(space.home, "import", "notes", "--sync", "-n", shared)
     present = share(space, "--undo")
+    Path("notes/a.md").unlink()  # so only the folder is from before the stop
     write("notes/b.md", "Secret")
     for _ in range(2):
-        done = run(space.home, "import", "notes", "--sync", "-n", shared)
+        done = run(space.home, "import", "notes", "--sync", "--yes", "-n", shared)
         assert f"use --namespace {present}" in done["warnings"][0]
-    assert (passages(space, shared), passages(space, present)) == (["Old"], ["Old", "Secret"])
+    assert (passages(space, shared), passages(space, present)) == (["Old"], ["Secret"])
     for text in ("Goodbye", "Goodbye\n\nThanks"):
         write("farewell.md", text)
         run(space.home, "import", "farewell.md", "--sync", "-n", shared)

@@ -80,10 +80,12 @@ def test_a_peers_earlier_write_arrives_between_two_pages(in_world, expires):
         await world.advance(1)
         for name in ("late1", "late2"):
             await office("remember", text=name)
-        first = await office("list", count=2)
+        # The longer page has already passed the position of the peer's write.
+        pages = [await office("list", count=count) for count in (2, 3)]
         await reconnect(world)
         assert (await office("get", key=NAMES[0]))["text"].endswith("again")
-        assert sorted(await read_on(office, first)) == ["late1", "late2", *NAMES]
+        for first in pages:
+            assert sorted(await read_on(office, first)) == ["late1", "late2", *NAMES]
 
     in_world(scenario, **TWO_NODES)
 
