@@ -25,6 +25,10 @@ def missing_forget_warnings(call: Call) -> list[str]:
         return [OVERFLOW]
     if not statistics.has_neighbour_without_early_forgets():
         return []
+    if node.store.write_failure:  # without health probes, nothing else would clear it
+        from hive.node.monitoring.health import retry_disk  # slow to import
+
+        node.nursery.start_soon(retry_disk, node)
     is_behind = (
         node.store.write_failure is not None
         or backlog.measure(node).is_behind

@@ -258,6 +258,12 @@ def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
 
         monkeypatch.setattr(ForgetExchange, "version", 255)
         await restart_with(world, ACME, quota_namespace_mib_max=1)
+        await world.advance(5)
+        world.node(ACME).store.write_failure = StoreError("the disk was full")
+        assert await warnings() == [OLDER_SENDER]
+        await world.advance(1)
+        assert await warnings() == []
+
         await flood(world, "metadata", 1_100)
         await world.advance(5)
         assert await warnings() == [OLDER_SENDER]
