@@ -42,6 +42,7 @@ def test_roots_replace_only_a_folder_that_names_no_project(served, project, user
     (downloads := user / "downloads").mkdir()
     monkeypatch.chdir("/")
     assert stored(user, "/absent", project.folder, downloads) == (project.namespace, False)
+    assert stored(user, downloads, project.folder) == (project.namespace, False)
     assert stored("${workspaceFolder}", project.folder) == (project.namespace, False)
     assert stored("${workspaceFolder}") == ("home", True)
     assert stored(user, downloads) == stored(downloads, project.folder) == ("home", False)
