@@ -72,6 +72,8 @@ class Match(NamedTuple):
     score: float
     position: int
     items: list[str]
+    cosines: dict[str, float]
+    """By each query for which the candidate or one of its items is relevant."""
 
 
 class _Vector(NamedTuple):
@@ -102,9 +104,39 @@ def searched_text(queries: Sequence[str]) -> str:
     """
     whole, *sentences = queries
     if len(whole) <= SEARCHED_LENGTH_MAX // 2 or not sentences:
-        return whole[:SEARCHED_LENGTH_MAX]
+        return _ends(whole, SEARCHED_LENGTH_MAX)
+    return joined(sentences)
+
+
+def joined(sentences: Sequence[str]) -> str:
+    """One text in which each sentence has the same room, the last sentence first."""
     share = SEARCHED_LENGTH_MAX // len(sentences)
-    return "\n".join(sentence[:share] for sentence in reversed(sentences))
+    return "\n".join(_ends(sentence, share) for sentence in reversed(sentences))
+
+
+def _ends(text: str, length: int) -> str:
+    half = length // 2
+    return text if len(text) <= length else f"{text[:half]} {text[-half:]}"
+
+
+def crowded_sentences(queries: Sequence[str], found: Sequence[Match]) -> list[str]:
+    """The sentences without a match, if the matches of the others took most of the candidates.
+
+    For example, a pasted log resembles fifty incident reports, which all outrank the one memory
+    about the request.
+    """
+    if 2 * len(found) <= CANDIDATE_COUNT:
+        return []
+    return [query for query in queries[1:] if not any(query in match.cosines for match in found)]
+
+
+def ordered(found: Sequence[Match]) -> list[Match]:
+    """Each query's best match comes first, so that pasted text cannot use up the hook's tokens."""
+    leaders = [
+        max(found, key=lambda match: match.cosines.get(query, 0))
+        for query in dict.fromkeys(chain.from_iterable(match.cosines for match in found))
+    ]
+    return sorted(found, key=lambda match: (match not in leaders, -match.score))
 
 
 def split_list(text: str) -> tuple[str, list[str]]:
@@ -149,16 +181,19 @@ class Comparison:
         }
         found = []
         for position, (title, text, copy_count) in enumerate(self._candidates):
-            score = partial(_score, asked, statistics, copy_count)
-            whole = score(f"{title}\n{text}", self._wholes[position], is_item=False)
-            scores = {
+            compare = partial(_relevant_cosines, asked, statistics, copy_count)
+            whole = compare(f"{title}\n{text}", self._wholes[position], is_item=False)
+            by_item = {
                 item: own
                 for item, words in self._items[position].items()
-                if (own := score(item, words, is_item=True)) >= ITEM_SCORE_MIN
+                if (own := compare(item, words, is_item=True))
             }
-            items = sorted(scores, key=scores.__getitem__, reverse=True)
-            if best := whole or max(scores.values(), default=0) * SCORE_MIN / ITEM_SCORE_MIN:
-                found.append(Match(best, position, items))
+            items = sorted(by_item, key=lambda item: -max(by_item[item].values()))
+            cosines: dict[str, float] = {}
+            for query, cosine in chain.from_iterable(own.items() for own in by_item.values()):
+                cosines[query] = max(cosines.get(query, 0), cosine * SCORE_MIN / ITEM_SCORE_MIN)
+            if best := max((whole or cosines).values(), default=0):
+                found.append(Match(best, position, items, cosines | whole))
         return found
 
     def cosines(self, query: str) -> list[float]:
@@ -168,7 +203,7 @@ class Comparison:
         return [asked.cosine(_vector(words, statistics, 0)) for words in self._wholes]
 
 
-def _score(
+def _relevant_cosines(
     asked: Mapping[str, _Vector],
     statistics: Statistics,
     copy_count: int,
@@ -176,18 +211,19 @@ def _score(
     words: Counter[int],
     *,
     is_item: bool,
-) -> float:
-    """A text's best cosine with a query for which it is relevant, or 0."""
+) -> dict[str, float]:
+    """A text's cosine with each query for which it is relevant."""
+    cosine_min = ITEM_SCORE_MIN if is_item else SCORE_MIN
     rarity_min = statistics.rarity(1) * (ITEM_RARE_COUNT if is_item else 1)
     own: _Vector | None = None
-    best = 0.0
+    found = {}
     for query, vector in asked.items():
         if _rarity(words.keys() & vector.weights.keys(), statistics, copy_count) >= rarity_min:
             own = own or _vector(words, statistics, PADDING_WORD_COUNT if is_item else 0)
             cosine = own.cosine(vector)
-            if cosine >= max(best, SCORE_MIN) and not _has_only_other_numbers(text, query):
-                best = cosine
-    return best
+            if cosine >= cosine_min and not _has_only_other_numbers(text, query):
+                found[query] = cosine
+    return found
 
 
 def _vector(words: Counter[int], statistics: Statistics, padding_count: int) -> _Vector:

@@ -31,6 +31,7 @@ from hive.lazy_dataclass import dataclass
 from hive.search.text.function_words import (
     COMMON_WORDS,
     ENGLISH_WORDS,
+    LISTED,
     UNMARKED_QUESTION,
     UNSPACED_WORDS,
     WORDS,
@@ -105,6 +106,8 @@ _NUMBER_SEQUENCE: Final = re.compile(r"(?<!\d)\d++([-.:/])\d++(?:\1\d++)+")
 _SYMBOL_SUFFIX: Final = re.compile(r"\b[a-z]++(?:\+\+|#(?!\w))")
 _WORD: Final = re.compile(r"[^\W_]+")
 _SHORT_WORD: Final = re.compile(r"\b[a-z]{1,2}\b")
+_REPLY_WORDS: Final = frozenset({"not", "never", "yes", "please", "thanks", "ok", "go", "up"})
+"""These name no subject. They are no stop words, because a question's `not` changes its answer."""
 _COMPOUND: Final = re.compile(r"[^\W_]++(?>(?:[-._@/:][^\W_]++)*)(?:\+\+|#(?!\w))?")
 _PATH_SEPARATOR: Final = re.compile(r"(?<!\d)/|/(?!\d)")
 # Such as 2.5, 10:30, 128gb or 10-year-old.
@@ -298,15 +301,25 @@ def plain_terms(text: str) -> list[int]:
 def without_function_words(text: str) -> str:
     """Removes the function words of each language that the text may be in, such as `the` or `que`.
 
-    Latin words of one or two small letters go too, because the lists lack many: `go`, `up`, `ok`.
+    A word of one or two small letters goes if any language lists it, because a short text often
+    does not show its language. Names such as `uv` and `db` stay.
     """
     codes = detect(text.lower()).candidates
     if not text.isascii():
         text = re.sub(UNSPACED_WORDS, ",", text)
-    words = _SHORT_WORD.sub(" ", split_elisions(_CONTRACTION.sub("", text))).lower().split()
+    words = _SHORT_WORD.sub(_if_name, split_elisions(_CONTRACTION.sub("", text))).lower().split()
     return " ".join(
-        word for word in words if not any(_is_stop_word(word, 0, code) for code in codes)
+        word
+        for word in words
+        if word.strip(PUNCTUATION) not in _REPLY_WORDS
+        and not any(_is_stop_word(word, 0, code) for code in codes)
     )
+
+
+def _if_name(short: re.Match[str]) -> str:
+    word = short[0]
+    is_name = len(word) > 1 and not any(is_function_word(word, code) for code in LISTED)
+    return word if is_name else " "
 
 
 def word_terms(text: str) -> list[tuple[str, int]]:

@@ -36,6 +36,25 @@ async def a_prompt_is_ranked_once_or_twice_beside_a_flood(acme, bell, corp):
     assert texts == []
 
 
+async def a_request_is_served_beside_a_log_that_resembles_many_memories(acme, bell, corp):
+    faults = (
+        "connection pool exhausted timeout",
+        "redis cache eviction storm",
+        "kafka consumer lag rebalance",
+        "certificate handshake failure upstream",
+        "deadlock detected transaction retry",
+    )
+    services = "billing", "search", "ledger", "mailer", "gateway", "catalog", "checkout", "stock"
+    reports = [{"text": f"Incident in {name}: {fault}"} for name in services for fault in faults]
+    await acme.remember_many(items=reports)
+    await acme.say(CSV)
+    log = "\n".join(f"ERROR {' '.join(faults[n % 5 :] + faults[: n % 5])}" for n in range(7))
+    for prompt in (f"{log}\n{TASK}", f"{TASK}\n{log}"):
+        texts, ranking_count = await chosen(acme, prompt)
+        assert CSV in texts[:5]
+        assert ranking_count == 2
+
+
 async def each_end_of_a_long_prompt_gets_its_links(acme, bell, corp):
     link = await acme.link("Valve K2", "rated_for", "40 bar")
     question = "What is Valve K2 rated for?"
@@ -47,5 +66,6 @@ def test_a_prompt_gets_its_own_memories_and_links_beside_pasted_text(tmp_path):
     check(
         tmp_path,
         a_prompt_is_ranked_once_or_twice_beside_a_flood,
+        a_request_is_served_beside_a_log_that_resembles_many_memories,
         each_end_of_a_long_prompt_gets_its_links,
     )

@@ -4,7 +4,13 @@ from collections import Counter
 
 import pytest
 
-from hive.search.ranking.relevance import Candidate, Comparison, Statistics, queries_of
+from hive.search.ranking.relevance import (
+    Candidate,
+    Comparison,
+    Statistics,
+    queries_of,
+    searched_text,
+)
 from hive.search.text.analysis import plain_terms
 
 SUMMARY = """Overview of the warehouse service, which reserves stock and prints shipping labels.
@@ -17,6 +23,7 @@ GERMAN = (
     "Wenn ein error auftritt, prüft Stripe den webhook erneut, bevor jemand von Hand eingreift."
 )
 SPANISH = "Lo que hay que hacer con las facturas es que no se borren, porque son para el auditor."
+UV = "Please use uv, not pip, and never sudo."
 KAFKA = "Kafka brokers restart on Sundays"
 
 
@@ -35,6 +42,9 @@ def matches(prompt, text, others=(), copy_count=0):
         (SUMMARY, "limit the width of the sidebar", False),
         (SUMMARY, "force push this branch", True),
         (SUMMARY, "which carrier takes heavy parcels?", True),
+        (UV, "that did not work, try again", False),
+        (UV, "install requests with uv", True),
+        (UV, "never mind, commit it please", False),
         (GERMAN, "I still get that error", False),
         (GERMAN, "the Stripe webhook error", True),
         (GERMAN, "Wann werden die Rechnungen erzeugt?", True),
@@ -84,6 +94,12 @@ def test_an_item_needs_rarer_words_than_a_whole_memory():
     assert matches(prompt, rules)
     assert matches(prompt, "Never force push", others)
     assert not matches(prompt, rules, others)
+
+
+def test_the_end_of_a_long_sentence_is_searched():
+    sentence = f"{'as discussed with them, ' * 40}restart the brokers"
+    for prompt in (sentence, f"{KAFKA}.\n{sentence}"):
+        assert "restart the brokers" in searched_text(queries_of(prompt))
 
 
 def test_a_list_names_its_relevant_items():
