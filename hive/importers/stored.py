@@ -59,7 +59,8 @@ class StoredVersions:
 
         Those are in a namespace that it has left, or have a copy that is in its present one or was
         updated. An edit of them would reach a former partner, or miss the copy. In a paused
-        namespace, a version without a private copy is still in use.
+        namespace, a first version without a private copy is still in use. An update there may be a
+        host's, which an import must not take for a row that its file has dropped.
         """
         present, *former = self._target.namespaces
         if not former:
@@ -73,11 +74,17 @@ class StoredVersions:
         for id, item, _ in stored:
             if self._namespace_of[id] == present or id in superseded:
                 continued_in[item.source, item.text].add(self._namespace_of[id])
+        uncopied = {
+            id
+            for id, item, supersedes in stored
+            if self._namespace_of[id] in self._target.paused and not supersedes
+            if (item.source, item.text) not in in_use
+        }
         return [
             id
             for id, item, _ in stored
             if (namespace := self._namespace_of[id]) != present
-            if namespace not in self._target.paused or (item.source, item.text) in in_use
+            if id not in uncopied
             if namespace in left or continued_in[item.source, item.text] - {namespace}
         ]
 
