@@ -120,7 +120,8 @@ class Listener:
         """Lets a pool read its frames before they reach the inbox."""
         self._maintenance_due = trio.Event()
         self._servers_changed = trio.Event()
-        self._presented: RecordId | None = None
+        self.presented_record: RecordId | None = None
+        """The record that peers get in handshakes. It lags if a renewal cannot save its key."""
         self.greeted_at_s = -math.inf
         """When the node greeted its known peers at the start, if it has any."""
 
@@ -196,13 +197,13 @@ class Listener:
             self.contexts.present(leaf_pem(leaf, software_key(node.keyring.signer(NODE))))
         if node.driver.datagrams is not None:
             node.driver.datagrams.feed(IdentityRenewed(self._own_identity()))
-        self._presented = node.own.record
+        self.presented_record = node.own.record
 
     def _follow_own_record(self) -> None:
         """Presents a record that the node switched to without a renewal, as after a clock error."""
         node = self._node
         signed = node.trust.signed(node.own.record)
-        if signed is None or signed.id == self._presented:
+        if signed is None or signed.id == self.presented_record:
             return
         assert isinstance(signed.record, NodeRecord)
         if not has_stale_datagram_key(node.keyring, signed.record):  # else a renewal is due

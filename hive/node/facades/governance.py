@@ -189,11 +189,13 @@ class Governance:
 
         A lone node without a policy loses nothing by them, and its first policy replaces them.
         """
-        if self.is_upgraded:
-            return False
-        core, nodes = self._core, self._driver.peer.version_survey.nodes(clocks.read())
-        has_others = any(member.node != core.own.inception for member in nodes)
-        return bool(has_others or self.orgs_without(nodes) or core.policies.prefixes)
+        return not self.is_upgraded and bool(self._core.policies.prefixes or self.has_other_nodes())
+
+    def has_other_nodes(self) -> bool:
+        """Whether the federation has another node or organisation, connected or not."""
+        nodes = self._driver.peer.version_survey.nodes(clocks.read())
+        own = self._core.own.inception
+        return any(member.node != own for member in nodes) or bool(self.orgs_without(nodes))
 
     def is_ready_to_upgrade(self) -> bool:
         """Whether the new formats are off although every known node was last seen to read them."""

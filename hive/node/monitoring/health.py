@@ -69,7 +69,9 @@ ENDPOINT_TRIAL_US: Final = 60 * SECOND_US
 def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
     """The findings that make the node not ready; with `for_reads`, only those that stop reads."""
     found = _read_checks(node)
-    if not for_reads:
+    if for_reads:
+        found += [finding for finding in disk.outage_findings(node) if READS in finding["stops"]]
+    else:
         found += write_findings(node, namespace_count_max=1, all_agents=False)
         found += _storage_checks(node)
     return [finding for finding in found if "stops" in finding]

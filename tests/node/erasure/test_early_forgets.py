@@ -8,6 +8,7 @@ import pytest
 
 from hive.api.calls.missing_forgets import OLDER_SENDER, OVERFLOW
 from hive.errors import NotFound, StoreError
+from hive.node.monitoring import health
 from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
 from hive.protocol.erasure.forget_exchange import ForgetExchange
 from hive.protocol.ingress import early_forgets
@@ -267,3 +268,20 @@ def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
         await flood(world, "metadata", 1_100)
         await world.advance(5)
         assert await warnings() == [OLDER_SENDER]
+
+
+def test_a_node_that_a_full_disk_has_cut_off_is_not_ready_for_reads(in_world):
+    async def scenario(world):
+        world.fill_disk(CORA)
+        await remember(world, "Pump seven leaks")
+        await world.advance(2)
+        assert health.is_ready_for_reads(world.node(CORA))
+        await world.jump(2)
+        await world.advance(5)
+        assert not health.is_ready_for_reads(world.node(CORA))
+        world.repair_disk(CORA)
+        await world.settle()
+        await health.retry_disk(world.node(CORA))
+        assert health.is_ready_for_reads(world.node(CORA))
+
+    in_world(scenario)

@@ -5,11 +5,22 @@ from __future__ import annotations
 from typing import Final
 
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
+from hive.node import clocks
 from hive.node.config import MIB
 from hive.node.node import Node
-from hive.node.reporting.findings import WRITES, Code, Finding, from_reason, sentence, stopping
+from hive.node.reporting.findings import (
+    READS,
+    WRITES,
+    Calls,
+    Code,
+    Finding,
+    from_reason,
+    sentence,
+    stopping,
+)
 from hive.protocol import refusals
 from hive.store.lmdb.erasure.rewrite import spare_bytes
+from hive.trust.records import NodeRecord
 
 LOW_PERCENT: Final = 5
 LOW_BYTES_MAX: Final = 1_024 * MIB
@@ -21,13 +32,25 @@ def outage_findings(node: Node) -> list[Finding]:
     """A full volume counts even while some commits still fit into the store's free pages."""
     if error := node.store.write_failure:
         found = from_reason("error", refusals.STORE_FAILED, str(error))
-        return [stopping({**found, "remedy": sentence(error.hint)}, WRITES)]
+        return [stopping({**found, "remedy": sentence(error.hint)}, *_stopped(node))]
     free_bytes = node.store.volume_space().free_bytes
     if free_bytes >= DELTA_BYTES_MAX:
         return []
     cause = "The disk is full, so writes fail as soon as the store has to grow."
     found = Code.DISK_FULL.finding(cause, _REMEDY, f"{free_bytes} bytes free", "error")
-    return [stopping(found, WRITES)]
+    return [stopping(found, *_stopped(node))]
+
+
+def _stopped(node: Node) -> tuple[Calls, ...]:
+    """What a failing disk stops.
+
+    The node cannot renew its record without the disk. Once the record has expired, its peers refuse
+    it, so it would serve memories that were forgotten since.
+    """
+    signed = node.trust.signed(node.networking.listener.presented_record or node.own.record)
+    record = signed.record if signed else None
+    is_valid = isinstance(record, NodeRecord) and clocks.now_ms() <= record.not_after_ms
+    return (WRITES,) if is_valid or not node.governance.has_other_nodes() else (READS, WRITES)
 
 
 def space_findings(node: Node) -> list[Finding]:
