@@ -197,6 +197,10 @@ class Sharing(NamedTuple):
             uncopied=(), read_names=(), is_decided_here=False, is_from_server=False
         )
 
+    def effective_ms(self, learnt_ms: int) -> int:
+        """When the latest change took effect on this machine, which heard of it at `learnt_ms`."""
+        return self.changed_ms if self.is_decided_here else max(self.changed_ms, learnt_ms)
+
     @property
     def was_bound(self) -> bool:
         """Whether the person has ever chosen a namespace, in any release."""

@@ -42,7 +42,7 @@ class MemberSettings:
         members = self._membership.peers
         return [settings for peer, settings in self._current.items() if peer in members]
 
-    def regions(self, namespace: str) -> tuple[str, ...]:
+    def common_regions(self, namespace: str) -> tuple[str, ...]:
         """The regions that the members with other `residency` rules all allow. Empty means all."""
         others = (other for other in self.of_others() if other.residency != self._own.residency)
         return intersect(other.rules().regions(namespace) for other in others)

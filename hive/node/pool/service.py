@@ -78,7 +78,7 @@ class Pool:
         self._unused_marks: list[DropMeta] = []
         self.router: object = None
         """Belongs to `hive.api.pool`."""
-        node.access.pool_regions = self.voting.settings.regions
+        node.access.pool_regions = self.voting.settings.common_regions
         node.networking.listener.take_frame = self.channel.take
         self.channel.listen(LastTakeover, self.source.note_takeover)
         self.channel.serve(Fetch, self.source.fetch)
@@ -158,7 +158,7 @@ class Pool:
         if self._node.access.policies.of(namespace).sets_residency:
             return
         region = self._node.own.region
-        if not admits(self.voting.settings.regions(namespace), region):
+        if not admits(self.voting.settings.common_regions(namespace), region):
             raise StateError(
                 f"a node of pool {self.name} has a `residency` rule that keeps {namespace} out of "
                 f"the pool's region, {region}",

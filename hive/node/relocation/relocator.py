@@ -89,11 +89,9 @@ class Relocator:
 
     def changed_here_ms(self, entry: ProjectEntry) -> int:
         """When the latest change of a project's sharing took effect on this node."""
-        changed_ms = entry.sharing.changed_ms
         known_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
-        if entry.sharing.is_decided_here:
-            return changed_ms
-        return max(changed_ms, learnt_ms) if known_ms == changed_ms else clocks.now_ms()
+        is_known = known_ms == entry.sharing.changed_ms
+        return entry.sharing.effective_ms(learnt_ms if is_known else clocks.now_ms())
 
     def covers(self, namespace: str) -> bool:
         """Whether a namespace belongs to a project that has several."""
