@@ -367,7 +367,7 @@ def require_keyring(directory: Path) -> None:
         raise MissingKey(
             f"{directory} is not a keyring: it contains neither {MARK} nor a key",
             hint="recover it with `hive keys recover BACKUP`, or make a new node with "
-            "`hive init --upgraded`",
+            "`hive init`",
         )
 
 

@@ -28,7 +28,7 @@ def absent(path: Path) -> ConfigError:
             "settings"
         )
         return ConfigError(f"{path} is missing, but the node's store exists", hint=hint)
-    hint = "create one with `hive init --upgraded` or `hive join`"
+    hint = "create one with `hive init` or `hive join`"
     return ConfigError(f"{path.parent} is not a hive home", hint=hint)
 
 

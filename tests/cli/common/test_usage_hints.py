@@ -28,10 +28,11 @@ def test_a_usage_error_says_what_to_type(line, hint):
 
 
 @pytest.mark.parametrize("line", ["--help", "recall pump"])
-def test_the_suggested_init_uses_the_current_formats(tmp_path, line):
+def test_the_suggested_init_works_and_names_no_formats(tmp_path, line):
     laptop = Laptop(tmp_path / "home")
-    laptop.ask(*re.search("hive (init[^&`\n]*)", laptop.type(*line.split()).output)[1].split())
-    assert laptop.ask("upgrade", "--dry-run", "--wait", "1")["upgraded"]
+    suggested = re.search("hive (init[^&`\n]*)", laptop.type(*line.split()).output)[1].split()
+    assert suggested == ["init"]
+    assert laptop.ask(*suggested)["agent"] == "me"
 
 
 def test_a_lifetime_is_seconds_or_has_a_unit(laptop):

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from hive.custody.folder import UNLOCK_FILE
 from hive.node.home import Home
 from hive.transport.addresses import parse_advertised
 from tests.cli.start.helpers import BAD_EVERYWHERE, FOUNDER
@@ -58,7 +59,8 @@ def test_up_reuses_the_passphrase_that_was_just_typed(world, monkeypatch):
     done = world.type("home", f"init --listen {address()} --up", "otter\notter\n")
     stopped = world.type("home", "down")
     assert (done.exit_code, stopped.exit_code) == (0, 0), done.output
-    assert "file-sealed" in done.stdout
+    assert "is up" in done.stdout
+    assert not Path("home/keys", UNLOCK_FILE).exists()
 
 
 def test_init_after_an_interrupted_init_gives_a_hint(laptop: Laptop) -> None:
