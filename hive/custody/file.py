@@ -366,8 +366,7 @@ def require_keyring(directory: Path) -> None:
     if not is_keyring(directory):
         raise MissingKey(
             f"{directory} is not a keyring: it contains neither {MARK} nor a key",
-            hint="recover it with `hive keys recover BACKUP`, or make a new node with "
-            "`hive init`",
+            hint="recover it with `hive keys recover BACKUP`, or make a new node with `hive init`",
         )
 
 
