@@ -156,9 +156,11 @@ class Job:
         errors: list[OSError] = []
         files, others = files_of(self.path, errors.append if self.gitignore else None)
         unreadable = [Path(error.filename) for error in errors]
+        is_folder = self.path.is_dir()
+        top = self.path if is_folder else self.path.parent
+        asks_git = is_folder or (self.gitignore and not self.is_piped)
         try:
-            is_folder = self.path.is_dir()
-            ignored = ignored_files(self.path, files + others, unreadable) if is_folder else []
+            ignored = ignored_files(top, files + others, unreadable) if asks_git else []
         except ConfigError as error:
             if self.gitignore:
                 raise
@@ -168,7 +170,7 @@ class Job:
             if folder not in ignored:
                 raise_unreadable(failure)
         unread = {file for file in others if file.suffix.lower() != ".graphml"}
-        if named := [file.relative_to(self.path) for file in ignored if file not in unread]:
+        if named := [file.relative_to(top) for file in ignored if file not in unread]:
             start = "Left out" if self.gitignore else "Without `--gitignore`, this includes"
             self.session.say(f"{start} {len(named):,} files that git ignores: {_by_folder(named)}")
         if not self.gitignore:
@@ -215,7 +217,7 @@ class Job:
     ) -> Outcome:
         """`present` has all the source's files, also those that were not read."""
         file_name = self.path.name if self.source and self.path.is_file() else ""
-        if file_name:
+        if file_name and documents:
             self.places = [_renamed(place, file_name, documents[0].name) for place in self.places]
         _require_places(documents, self.places)
         importers = self._plan(client, marks, documents, present, has_only_links)

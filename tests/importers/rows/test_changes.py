@@ -266,3 +266,15 @@ def test_ignored_files_are_named_and_left_out_on_request(space, is_repository):
     assert len(space.texts()) == 3
     space.load("d", None, "--gitignore", *SYNC)
     assert space.texts() == ["a.md"]
+
+
+@pytest.mark.parametrize("source", [(), ("--source", "mine")])
+def test_an_ignored_file_is_left_out_also_if_it_is_imported_alone(space, source):
+    subprocess.check_call(["git", "init", "--quiet"])
+    write(".gitignore", "*.local.md")
+    space.load("d/a.md", "Public", "--gitignore")
+    space.load("d/my.local.md", "Private", *source)
+    space.load("d/my.local.md", "Private\n\nNew", "--gitignore", *source)
+    assert "New" not in space.texts()
+    space.load("d/my.local.md", None, "--gitignore", *source, *SYNC)
+    assert space.texts() == ["Public"]
