@@ -42,7 +42,7 @@ from hive.protocol.machine import Token
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.policy.held_outcomes import SLOT_PREFIX, Drops, HeldOutcome, last_scrubbed_drop
 from hive.protocol.policy.queued_writes import ChangeOutbox, Queued, load_queued
-from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.protocol.ports import Forget, PutMeta, StoreReader, noted
 from hive.protocol.refusals import Refusal
 from hive.trust.records import chain_digest
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
@@ -443,6 +443,15 @@ class HeldWrites(Component):
             if (held := erasable(reader, id)) and held.state is State.FORGOTTEN:
                 yield f"{id.hex()[:12]} was forgotten"
 
+    def _is_hidden(self, entry: _Entry) -> bool:
+        """Whether an early forget will erase the entry's drafts once it is stored."""
+        hidden, proposal = self.core.hidden, entry.write.proposal
+        if all(each.kind == Kind.FORGET for each in proposal.writes):
+            return False
+        early = hidden.forgets.get(DeltaId(proposal.id), {}).values()
+        is_named = any(_may_erase(forget, proposal) for forget in early)
+        return is_named or any(id in hidden for id in _sources(entry.write))
+
     def _clear(
         self,
         entry: _Entry,
@@ -543,6 +552,8 @@ class HeldWrites(Component):
         entry = self.held.get(id)
         if entry is None or not self.core.access.may_hold(peer, entry.write.proposal.namespace):
             return PendingContent(id)
+        if self._erasure(entry) or self._is_hidden(entry):  # a full disk keeps the drafts stored
+            return PendingContent(id)
         # Parents are omitted, because they may be in namespaces that the peer may not hold.
         return PendingContent(id, tuple(HeldDraft(d.kind, d.body) for d in entry.write.drafts))
 
@@ -564,12 +575,14 @@ class HeldWrites(Component):
 
 def forget_of(reader: StoreReader, action: bytes, proposal: Proposal) -> DeltaId | None:
     """A forget that names a pending write, and could erase that write if it were stored."""
-    for forget in reader.forgets_of(DeltaId(action)):
-        is_colleague = forget.is_any and forget.org == proposal.proposer.org
-        has_authority = forget.author == proposal.author or is_colleague
-        if has_authority and forget.namespace == proposal.namespace:
-            return forget.forgetting
-    return None
+    forgets = reader.forgets_of(DeltaId(action))
+    return next((forget.forgetting for forget in forgets if _may_erase(forget, proposal)), None)
+
+
+def _may_erase(forget: Forget, proposal: Proposal) -> bool:
+    is_colleague = forget.is_any and forget.org == proposal.proposer.org
+    has_authority = forget.author == proposal.author or is_colleague
+    return has_authority and forget.namespace == proposal.namespace
 
 
 def _sources(write: HeldWrite) -> Iterator[DeltaId]:

@@ -31,6 +31,24 @@ def test_a_forget_drops_the_drafts_that_build_on_the_memory_on_both_nodes():
         assert set((await one.receipts(id)).values()) == {"erased"}
 
 
+def test_a_node_with_a_full_disk_shows_no_draft_that_a_forget_has_reached():
+    @scenario
+    async def _(world, one, two):
+        id = await one.write(SECRET, EDITS)
+        await world.settle()
+        edit = await two.request("update", id=id, tags=["reviewed"])
+        write = await two.request("remember", text=SECRET, namespace=WRITES)
+        other = await two.request("remember", text="kept", namespace=WRITES)
+        world.fill_disk("acme-2")
+        await one.forget(ids=[id])
+        await one.forget(ids=[write])
+        await world.advance(2)
+        for node in (one, two):
+            for action in (edit, write):
+                assert SECRET not in str(await node.policy_action(id=action))
+            assert (await node.policy_action(id=other))["content"]
+
+
 def test_conditions_are_checked_when_an_absent_node_learns_of_the_approvals():
     @scenario
     async def _(world, one, two):
