@@ -59,6 +59,7 @@ from hive.protocol.refusals import APPROVAL_REQUIRED
 from hive.wire.ids import DeltaId
 
 BATCH_COUNT: Final = 256
+_HIDDEN: Final = "it was forgotten, and this node has not stored that forget yet"
 
 
 def restored_as(call: Call, delta: Delta) -> DeltaId | None:
@@ -140,6 +141,9 @@ class Restoration:
             await self.flush()
         if restored_as(call, delta):
             return
+        if self._is_hidden(delta):
+            self.unrestorable[delta.id] = _HIDDEN
+            return
         if any(id in self._pending for id in needed):
             self._defer([delta.id], "it refers to an entry that awaits approval; repeat this later")
             return
@@ -159,6 +163,13 @@ class Restoration:
             await self._insert_below(newer, delta, draft)
         else:
             self._batch[delta.id] = draft
+
+    def _is_hidden(self, delta: Delta) -> bool:
+        """Whether an early forget hides it, or the cut-off version that it builds on."""
+        target = _target_of(delta)
+        if target and self.unrestorable.get(target) == _HIDDEN:
+            return True
+        return self._call.node.retention.is_hidden(delta.id)
 
     async def _adopt(self, delta: Delta, draft: Draft) -> None:
         """Queues an expelled organisation's delta, so that it changes nothing else of ours."""

@@ -236,6 +236,26 @@ def test_a_node_passes_an_early_forget_on_and_a_seal_undoes_it(in_world):
         assert await is_served(world, id, BELL)
 
 
+def test_a_restore_skips_a_cut_off_memory_that_is_hidden(in_world):
+    @in_world
+    async def _(world):
+        world.partition(THIEF, BELL)
+        id = (await world.call(THIEF, "remember", text=SECRET, namespace=SHARED))["id"]
+        await until(world, lambda: has_text(world, id, BELL))
+        await world.revoke_node(THIEF)
+        await world.remove(THIEF)
+        world.heal()
+        await until(world, lambda: world.node(ACME).store.cut_off(bytes.fromhex(id)), seconds=120)
+        world.node(ACME).peer.core.hidden.add(bytes.fromhex(id))
+
+        restored = await world.call(ACME, "cut_off_restore", all=True)
+        assert restored["restored_count"] == 0
+        assert "was forgotten" in restored["skipped"][0]["reason"]
+
+        world.node(ACME).peer.core.hidden.remove(bytes.fromhex(id))
+        assert (await world.call(ACME, "cut_off_restore", all=True))["restored_count"] == 1
+
+
 def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
     monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
 
