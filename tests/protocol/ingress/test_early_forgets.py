@@ -9,7 +9,7 @@ import pytest
 from hive.memory.deltas.log import State
 from hive.memory.proofs.fork import fork_proof
 from hive.protocol import events as ev
-from hive.protocol.erasure.forget_exchange import Forgets
+from hive.protocol.erasure.forget_exchange import Forgets, LogRange, WantForgets
 from hive.protocol.ingress import early_forgets
 from hive.protocol.messages import Deltas, Forks, Records, WantDeltas
 from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, revoked, tell
@@ -109,6 +109,21 @@ def test_a_hidden_body_is_not_served_to_peers():
     scene.offer(scene.forget(scene.target))
     assert scene.target.header.commitment in served()
     assert b"Linz" not in served()
+
+
+@pytest.mark.parametrize("is_restricted", [False, True])
+def test_it_is_passed_on_only_to_a_peer_that_may_hold_it(is_restricted):
+    scene = Scene()
+    regions = (scene.node.peer.core.own.region,) if is_restricted else ()
+    forget = scene.forget(scene.target, residency=regions)
+    scene.offer(forget)
+    assert scene.is_hidden(scene.target)
+
+    want = WantForgets((LogRange(COMMONS, forget.header.chain, 1, forget.header.sequence),))
+    request = ev.FrameReceived(PEERS[1], want.to_body())
+    effects = scene.node.peer.handle(request, scene.world.now(scene.node))
+    sent = b"".join(effect.payload for effect in effects if isinstance(effect, ev.SendFrame))
+    assert (scene.target.id in sent) != is_restricted
 
 
 @pytest.mark.parametrize("fault", ["signature", "body", "epochs", "sealed", "organisation"])
