@@ -131,13 +131,15 @@ async def _restore_late_writes(call: Call, cut_off_counts: Sequence[int]) -> lis
     except HiveError as error:
         call.warnings.append(f"its last writes were not all restored: {error}")
         return []
-    if not cut_off_findings(node):
+    closed = late.closed_namespaces()
+    if closed or not cut_off_findings(node):  # these warnings advise restoring everything
         settled = set(map(cut_off_warning, cut_off_counts))
         call.warnings[:] = [warning for warning in call.warnings if warning not in settled]
-    if closed := late.closed_namespaces():
+    if closed:
         call.warnings.append(
             f"its last writes in {listed_names(closed)} stay cut off, because sharing has stopped "
-            "there. Restoring them sends them to the former partners, so store anew what you need"
+            "there. Restoring them sends them to the former partners, so read them with "
+            "`hive cut-off list` and store anew what you need"
         )
     return [f"{len(writes):,} writes that its retirement had cut off"]
 

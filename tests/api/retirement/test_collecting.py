@@ -46,6 +46,7 @@ def test_a_former_partner_gets_nothing_that_lost_machines_wrote_after_the_stop(i
 
         done = await retire_from_home(world, DESK)
         assert "sends them to the former partners" in str(done["warnings"])
+        assert "restore --all" not in str([done, await ann.call("doctor")])
         assert "unsent writes of acme-3" in str(done["warnings"])
         await retire_from_home(world, "acme-3", home=DESK)
         assert not world.files_containing(bob.node, SECRET)

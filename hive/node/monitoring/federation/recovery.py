@@ -135,12 +135,22 @@ def cut_off_findings(node: Node, count_max: int | None = None) -> list[Finding]:
     if not (writes or forgets):
         return []
     until = iso_time(min(map(history.kept_until_ms, writes + forgets)))
+    remedy = (
+        "Read them with `hive cut-off list`. If no thief wrote them, run `hive "
+        "cut-off restore --all`; otherwise `hive cut-off drop ID`."
+    )
+    namespaces = {each.delta.header.namespace for each in writes}
+    if closed := sorted(filter(node.relocator.is_closed, namespaces)):
+        remedy = (
+            f"Read them with `hive cut-off list`. Sharing has stopped in {listed_names(closed)}, "
+            "so a restore there would reach the former partners: store anew what you need, and run "
+            "`hive cut-off drop ID`. If no thief wrote the others, run `hive cut-off restore ID`."
+        )
     return [
         Code.WRITES_CUT_OFF.finding(
             cause="A revocation cut off entries of this organisation. Such writes are hidden, "
             "and such forgets hold only on some nodes.",
-            remedy="Read them with `hive cut-off list`. If no thief wrote them, run `hive "
-            "cut-off restore --all`; otherwise `hive cut-off drop ID`.",
+            remedy=remedy,
             detail=f"writes: {len(writes)}, forgets: {len(forgets)}; kept until {until}",
         )
     ]
