@@ -6,6 +6,7 @@ import ast
 
 import pytest
 
+from hive.protocol.ingress import early_forgets
 from tests.architecture.ingress_scan import (
     DEFINERS,
     cut_steps,
@@ -49,6 +50,8 @@ def test_the_environment_is_read_only_by_settings_code(shipped) -> None:
 
 MUTANTS = "simulations/sweeps/mutants.py"
 """Composes peers with a step missing, to show that sweeps catch them; in a virtual world only."""
+EARLY_FORGETS = "hive/protocol/ingress/early_forgets.py"
+"""Checks a forget ahead of its log. That only hides its targets: nothing is stored or erased."""
 
 
 def test_every_ingress_is_made_with_all_steps(shipped) -> None:
@@ -59,7 +62,18 @@ def test_every_ingress_is_made_with_all_steps(shipped) -> None:
     graph = [s for s in shipped if s.name.startswith("hive/graph/")]
     exempt = {MUTANTS, *(s.name for s in graph if "Ingress" not in s.text and "Peer" not in s.text)}
     scanned = [s for s in shipped if s.name not in exempt]
-    assert [place for s in scanned for place in weak_ingresses(s)] == []
+    weak = [place.partition(":")[0] for s in scanned for place in weak_ingresses(s)]
+    assert weak == [EARLY_FORGETS]
+
+
+def test_an_early_forget_is_spared_only_the_checks_of_its_log_and_of_storage() -> None:
+    assert {check.__name__ for check in early_forgets._LOG_CHECKS} == {
+        "is_new",
+        "residency_matches_policy",
+        "log_is_current_for_forget",
+        "log_is_open",
+        "continues_log",
+    }
 
 
 def test_nothing_installed_imports_the_mutants(shipped) -> None:

@@ -154,7 +154,6 @@ class ForgetExchange(Component):
         self._review_at_us = 0
         self._announce_at_us: int | None = None
         self._request_at_us: int | None = None
-        early.on_added = self._note_new
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -181,7 +180,7 @@ class ForgetExchange(Component):
         if self._links and not self._index.is_built and now_us >= self._build_at_us:
             self._build_at_us = now_us + BUILD_PAUSE_US
             for header in self._index.build_slice():
-                self._note_new(header, None)
+                self.note_new(header, None)
         if now_us >= self._review_at_us and self._index.logs:
             self._review_at_us = now_us + SECOND_US
             for peer in self._links:
@@ -225,14 +224,14 @@ class ForgetExchange(Component):
         for id in [id for id in self._storing if self.core.reader.has(id)]:
             header, sender = self._storing.pop(id)
             self._index.add(header)
-            self._note_new(header, sender)
+            self.note_new(header, sender)
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         self._storing = {id: x for id, x in self._storing.items() if self.core.pending.has(id)}
         return []
 
-    def _note_new(self, header: Header, sender: PeerId | None) -> None:
+    def note_new(self, header: Header, sender: PeerId | None) -> None:
         for peer in self._links:
             if peer != sender:
                 self._queue(peer, header, header.sequence, header.sequence)

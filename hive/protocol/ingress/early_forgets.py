@@ -77,13 +77,24 @@ class _Entry:
 
 
 class EarlyForgets:
-    """The table of early forgets. `checks` verifies a forget without regard to its log."""
+    """The table of early forgets. `checks` verifies a forget without regard to its log.
 
-    def __init__(self, view: View, steps: Sequence[Step], hidden: HiddenDeltas) -> None:
+    `on_added` gets each new forget's header and sender, and `on_hidden` the forgets that have just
+    hidden a target.
+    """
+
+    def __init__(
+        self,
+        view: View,
+        steps: Sequence[Step],
+        hidden: HiddenDeltas,
+        on_added: Callable[[Header, PeerId | None], None] = lambda header, sender: None,
+        on_hidden: Callable[[Sequence[Forget]], None] = lambda forgets: None,
+    ) -> None:
         others = (step for step in steps if step.run not in (*_LOG_CHECKS, *_POLICY_CHECKS))
         self.checks = Ingress(view, tuple(x for x in others if x.number < checks.LAST_STEP))
-        self.on_added: Callable[[Header, PeerId | None], None] = lambda header, sender: None
-        self.on_hidden: Callable[[Sequence[Forget]], None] = lambda forgets: None
+        self._on_added = on_added
+        self._on_hidden = on_hidden
         self._policy_checks = [step.run for step in steps if step.run in _POLICY_CHECKS]
         self._view = view
         self._reader = view.store.reader
@@ -134,7 +145,7 @@ class EarlyForgets:
         self._apply(entry, forgets)
         has_evicted = self._file(entry)
         if not has_evicted:  # full tables would pass the same forgets back and forth
-            self.on_added(run.first, judgement.arrival.sender)
+            self._on_added(run.first, judgement.arrival.sender)
 
     def storing(self, judgement: Judgement) -> None:
         """Notes an admitted forget. It becomes an early one if its commit fails or is slow."""
@@ -155,7 +166,7 @@ class EarlyForgets:
                 for forget in list(by_target[id].values()):
                     entry = self._entry(forget.forgetting)
                     if entry and self._hide(entry, forget, run.delta(id)):
-                        self.on_hidden([forget])
+                        self._on_hidden([forget])
                         self._file(entry)
 
     def _judge(self, judgement: Judgement, now: Now) -> list[Forget] | None:
@@ -196,7 +207,7 @@ class EarlyForgets:
             if self._hide(entry, forget, delta)
         ]
         if hiding:
-            self.on_hidden(hiding)
+            self._on_hidden(hiding)
 
     def _copies_of(self, target: DeltaId) -> list[Delta]:
         """The delta in its log. If it was cut off, that copy and those that restore it."""

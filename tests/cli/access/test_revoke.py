@@ -11,7 +11,7 @@ def test_rotation_and_revocation_of_an_agent(laptop: Laptop) -> None:
     note = ("--agent", "scribe", "--namespace", "home/notes")
     assert laptop.type("remember", "A note", *note).exit_code == 0
     outside = laptop.type("remember", "A note", "--agent", "scribe", "--namespace", "commons")
-    assert (outside.exit_code, "step 5" in outside.stderr) == (3, True)
+    assert (outside.exit_code, "may not write" in outside.stderr) == (3, True)
     assert laptop.type("keys", "rotate", "scribe").exit_code == 0
     assert laptop.type("remember", "Another note", *note).exit_code == 0
     assert laptop.type("revoke", "scribe", "--reason", "retired").exit_code == 0
