@@ -60,6 +60,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
     reason = write.refusal or (f"action {write.action.hex()[:16]}" if write.action else "")
     reason = reason or sender.obstacle(queued)
     call.disclose(write.namespace, [queued.id])
+    body = views.body_of(node.retention.as_of_now(queued.held).delta)
     return {
         "id": queued.id.hex(),
         "kind": Kind(write.kind).name.lower(),
@@ -68,7 +69,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
         "namespace": write.namespace,
         "author_name": agent_name(node, write.author),
         "queued_at_ms": queued.at_ms,
-        "content": views.body_view(views.body_of(node.retention.as_of_now(queued.held).delta)),
+        "content": views.body_view(None if node.outbox.builds_on_hidden(queued) else body),
     }
 
 

@@ -170,6 +170,16 @@ class Outbox:
                 return held
         return None
 
+    def builds_on_hidden(self, queued: Queued) -> bool:
+        """Whether this is a version of a memory that an early forget hides.
+
+        That forget may prove void, so the version is neither shown, sent nor erased meanwhile.
+        """
+        base = queued.base if queued.content else None
+        while base and base in self.entries:
+            base = self.entries[base].base
+        return bool(base and self._node.driver.facades.retention.is_hidden(self.real_id(base)))
+
     def real_id(self, id: DeltaId) -> DeltaId:
         """Maps the provisional id of a sent write to its delta's, and any other id to itself."""
         sent = None if self._node.store.has(id) else self.sent_as(id)
@@ -206,7 +216,8 @@ class Outbox:
         A new text survives a forget that did not know it. An unconditional put is still sent, and
         any other version is refused, which reports it.
         """
-        node, based = self._node, [each for each in writes if each.base]
+        node = self._node
+        based = [write for write in writes if write.base and not self.builds_on_hidden(write)]
         families = await Families(node.lives, node.own.org, based, missed=missed).all()
         erased = [each.id for each in writes if self._is_action_forgotten(each)]
         erased, overtaken = [each.id for each in self.with_successors(erased)], []

@@ -64,6 +64,7 @@ OFFLINE_REFUSALS: Final = frozenset(
 AFTER_EXIT: Final = "departed"
 """What a write to a shared namespace waits for after an exit. A move stores it privately."""
 SHARING_STOPPED: Final = "sharing_stopped"
+FORGET_NOT_STORED: Final = "a forget of this memory is not stored on this node yet"
 EXPIRED_CONFLICT: Final = "conflict: the memory has changed, and has expired since"
 _HOLDER_REFUSALS: Final = (refusals.REPLICATION_LAG, refusals.DURABILITY_NOT_MET)
 
@@ -178,6 +179,8 @@ class OutboxSender:
         if any(map(self._holds_back, batch)):
             return SHARING_STOPPED
         await outbox.remove_sent(batch)
+        if any(map(outbox.builds_on_hidden, batch)):
+            return FORGET_NOT_STORED
         if doubtful := [x for x in batch if x.base and not await self._is_unforgotten(x.base)]:
             await outbox.apply_forgets(doubtful)
         if not (batch := [outbox.entries[x.id] for x in batch if x.id in outbox.entries]):
