@@ -26,15 +26,18 @@ from hive.trust.crypto.secrets_at_rest import KEY_BYTES, NONCE_BYTES, open_secre
 from hive.wire.ids import PeerId, digest, peer_id
 
 SECRET_META: Final = CURSOR_SECRET_META
+SAVE_WAIT_S: Final = 2
+"""How long the first paged read waits for the disk to take the new secret."""
 
 
 class Cursors:
     """Derives cursor keys from a secret in the store, so that cursors survive a restart."""
 
     def __init__(self) -> None:
-        self._creating = trio.Lock()
         self._new_secret = b""
-        """Serves reads until the store has taken it, which a full disk delays."""
+        """Serves reads until the store has taken it, which a full or hung disk delays."""
+        self._saving: trio.Event | None = None
+        """Exists while the new secret is being written, and is set when that ends."""
 
     async def key(self, node: Node, *scope: object) -> bytes:
         """The keys of one query, concatenated. The first seals a cursor, and any opens one."""
@@ -51,18 +54,25 @@ class Cursors:
         return _derive(secret, node.own.inception, scope)
 
     async def _create_secret(self, node: Node) -> bytes:
-        async with self._creating:
-            secret = node.store.meta(SECRET_META)
-            if secret is None and node.store.is_read_only:
-                secret = digest("hive/cursor-secret", software_key(node.keyring.signer(NODE)).seed)
-            elif secret is None:
-                secret = self._new_secret or clocks.entropy(KEY_BYTES)
-                self._new_secret = secret
-                try:
-                    await trio.to_thread.run_sync(node.store.apply, [PutMeta(SECRET_META, secret)])
-                except StoreError as error:
-                    node.log.write("debug", "cursor_secret_not_stored", reason=str(error))
-        return secret
+        if node.store.is_read_only:
+            return digest("hive/cursor-secret", software_key(node.keyring.signer(NODE)).seed)
+        self._new_secret = self._new_secret or clocks.entropy(KEY_BYTES)
+        if self._saving is None:
+            self._saving = saving = trio.Event()
+            node.nursery.start_soon(self._save_secret, node, saving)
+            with trio.move_on_after(SAVE_WAIT_S):
+                await saving.wait()
+        return self._new_secret
+
+    async def _save_secret(self, node: Node, saving: trio.Event) -> None:
+        writes = [PutMeta(SECRET_META, self._new_secret)]
+        try:
+            await trio.to_thread.run_sync(node.store.apply, writes)
+        except StoreError as error:
+            node.log.write("debug", "cursor_secret_not_stored", reason=str(error))
+        finally:
+            self._saving = None
+            saving.set()
 
 
 def _derive(secret: bytes, node: bytes, scope: Sequence[object]) -> bytes:

@@ -5,6 +5,7 @@ import json
 from contextlib import suppress
 
 import pytest
+import trio
 
 from hive.api.calls.missing_forgets import OLDER_SENDER, OVERFLOW
 from hive.errors import NotFound, StoreError
@@ -14,7 +15,9 @@ from hive.protocol.erasure.forget_exchange import ForgetExchange
 from hive.protocol.ingress import early_forgets
 from hive.protocol.pool.messages import WantDeltas
 from simulations.nodes.floods.loads import restart_with
+from simulations.nodes.retirements.templates import set_policy
 from tests.node.storage.helpers import ACME, BELL, CORA, flood, has_text, until
+from tests.support.node import offline
 
 pytestmark = pytest.mark.integration
 
@@ -305,3 +308,37 @@ def test_a_node_that_a_full_disk_has_cut_off_is_not_ready_for_reads(in_world):
         assert health.is_ready_for_reads(world.node(CORA))
 
     in_world(scenario)
+
+
+def test_a_queued_edit_of_a_hidden_memory_is_hidden_until_the_forget_is_stored(in_world):
+    async def scenario(world):
+        laptop = offline.LAPTOP
+        await set_policy(world, "acme/notes", "")
+        id = (await world.call(ACME, "remember", text=SECRET, namespace="acme/notes"))["id"]
+        await offline.disconnect(world)
+        assert (await world.call(laptop, "update", id=id, tags=["town"]))["queued"]
+        await world.call(ACME, "forget", ids=[id])
+        world.fill_disk(laptop)
+        world.heal()
+        await until(world, lambda: world.node(laptop).retention.is_hidden(bytes.fromhex(id)), 120)
+        (entry,) = (await world.call(laptop, "outbox_list"))["entries"]
+        assert entry["content"] == {}
+        assert not (await world.call(laptop, "list"))["memories"]
+        await offline.reconnect(world)
+        assert not (await world.call(laptop, "outbox_list"))["entries"]
+        assert not (await world.call(ACME, "list"))["memories"]
+
+    in_world(scenario, names=(ACME, offline.LAPTOP), setup=offline.with_outbox)
+
+
+def test_a_first_list_does_not_wait_for_a_hung_disk(in_world):
+    async def scenario(world):
+        await remember(world, "Pump seven leaks")
+        await world.advance(2)
+        await world.call(ACME, "recall", text="pump")
+        world.hang_disk(ACME, "store")
+        with trio.fail_after(5):
+            assert (await world.call(ACME, "list"))["memories"]
+        world.repair_disk(ACME)
+
+    in_world(scenario, names=(ACME, BELL))
