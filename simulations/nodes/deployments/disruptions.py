@@ -162,7 +162,7 @@ class Disruptions:
         """A `residency` rule covers namespaces in use, and allows all of acme's regions."""
         deployment = self._session.deployment
         nodes = deployment.issuers
-        settings = {"retention": (f"acme/chat={30 + step.number}",)}
+        settings: dict[str, tuple[str, ...]] = {"retention": (f"acme/chat={30 + step.number}",)}
         if "rule" in step.options:
             nodes = deployment.own_nodes
             regions = "+".join(sorted(set(map(deployment.region_of, nodes))))
