@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 import trio
 
 from hive.api.calls.arguments import Id
@@ -21,15 +23,26 @@ from hive.api.erasure.receipts import (
 from hive.api.relocated import all_copies
 from hive.errors import CustodyUnavailable, StateError
 from hive.memory.deltas.log import State
+from hive.node.concurrency.waiting import until
 from hive.node.erasure.eraser import SWEEP_S_MAX
 from hive.node.presentation.views import View
 from hive.protocol.erasure.receipts import erasable
+from hive.wire.ids import DeltaId
+
+HIDDEN_WAIT_S: Final = 5
+"""A read can report a memory as forgotten shortly before the node has stored the forget."""
+POLL_S: Final = 0.1
 
 
 @operation()
 async def compact(call: Call) -> View:
     """Remove forgotten and expired text from this node's files now, while it keeps running."""
     eraser = call.node.storage.eraser
+    if not await until(lambda: not _stores_hidden_text(call), POLL_S, HIDDEN_WAIT_S):
+        call.warnings.append(
+            "some forgotten text is only hidden, because this node has not stored its forget yet; "
+            "repeat this later, or see `hive doctor`"
+        )
     with trio.move_on_after(SWEEP_S_MAX) as sweep:
         await eraser.sweep_expired(is_requested=True)
     if sweep.cancelled_caught:
@@ -44,6 +57,11 @@ async def compact(call: Call) -> View:
         call.warnings.append(f"not all unused trust records were deleted: {collected.obstacle}")
     before, after = await eraser.erase()
     return {"bytes_before": before, "bytes": after}
+
+
+def _stores_hidden_text(call: Call) -> bool:
+    hidden = (call.node.store.delta(DeltaId(id)) for id in call.node.retention.hidden_ids())
+    return any(held and held.delta.body for held in hidden)
 
 
 @operation()

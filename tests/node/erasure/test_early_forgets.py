@@ -342,3 +342,19 @@ def test_a_first_list_does_not_wait_for_a_hung_disk(in_world):
         world.repair_disk(ACME)
 
     in_world(scenario, names=(ACME, BELL))
+
+
+def test_compact_waits_for_a_hidden_memorys_forget_and_warns_without_it(in_world):
+    async def scenario(world):
+        id = await remember(world, f"{DORA} lives in {SECRET}")
+        await world.advance(2)
+        await restart_with(world, ACME, interest=("acme",), strict_interest=True)
+        await world.call(BELL, "forget", ids=[id])
+        await until(world, lambda: world.node(ACME).retention.is_hidden(bytes.fromhex(id)))
+        assert "only hidden" in str((await world.call(ACME, "compact"))["warnings"])
+
+        await restart_with(world, ACME, interest=("acme", "commons"))
+        await until(world, lambda: not has_text(world, id))
+        assert "only hidden" not in str(await world.call(ACME, "compact"))
+
+    in_world(scenario, names=(ACME, BELL))
