@@ -62,7 +62,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "agents": {"agent_count": 1, "day_count": 1},
     "aggregate": {"memories_count": 1, "queries_count": 1},
     "audit": {"memories_count": 1, "queries_count": 1, "client_count": 1, "round_count": 1},
-    "compare": {"memories_count": 1, "call_count": 1, "client_count": 1, "round_count": 1},
+    "compare": {"call_count": 1, "client_count": 1, "round_count": 1},
     "claims": {"claim_count": 1},
     "context": {"queries_count": 100},
     "custody": {"write_count": 1, "round_count": 1},

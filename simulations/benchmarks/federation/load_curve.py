@@ -21,11 +21,17 @@ from hive.testbed.member import Member
 
 from ...engine.runs.statistics import percentile
 from ..fixtures.agent_load import BATCH_COUNT, say
-from ..fixtures.program import cpu_s
+from ..fixtures.running_nodes import (
+    PATIENCE_S,
+    POLL_S,
+    CpuMeter,
+    delays_us,
+    has_indexed,
+    idle_usage,
+    is_connected,
+)
 from .load_report import CurveReport, Point, Series
 
-PATIENCE_S: Final = 300
-POLL_S: Final = 0.5
 SETTLE_S: Final = 3
 """One anchoring interval, so that a step pays for its own anchors."""
 
@@ -75,7 +81,7 @@ def _running(program: Sequence[str], org_count: int) -> Iterator[Federation]:
             federation.found()
             _start(federation.enrol_first_nodes(), program)
             _start(federation.enrol_second_nodes(), program)
-            federation.wait(_is_connected, federation.members, "to connect", PATIENCE_S, POLL_S)
+            federation.wait(is_connected, federation.members, "to connect", PATIENCE_S, POLL_S)
             enable_governance(federation, PATIENCE_S)
             federation.members[0].call("upgrade")
             yield federation
@@ -90,11 +96,6 @@ def _start(members: Sequence[Member], program: Sequence[str]) -> None:
         member.await_ready(PATIENCE_S)
 
 
-def _is_connected(member: Member) -> bool:
-    status = member.call("status")
-    return bool(status["peers"]["connected"] and status["freshness"]["is_fresh"])
-
-
 class _Load:
     """Each organisation's first node writes, and its second only receives."""
 
@@ -104,12 +105,9 @@ class _Load:
         self._receivers = [member for member in federation if member not in self._writers]
         self._texts = texts
         self._names = (f"agent-{number}" for number in itertools.count())
-        self._idle_cores = dict.fromkeys(self._used_s(), 0.0)
+        self._idle = idle_usage(federation.members, POLL_S)  # only for the warm-up
         self.offer(2 * len(self._writers), 2, by_new_agents=True)  # nodes load code on first use
-        before_s = self._used_s()
-        time.sleep(SETTLE_S)
-        for name, used_s in self._used_s().items():
-            self._idle_cores[name] = (used_s - before_s[name]) / SETTLE_S
+        self._idle = idle_usage(federation.members, SETTLE_S)
 
     def offer(self, rate: int, step_s: int, *, by_new_agents: bool) -> Point:
         """Writes for `step_s`, and waits until every node has stored and indexed it all."""
@@ -119,28 +117,23 @@ class _Load:
             for writer in self._writers
         ]
         counts_before = {member.name: _counts(member) for member in self._federation}
-        before_s = self._used_s()
-        began_s = time.perf_counter()
+        meter = CpuMeter(self._federation.members)
 
         written = self._write(agents, rate, step_s)
         accepted_count = len(written.answered_at_us)
         self._settle(counts_before, accepted_count)
 
-        elapsed_s = time.perf_counter() - began_s
-        cpu_ms = {
-            name: 1e3 * (used_s - before_s[name] - self._idle_cores[name] * elapsed_s)
-            for name, used_s in self._used_s().items()
-        }
+        cpu_ms = meter.read().above_ms(self._idle)
         counts = Counter[str]()
         for member in self._federation:
             counts += _counts(member) - counts_before[member.name]
-        delays_us = self._delays_us(written.answered_at_us)
+        delivery_us = delays_us(self._federation.members, written.answered_at_us)
         return Point(
             offered_per_s=rate,
             accepted_per_s=accepted_count / max(written.elapsed_s, step_s),
             refused_count=written.refused_count,
-            delay_p50_ms=percentile(delays_us, 50) / 1e3,
-            delay_p99_ms=percentile(delays_us, 99) / 1e3,
+            delay_p50_ms=percentile(delivery_us, 50) / 1e3,
+            delay_p99_ms=percentile(delivery_us, 99) / 1e3,
             copies=1 + counts["duplicates"] / counts["received"],
             writer_cpu_ms=fmean(cpu_ms[node.name] for node in self._writers) / accepted_count,
             receiver_cpu_ms=fmean(cpu_ms[node.name] for node in self._receivers) / accepted_count,
@@ -186,25 +179,10 @@ class _Load:
             counts = _counts(member) - counts_before[member.name]
             return counts["written"] + counts["received"] >= write_count
 
-        def has_indexed(member: Member) -> bool:
-            status = member.call("status")
-            return bool(status["recall"]["row"] == status["store"]["last_row"])
-
         time.sleep(SETTLE_S)
         members = self._federation.members
         self._federation.wait(has_stored, members, "to store the writes", PATIENCE_S, POLL_S)
         self._federation.wait(has_indexed, members, "to index the writes", PATIENCE_S, 2 * POLL_S)
-
-    def _delays_us(self, answered_at_us: Mapping[str, int]) -> list[int]:
-        """For each write, the time from its answer until the last node had committed it."""
-        arrivals = [dict(member.call("arrivals")["arrivals"]) for member in self._federation]
-        return [
-            max(0, *(arrived_at_us[id] - at_us for arrived_at_us in arrivals))
-            for id, at_us in answered_at_us.items()
-        ]
-
-    def _used_s(self) -> dict[str, float]:
-        return {member.name: cpu_s(member.pid) for member in self._federation}
 
 
 def _counts(member: Member) -> Counter[str]:

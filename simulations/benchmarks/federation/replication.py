@@ -124,7 +124,7 @@ def measure(
     if not 0 < rate_min <= rate_max:
         raise ConfigError("rate_min must be between 1 and rate_max")
     rates = [rate_min * 2**step for step in range((rate_max // rate_min).bit_length())]
-    return measure_curve(programs(baseline), _texts(), org_count, rates, step_s)
+    return measure_curve(programs(baseline), prose(), org_count, rates, step_s)
 
 
 def measure_pair(
@@ -140,7 +140,7 @@ def measure_pair(
 
     With `memory_count`, the batches are measured again once the stores hold that many memories.
     """
-    texts, written = _texts(), 0
+    texts, written = prose(), 0
     with ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hive-bench-")))
         pairs: dict[str, Pair] = {}
@@ -168,11 +168,11 @@ def measure_pair(
         return ReplicationReport({**costs, "batched_large_store": phase(batch_count, BATCH_SIZE)})
 
 
-def _texts() -> Iterator[str]:
-    """Distinct pieces of English prose."""
-    prose = " ".join(each.rest for each in docstrings(DOCSTRING_COUNT))
-    for number, at in enumerate(itertools.cycle(range(0, len(prose) - TEXT_LENGTH, TEXT_LENGTH))):
-        yield f"{number} {prose[at : at + TEXT_LENGTH]}"[:TEXT_LENGTH]
+def prose(length: int = TEXT_LENGTH) -> Iterator[str]:
+    """Distinct pieces of English prose, of `length` characters each."""
+    whole = " ".join(docstring.rest for docstring in docstrings(DOCSTRING_COUNT))
+    for number, at in enumerate(itertools.cycle(range(0, len(whole) - length, length))):
+        yield f"{number} {whole[at : at + length]}"[:length]
 
 
 def _cost(pair: Pair, batches: Sequence[Sequence[str]]) -> Cost:

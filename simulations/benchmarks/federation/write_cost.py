@@ -24,6 +24,7 @@ from hive.testbed.member import Member
 
 from ..fixtures import agent_load as load
 from ..fixtures.program import cpu_s
+from ..fixtures.running_nodes import is_connected
 
 SETTLE_S: Final = 7
 """Two anchoring intervals."""
@@ -104,14 +105,9 @@ def start_pair(federation: Federation, program: Sequence[str]) -> None:
         load.serve_http(member)
         member.start(program)
         member.await_ready(load.PATIENCE_S)
-    federation.wait(_is_ready, federation.members, "to connect", load.PATIENCE_S, 0.5)
+    federation.wait(is_connected, federation.members, "to connect", load.PATIENCE_S, 0.5)
     enable_governance(federation, load.PATIENCE_S)
     federation.members[0].call("upgrade")
-
-
-def _is_ready(member: Member) -> bool:
-    status = member.call("status")
-    return bool(status["peers"]["connected"] and status["freshness"]["is_fresh"])
 
 
 def _commit_count(member: Member) -> int:

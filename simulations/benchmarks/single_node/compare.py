@@ -19,6 +19,16 @@ time and LMDB commits are summed over both nodes until seven seconds after the l
 are 0.9, 0.85 and 0.6 of the CPU time of release 0.3, and 0.5 commits for a first write. The
 goals for calls are relative to release 0.2.
 
+Steady writes: four nodes of one organisation form a full mesh, without governance. One client
+writes `call_count` texts of 100 characters to the first, ten a second. A node's CPU time is counted
+until it has indexed them all, less what it uses when idle. The floor is the library calls that a
+receiver needs: decrypt, decode, verify one signature, commit with a sync, embed and index. It runs
+once between any two writes, so its caches are as cold as a node's. The delay lasts from the start
+of a write until the last receiver has committed it. Nodes record that time themselves, and are
+asked for it after the CPU time is read. Each program has `round_count` runs, and the table has the
+medians. The goals are relative to release 0.10 and to the floor. `memories_count=0` measures only
+this part, which needs no stored memories.
+
 The peers are optional. For chromadb, install version 1.5.9 in a virtual environment and set
 `HIVE_BENCH_CHROMADB_PYTHON` to its interpreter. For `--hypercore hypercore`, run `npm install
 --prefix hypercore hypercore@11.39.5` with Node 22 or newer. The help of `hive bench latency` and
@@ -58,6 +68,7 @@ from typing import Final, Literal
 from hive.errors import ConfigError
 
 from ..federation import replication, write_cost
+from ..federation.steady_writes import SteadyRun, measure_steady
 from ..fixtures.mcp_host import handshake_s
 from ..fixtures.program import init_home, programs
 from ..fixtures.search_peers import CHROMADB, LANCEDB, SearchPeer, search_peer
@@ -77,6 +88,10 @@ HTTP_CPU_GOAL: Final = 0.75
 HTTP_CALLS_GOAL: Final = 300
 CHROMADB_GOAL: Final = 1.5
 MCP_WRITE_GOAL: Final = 0.5
+WRITER_GOAL: Final = 0.75
+RECEIVER_GOAL: Final = 0.65
+WRITER_FLOOR_GOAL: Final = 4.5
+RECEIVER_FLOOR_GOAL: Final = 2.5
 
 Figures = Mapping[str, float]
 """By program or peer."""
@@ -135,6 +150,7 @@ class CompareReport:
 
     rows: Sequence[Row]
     search: SearchComparison | None = None
+    steady_runs: Sequence[SteadyRun] = ()
 
     @property
     def goal_met(self) -> bool:
@@ -145,7 +161,8 @@ class CompareReport:
         """Plain values for `--json`."""
         rows = [{**asdict(row), "result": row.result, "is_met": row.is_met} for row in self.rows]
         search = asdict(self.search) if self.search else None
-        return {"rows": rows, "search": search, "goal_met": self.goal_met}
+        runs = [run._asdict() for run in self.steady_runs]
+        return {"rows": rows, "search": search, "steady_runs": runs, "goal_met": self.goal_met}
 
     def text(self) -> str:
         """The table, and which of its goals decide the exit status."""
@@ -159,6 +176,8 @@ class CompareReport:
         if len(checked) < len(required):
             notes.append(f"The other {len(required) - len(checked)} need --baseline.")
         lines = [f"{'':42}{header}  goal", *(row.text() for row in self.rows), "", *notes]
+        if self.steady_runs:
+            lines += ["", "Runs of steady writes:", *(run.text() for run in self.steady_runs)]
         if self.search:
             lines += ["", *self.search.lines()]
         return "\n".join(lines)
@@ -178,6 +197,11 @@ def measure(
     keep: Path | None = None,
 ) -> CompareReport | LargeStoreReport:
     """`call_count` is per interface. chromadb takes part as in `hive bench latency`."""
+    if not memories_count and (hypercore or locomo or texts or keep):
+        raise ConfigError(
+            "memories_count=0 measures only steady writes",
+            hint="raise it, or omit --hypercore, --locomo, --texts and --keep",
+        )
     if texts or keep:
         if hypercore or locomo:
             raise ConfigError(
@@ -187,6 +211,9 @@ def measure(
             texts, memories_count, call_count, keep, baseline, calls_only=bool(calls_only)
         )
     compared = programs(baseline)
+    runs = measure_steady(compared, call_count, round_count)
+    if not memories_count:
+        return CompareReport(steady_rows(runs), steady_runs=runs)
     search = None
     if locomo or LANCEDB.python:
         search = compare_search(memories_count, call_count, locomo)
@@ -203,7 +230,31 @@ def measure(
         Row("`hive recall` without a node, CPU s", starts.cpu_s, "baseline", "<=", startup.GOAL),
         Row("`hive up --http`, CPU s", starts.up_cpu_s, "baseline", "<=", startup.UP_GOAL),
     ]
-    return CompareReport(rows + _write_rows(compared, 4 * call_count, client_count), search)
+    rows += _write_rows(compared, 4 * call_count, client_count)
+    return CompareReport(rows + steady_rows(runs), search, runs)
+
+
+def steady_rows(runs: Sequence[SteadyRun]) -> list[Row]:
+    """Each program's medians. The floor is the one measured between this version's writes."""
+
+    def medians(figure: Callable[[SteadyRun], float]) -> dict[str, float]:
+        names = dict.fromkeys(run.program for run in runs)
+        return {name: median(figure(run) for run in runs if run.program == name) for name in names}
+
+    floor = {"floor": medians(lambda run: run.floor_cpu_ms)["hive"]}
+    writer = medians(lambda run: run.writer_cpu_ms)
+    receiver = medians(lambda run: run.receiver_cpu_ms)
+    goals = [
+        ("writer, CPU ms", writer, "baseline", WRITER_GOAL),
+        ("receiver, CPU ms", receiver, "baseline", RECEIVER_GOAL),
+        ("until stored, p50 ms", medians(lambda run: run.delay_p50_ms), "baseline", 1),
+        ("writer and floor, CPU ms", writer | floor, "floor", WRITER_FLOOR_GOAL),
+        ("receiver and floor, CPU ms", receiver | floor, "floor", RECEIVER_FLOOR_GOAL),
+    ]
+    return [
+        Row(f"steady write, {name}", figures, against, "<=", goal)
+        for name, figures, against, goal in goals
+    ]
 
 
 def _write_rows(compared: Mapping[str, Sequence[str]], count: int, client_count: int) -> list[Row]:
