@@ -29,7 +29,7 @@ def test_a_wrong_baseline_is_refused_before_a_node_starts(tmp_path, monkeypatch,
 @pytest.mark.slow
 @pytest.mark.release
 def test_compare_measures_every_row_and_checks_only_what_it_could_compare():
-    report = compare.measure(memories_count=20, call_count=5, client_count=2, round_count=1)
+    report = compare.measure(memories_count=20, call_count=20, client_count=2, round_count=1)
     assert all(row.figures["hive"] > 0 for row in report.rows)
     assert [run.program for run in report.steady_runs] == ["hive"]
     assert [row.name for row in report.rows if row.is_met is not None] == [
