@@ -12,6 +12,11 @@ from hive.errors import StateError, StoreError
 from hive.files import replace_file
 
 
+def file_label(path: str | Path) -> str:
+    """What a message calls an output file."""
+    return "stdout" if str(path) == "-" else str(path)
+
+
 def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
     """Writes a new file atomically. Returns False if it already has this content.
 

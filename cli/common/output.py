@@ -16,7 +16,7 @@ from typing import Any, Final
 
 import click
 
-from hive.errors import HiveError
+from hive.errors import HiveError, Refused
 
 from .times import moment
 
@@ -74,7 +74,7 @@ class Failure(click.ClickException):
     """A `HiveError` wrapped for click to display, with its exit code."""
 
     def __init__(self, error: HiveError) -> None:
-        super().__init__(str(error))
+        super().__init__(_explained(error))
         self.hint = error.hint
         self.exit_code = exit_code_of(error)  # type: ignore[misc]
 
@@ -83,6 +83,17 @@ class Failure(click.ClickException):
         click.echo(f"error: {plain(self.message)}", err=True)
         if self.hint:
             click.echo(f"hint: {plain(self.hint)}", err=True)
+
+
+def _explained(error: HiveError) -> str:
+    """An error's message. A refusal gives its cause instead of the number of an ingress step."""
+    text = str(error)
+    if isinstance(error, Refused) and text.startswith(start := f"refused at step {error.step}: "):
+        from hive.protocol.refusals import REASONS
+
+        if reason := REASONS.get(error.reason):
+            return f"refused. {reason.cause} Details: {text.removeprefix(start)}"
+    return text
 
 
 def exit_code_of(error: BaseException) -> int:
@@ -129,6 +140,11 @@ def first_few(names: Sequence[str], count: int = 5) -> str:
     """Joins the first names with commas, and counts the rest: "a, b and 3 more"."""
     shown = ", ".join(map(unbroken, names[:count]))
     return f"{shown} and {len(names) - count:,} more" if len(names) > count else shown
+
+
+def counted(count: int, singular: str, plural: str = "") -> str:
+    """A number with its noun, as in "1 file" and "2,000 files"."""
+    return f"{count:,} {singular if count == 1 else plural or singular + 's'}"
 
 
 def as_json(data: Mapping[str, Any]) -> bytes:

@@ -12,18 +12,15 @@ import click
 from hive.errors import DeltaTooLarge, StateError
 
 from ..common.command import command
-from ..common.files import write_once
+from ..common.files import file_label, write_once
 from ..common.flags import refuse_flags
 from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE
-from ..common.output import encode_json
+from ..common.output import counted, encode_json, first_few
 from ..common.partial_writes import reporting_progress
 from ..common.session import Session
 
 if TYPE_CHECKING:
     from hive.client.client import Client
-
-
-_BELOW_SHOWN = 5
 
 
 @command("export", example="hive export --namespace acme/research -o research.bundle")
@@ -102,7 +99,7 @@ def export(
             "residency": bound,
             **({"unavailable": first["unavailable"]} if lineage else {}),
         },
-        "\n".join(f"{m['file']}: {m['count']} memories, {m['bytes']:,} bytes" for m in made),
+        _summary(made),
     )
     if unavailable := first.get("unavailable"):
         session.say(
@@ -124,8 +121,7 @@ def _export_originals(session: Session, ids: Sequence[str], output: Path) -> Non
         while part["next"]:
             part = client.call("originals_bundle", ids=list(ids), part=part["next"])
             made += [_written(output, part, len(made) + 1)] if part["count"] else []
-    lines = (f"{each['file']}: {each['count']} originals, {each['bytes']:,} bytes" for each in made)
-    session.emit({"parts": made}, "\n".join(lines))
+    session.emit({"parts": made}, _summary(made, "original", "originals"))
 
 
 def _export_lines(
@@ -144,16 +140,24 @@ def _export_lines(
     made = {"file": str(output), "bytes": len(content), "count": len(lines)}
     session.emit(
         {**made, "below": below, "residency": bound} | ({"warnings": warnings} if warnings else {}),
-        f"{output}: {len(lines)} memories, {len(content):,} bytes",
+        _summary([made]),
     )
     _say_scope(session, namespace, below, bound)
+
+
+def _summary(
+    parts: Sequence[Mapping[str, Any]], singular: str = "memory", plural: str = "memories"
+) -> str:
+    what = counted(sum(part["count"] for part in parts), singular, plural)
+    files = first_few([file_label(part["file"]) for part in parts])
+    return f"Exported {what} to {files} ({sum(part['bytes'] for part in parts):,} bytes)."
 
 
 def _say_scope(
     session: Session, namespace: str | None, below: Sequence[str], bound: Mapping[str, list[str]]
 ) -> None:
     if below:
-        shown = ", ".join(below[:_BELOW_SHOWN]) + ", …" * (len(below) > _BELOW_SHOWN)
+        shown = first_few(below)
         session.say(
             f"Namespaces under {namespace} are not included; export them separately: {shown}"
         )

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from functools import partial
 from typing import Any
 
 import click
@@ -16,6 +14,7 @@ from ..common.output import quoted, table
 from ..common.retired_nodes import how_it_left
 from ..common.session import Session
 from ..common.times import moment
+from .forget_calls import ForgetCalls
 from .forget_report import other_warnings, report
 from .options import acting_agent, filter_options, given, queue_option
 
@@ -80,9 +79,7 @@ def forget(
         _show_status(session, ids[0])
         return
     label = checked_label(reason, "the reason", SOURCE_BYTES_MAX)
-    call: Callable[..., dict[str, Any]] = partial(
-        session.call, agent=agent, reason=label, **given({"queue": queue})
-    )
+    call = ForgetCalls(session, {"agent": agent, "reason": label, **given({"queue": queue})})
     filters = given(filters)
     if filters.keys() == {"links"}:
         raise click.UsageError("--links needs a filter such as --source or --since, and no ids")
@@ -113,7 +110,7 @@ def forget(
             session.warn({"warnings": other_warnings(done)})
             session.confirm(f"Permanently forget {_described(done)}?")
             done = _forget_confirmed(call, done, filters)
-    report(session, done, agent)
+    report(call, done)
     if done.get("more") and yes and not dry_run:
         raise StateError(
             "more memories match, but this command could not erase them",
@@ -140,7 +137,7 @@ def _joined(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
 
 
 def _forget_confirmed(
-    call: Callable[..., dict[str, Any]], plan: dict[str, Any], filters: dict[str, Any]
+    call: ForgetCalls, plan: dict[str, Any], filters: dict[str, Any]
 ) -> dict[str, Any]:
     """Forgets what was confirmed, and not what matches by the time of the answer."""
     if "withdrawn" not in plan:

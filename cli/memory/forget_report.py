@@ -4,16 +4,15 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
 from hive.api.calls.results import COPIES_LEFT
 
 from ..common.flags import typed_flags
-from ..common.output import line, unbroken
-from ..common.session import Session
+from ..common.output import counted, line, unbroken
+from .forget_calls import SHOWN_COUNT, ForgetCalls
 
-SHOWN_COUNT: Final = 10
 NAMESPACE_COUNT_MAX: Final = 3
 TEXT_WIDTH: Final = 72
 _NOUNS: Final = {
@@ -31,7 +30,8 @@ def other_warnings(done: dict[str, Any]) -> list[str]:
     return [text for text in done.get("warnings", ()) if not text.startswith(COPIES_LEFT)]
 
 
-def report(session: Session, done: dict[str, Any], agent: str | None) -> None:
+def report(calls: ForgetCalls, done: dict[str, Any]) -> None:
+    session, agent = calls.session, calls.options["agent"]
     session.drop_warnings("forget")
     session.drop_warnings("forget_matching")
     warnings = other_warnings(done)
@@ -43,7 +43,7 @@ def report(session: Session, done: dict[str, Any], agent: str | None) -> None:
         words += ["-a", agent] if agent else []
         words += ["--home", str(session.home)] if typed_flags("--home") else []
         done = done | {"copies_command": shlex.join(words)}
-    session.emit(done, "\n".join(_lines(done)))
+    session.emit(done, "\n".join(_lines(calls, done)))
     if copies and session.is_json:
         session.say(f"warning: {COPIES_LEFT} other memories ({len(copies):,}): see `copies`")
     if done["dry_run"]:
@@ -52,8 +52,10 @@ def report(session: Session, done: dict[str, Any], agent: str | None) -> None:
         session.say("More memories match. With --yes, the command forgets all of them.")
 
 
-def _lines(done: dict[str, Any]) -> list[str]:
-    lines = [_summary(done), *_listed(done["targets"])]
+def _lines(calls: ForgetCalls, done: dict[str, Any]) -> list[str]:
+    lines = [_summary(done), *_listed(done["targets"], calls.texts)]
+    if done["targets"] and not done["dry_run"]:
+        lines.append(_about_other_nodes(calls, done["targets"]))
     if pending := done.get("pending_writes"):
         lines.append(f"Pending writes ({len(pending):,}):")
         lines += _first([f"  {id[:16]}" for id in pending])
@@ -63,10 +65,10 @@ def _lines(done: dict[str, Any]) -> list[str]:
         lines.append(f"Skipped, because this agent may not forget them: {count:,}.")
     if left := done.get("left"):
         lines.append(f"Related entries that remain ({len(left):,}):")
-        lines += _listed(left)
+        lines += _listed(left, calls.texts)
     if copies := done.get("copies"):
         lines.append(f"Other memories keep the same or a similar text ({len(copies):,}):")
-        lines += _listed(copies)
+        lines += _listed(copies, calls.texts)
         lines.append(f"If they are about the same thing, erase them: {done['copies_command']}")
     return lines
 
@@ -85,24 +87,35 @@ def _summary(done: dict[str, Any]) -> str:
     return f"Forgot {what}:"
 
 
+def _about_other_nodes(calls: ForgetCalls, targets: Sequence[dict[str, Any]]) -> str:
+    """A node does not know which others have a copy. Only their receipts show an erasure."""
+    if not calls.knows_other_nodes:
+        return "This node knows of no other node that could have a copy."
+    id = targets[0]["id"][:12] if len(targets) == 1 else "ID"
+    return (
+        "Other nodes erase their copies when the forget reaches them. "
+        f"`hive forget --status {id}` shows which have confirmed."
+    )
+
+
 def _counted(targets: Sequence[dict[str, Any]]) -> str:
     """Counts the targets by kind, as in "1 memory and 2 updates"."""
     counts = Counter(_NOUNS.get(target["kind"], _OTHER_NOUN) for target in targets)
     *first, last = (
-        f"{counts[noun]:,} {noun[counts[noun] != 1]}"
-        for noun in (*_NOUNS.values(), _OTHER_NOUN)
-        if counts[noun]
+        counted(counts[noun], *noun) for noun in (*_NOUNS.values(), _OTHER_NOUN) if counts[noun]
     )
     return f"{', '.join(first)} and {last}" if first else last
 
 
-def _listed(entries: Sequence[dict[str, Any]]) -> list[str]:
-    return _first(
-        [
-            f"  {entry['id'][:12]}  {line(entry.get('text') or entry['kind'], TEXT_WIDTH)}"
-            for entry in entries
-        ]
-    )
+def _listed(entries: Sequence[dict[str, Any]], texts: Mapping[str, str]) -> list[str]:
+    return _first([f"  {entry['id'][:12]}  {_text(entry, texts)}" for entry in entries])
+
+
+def _text(entry: dict[str, Any], texts: Mapping[str, str]) -> str:
+    if text := entry.get("text") or texts.get(entry["id"]):
+        return line(text, TEXT_WIDTH)
+    noun = _NOUNS.get(entry["kind"], (entry["kind"],))[0]
+    return f"({noun}; no text is available)"
 
 
 def _first(lines: list[str]) -> list[str]:

@@ -19,7 +19,7 @@ from hive.node.layout import CONFIG_FILE
 
 from ..common.command import F
 from ..common.flags import refuse_flags, typed_flags
-from ..common.output import plain
+from ..common.output import counted, plain
 from ..common.partial_writes import reporting_progress
 from ..common.progress import bar
 from ..common.session import Session
@@ -70,12 +70,20 @@ class Outcome(NamedTuple):
     file_name: str = ""
     """Set if the places begin with the name of a source, which stands for this file."""
 
-    def emit(self, session: Session, data: Mapping[str, Any], text: str) -> None:
+    def emit(
+        self, session: Session, data: Mapping[str, Any], what: str, rest: Mapping[str, int]
+    ) -> None:
+        """Prints, for example, "Imported 2 memories; 1 removed." Zeros in `rest` are left out."""
+        others = ", ".join(f"{count:,} {label}" for label, count in rest.items() if count)
+        summary = f"{what}; {others}." if others else f"{what}."
+        text = f"Imported {summary}"
         if self.examples is not None:
             data = {**data, "dry_run": True, "examples": self.examples}
             lines = [f"  {kind}: {line}" for kind, some in self.examples.items() for line in some]
-            text = "\n".join(["Dry run. An import would report:", text, *map(plain, lines)])
+            text = "\n".join([f"Would import {summary}", *map(plain, lines)])
         session.emit(data, text)
+        if self.examples is not None and not session.is_json:
+            session.say("Nothing was changed.")
         report = self.report
         if report.withheld:
             session.say(_withheld_text(report, self.file_name))
@@ -172,7 +180,8 @@ class Job:
         unread = {file for file in others if file.suffix.lower() != ".graphml"}
         if named := [file.relative_to(top) for file in ignored if file not in unread]:
             start = "Left out" if self.gitignore else "Without `--gitignore`, this includes"
-            self.session.say(f"{start} {len(named):,} files that git ignores: {_by_folder(named)}")
+            count = counted(len(named), "file")
+            self.session.say(f"{start} {count} that git ignores: {_by_folder(named)}")
         if not self.gitignore:
             return files, others
         self._excluded = ignored
@@ -313,6 +322,11 @@ class Job:
             )
             for namespace, part in parts.items()
         }
+
+
+def with_updates(what: str, count: int) -> str:
+    """Adds how many of the imported entries are new versions of earlier ones."""
+    return f"{what} ({count:,} updated)" if count else what
 
 
 def _renamed(place: str, old: str, new: str) -> str:

@@ -13,10 +13,10 @@ import click
 from hive.errors import ConfigError, NotFound, StateError
 
 from ..common.command import command, group
-from ..common.files import write_once
+from ..common.files import file_label, write_once
 from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID, NAMESPACE, NEW_FILE
-from ..common.output import quoted, table, whose
+from ..common.output import counted, quoted, table, whose
 from ..common.session import Session
 from .kg_import import import_
 from .kg_summary import overview_tables, summary_notes
@@ -220,7 +220,8 @@ def resolve(session: Session, **arguments: Any) -> None:
 def _suggest(session: Session, found: Mapping[str, Any], arguments: Mapping[str, Any]) -> None:
     if session.is_json:
         return
-    suggestions = found.get("suggestions", ())
+    resolved = {entry["name"] for entry in found["entities"]} if "alias" in arguments else set()
+    suggestions = [entry for entry in found.get("suggestions", ()) if entry["name"] not in resolved]
     names = [
         f"{quoted(entry['name'])} ({entry['via']} used by {quoted(entry['org_name'])})"
         for entry in suggestions
@@ -272,7 +273,7 @@ def timeline(session: Session, **arguments: Any) -> None:
 @_options(_depth(5), _direction("both"), _filters, _follow, reach_options, _paging(10))
 def paths(session: Session, **arguments: Any) -> None:
     """Find the paths between two entities or memories, shortest first."""
-    _ask(session, "find_paths", "paths", arguments, _group_tables)
+    _ask(session, "find_paths", "paths", arguments, _path_tables)
 
 
 @command("contradictions", example="hive kg contradictions --relation works_at")
@@ -285,7 +286,7 @@ def contradictions(session: Session, **arguments: Any) -> None:
     Links with the relation `contradicts` are listed too. Hive does not know which relations allow
     several objects: use --relation to check one that does not.
     """
-    _ask(session, "kg_contradictions", "contradictions", arguments, _group_tables)
+    _ask(session, "kg_contradictions", "contradictions", arguments, _contradiction_tables)
 
 
 @command("export", example="hive kg export -o graph.graphml")
@@ -325,7 +326,7 @@ def export(session: Session, output: Path, format: str | None, **arguments: Any)
         placed = [{**link, **placements.of(link)} for link in found]
     lines = map(json.dumps, placed) if is_jsonl else graphml_lines(placed)
     write_once(output, b"".join(f"{line}\n".encode() for line in lines))
-    session.emit(summary, f"Links exported: {summary['count']:,}")
+    session.emit(summary, f"Exported {counted(summary['count'], 'link')} to {file_label(output)}.")
 
 
 def _check_invalidated(arguments: Mapping[str, Any]) -> None:
@@ -393,8 +394,14 @@ def _ask(
     _suggest(session, answer, arguments)
 
 
-def _group_tables(groups: Sequence[Mapping[str, Any]]) -> str:
-    return "\n\n".join(map(_group_table, groups))
+def _path_tables(paths: Sequence[Mapping[str, Any]]) -> str:
+    return "\n\n".join(
+        f"A path of {counted(len(path['links']), 'link')}:\n{_group_table(path)}" for path in paths
+    )
+
+
+def _contradiction_tables(groups: Sequence[Mapping[str, Any]]) -> str:
+    return "\n\n".join(f"A possible contradiction:\n{_group_table(group)}" for group in groups)
 
 
 def _group_table(group: Mapping[str, Any]) -> str:

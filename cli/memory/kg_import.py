@@ -13,8 +13,9 @@ from hive.errors import NotPermitted
 from ..common.command import command
 from ..common.flags import typed_flags
 from ..common.inputs import NAMESPACE, read_file_bounded
+from ..common.output import counted
 from ..common.session import Session
-from .import_job import Job, Outcome, shared_options
+from .import_job import Job, Outcome, shared_options, with_updates
 
 if TYPE_CHECKING:
     from hive.graph.model import Fact
@@ -155,12 +156,12 @@ def _import_export(session: Session, job: Job, encoding: str | None) -> None:
 
     document = read(job.path, job.name_of(job.path), encoding)
     outcome = _run(job, [document], [job.path], None)
+    _report(session, outcome, len(document.links) + len(document.memory_links))
     report = outcome.report
     session.say(
         f"Memories: {report.imported:,} {'to import' if job.dry_run else 'imported'}, "
         f"{report.known:,} already known, {report.updated + report.removed:,} superseded"
     )
-    _report(session, outcome, len(document.links) + len(document.memory_links))
 
 
 def _report(
@@ -189,11 +190,16 @@ def _report(
         "withheld_reasons": report.withheld_reasons,
         "missing_sources": report.missing_sources,
     }
-    parts = [f"Links: {count:,} read, {report.links:,} written, {count - report.links:,} skipped"]
-    parts += [f"{data[key]:,} {key}" for key in ("updated", "ended") if data[key]]
-    parts += [f"{changed:,} changed in hive"] if (changed := report.links_changed_in_hive) else []
-    parts += [f"{len(faults):,} more are invalid"] if faults else []
+    what = with_updates(counted(report.links, "link"), report.links_updated)
+    kept_out = report.links_forgotten + report.links_changed_in_hive
+    rest = {
+        "already known": max(0, count - report.links - kept_out),
+        "changed in hive": report.links_changed_in_hive,
+        "withheld": report.links_forgotten,
+        "ended": report.links_ended,
+        "invalid": len(faults),
+    }
     session.warn({"warnings": report.warnings})
     for reason, times in report.left_out.items():
         session.say(f"Left out: {reason} ({times:,})")
-    outcome.emit(session, data, "; ".join(parts))
+    outcome.emit(session, data, what, rest)

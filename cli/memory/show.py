@@ -44,12 +44,13 @@ def show(session: Session, **options: Any) -> None:
     """
     entry = session.call("show", **given(options))
     # The content is indented, so that it cannot pass for one of the facts below it.
-    content = [f"    {text}" for text in plain(_content(entry["body"])).splitlines()]
+    content = [f"    {text}" for text in plain(content_of(entry["body"])).splitlines()]
     facts = table([*_labels(entry["body"]), *_origin(entry), *_standing(entry)])
     session.emit(entry, "\n".join([*content, "", facts]) if content else facts)
 
 
-def _content(body: _Entry) -> str:
+def content_of(body: _Entry) -> str:
+    """A memory's text, or the names in a link or a statement about an entity."""
     if "relation" in body:
         return " ".join(quoted(body[name]) for name in ("subject", "relation", "object"))
     if "operation" in body:

@@ -2,17 +2,22 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections import Counter
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from ..common import builds
 from ..common.command import command
-from ..common.output import REFUSED, plain, unbroken
+from ..common.output import REFUSED, counted, plain, unbroken
 from ..common.session import Session
 
 if TYPE_CHECKING:
     from hive.node.reporting.findings import Finding
+
+_NOUNS: Final = {"error": "error", "warning": "warning", "info": "note"}
+"""What the summary calls a finding of each severity."""
 
 
 @command("doctor", example="hive doctor || echo 'this node refuses writes'")
@@ -25,20 +30,29 @@ def doctor(session: Session) -> None:
     found = session.call("doctor")
     if session.is_node_running() and builds.outdated(session.home):
         found["findings"].append(_restart_finding())
+    session.say(_summary(found))
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
     for advice in found.get("advice", ()):
         session.say(f"Advice: {advice}")
     if paths := found.get("paths"):
         counts = ", ".join(f"{count} by {path}" for path, count in paths.items())
         session.say(f"Peers reached: {counts}.")
-    if any("reads" in finding.get("stops", ()) for finding in found["findings"]):
-        session.say("This node is not ready for reads.")
-    if found["refuses_writes"]:
-        session.say("This node refuses writes.")
     if any(each["severity"] == "error" for each in found["findings"]):
         click.get_current_context().exit(REFUSED)
-    if not found["findings"]:
-        session.say("No problems found; this node accepts writes.")
+
+
+def _summary(found: Mapping[str, Any]) -> str:
+    findings = found["findings"]
+    if not (findings or found["refuses_writes"]):
+        return "No problems found; this node accepts writes."
+    severities = Counter(finding["severity"] for finding in findings)
+    counts = [counted(severities[name], noun) for name, noun in _NOUNS.items() if severities[name]]
+    sentences = [f"Found {', '.join(counts)}."] if counts else []
+    if any("reads" in finding.get("stops", ()) for finding in findings):
+        sentences.append("This node is not ready for reads.")
+    if found["refuses_writes"]:
+        sentences.append("This node refuses writes.")
+    return " ".join(sentences)
 
 
 def _restart_finding() -> Finding:
@@ -51,10 +65,8 @@ def _restart_finding() -> Finding:
 
 
 def _shown(finding: Finding) -> str:
-    step = finding.get("step")
-    place = f", step {step}" if step not in (None, "", -1) else ""
     detail = f" ({unbroken(str(finding['detail']))})" if finding.get("detail") else ""
     return plain(
-        f"{finding['severity']}: {finding['code']}{place}{detail}\n"
+        f"{finding['severity']}: {finding['code']}{detail}\n"
         f"  cause:  {finding['cause']}\n  remedy: {finding['remedy']}"
     )

@@ -10,13 +10,14 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from ..common.command import command
-from ..common.output import outline, table, unbroken, whose
+from ..common.output import counted, first_few, outline, table, unbroken, whose
 from ..common.session import Session
 from ..common.times import moment
 
 _Report = Mapping[str, Any]
 _Rows = Iterator[tuple[str, str]]
 _OPTIONAL_SECTIONS: Final = ("departure", "custody", "postgres", "stalled")
+NAMESPACE_COUNT_MAX: Final = 10
 _UNITS: Final = ("bytes", "KiB", "MiB", "GiB", "TiB")
 
 
@@ -24,7 +25,8 @@ _UNITS: Final = ("bytes", "KiB", "MiB", "GiB", "TiB")
 def status(session: Session) -> None:
     """Show this node's identity, peers and store, and whether it accepts writes.
 
-    --json adds internal counters, and the facts that the text leaves out while they are normal.
+    --json adds internal counters, digests, and the facts that the text leaves out while they are
+    normal.
     """
     found = session.call("status")
     session.emit(found, status_text(found))
@@ -35,17 +37,28 @@ def status_text(found: _Report) -> str:
     rows = [*_identity(found), *_network(found), *_pool(found), *_writes(found)]
     rows += [*_store(found), *_work(found)]
     sections = {name: found[name] for name in _OPTIONAL_SECTIONS if found.get(name)}
-    parts = [table(rows), _replication(found.get("replication", [])), outline(sections)]
-    return "\n\n".join(filter(None, parts))
+    parts = [_summary(found), table(rows), _replication(found.get("replication", []))]
+    return "\n\n".join(filter(None, [*parts, outline(sections)]))
+
+
+def _summary(found: _Report) -> str:
+    node = found["node"]
+    name = whose(node.get("label", node["name"]), node["org"])
+    state = "is online" if node["address"] else "is offline"
+    writes = found.get("writes", {})
+    if writes.get("refused"):
+        return f"{name} {state}, and refuses {'some ' * bool(writes['accepted_in'])}writes."
+    return (
+        f"{name} {state}, and accepts writes." if writes.get("accepted_in") else f"{name} {state}."
+    )
 
 
 def _identity(found: _Report) -> _Rows:
     node, federation = found["node"], found["federation"]
     place = ", ".join(f"{key} {node[key]}" for key in ("region", "zone", "cell") if node.get(key))
-    yield "Node", f"{whose(node.get('label', node['name']), node['org'])} ({place})"
+    yield "Place", place
     if node.get("is_copy"):
-        yield "", "this home is a clone of another node's; see `hive doctor`"
-    yield "Node id", node["peer"]
+        yield "Clone", "this home is a clone of another node's; see `hive doctor`"
     yield "Federation", federation["id"]
     if federation["root"]:
         yield "", f"its root is at version {federation['root']}"
@@ -97,7 +110,7 @@ def _pool(found: _Report) -> _Rows:
 def _writes(found: _Report) -> _Rows:
     if writes := found.get("writes"):
         if writes["accepted_in"] or writes["refused"]:
-            yield "Writes", f"accepted in {_listed(writes['accepted_in'], 'no namespace')}"
+            yield "Writes", f"accepted in {first_few(writes['accepted_in']) or 'no namespace'}"
         else:
             yield "Writes", "not checked, because this node has no valid default agent"
         for each in writes["refused"]:
@@ -132,7 +145,7 @@ def _store(found: _Report) -> _Rows:
         names = _listed(f"{held['org_name']} ({held['resource']})" for held in held_back)
         yield "Held back", f"{names}; see `hive doctor`"
     if "replication" not in found:
-        yield "Namespaces", _listed(store["namespaces"])
+        yield "Namespaces", first_few(store["namespaces"]) or "none"
     if "" not in store["interest"]:
         yield "Keeps only", _listed(store["interest"])
     for prefix, regions in store["residency"].items():
@@ -143,17 +156,15 @@ def _store(found: _Report) -> _Rows:
         yield "Damaged", f"{store['damaged_entries']:,} entries; see `hive doctor`"
     if found["forks"] or found.get("healed_forks"):
         yield "Forked logs", f"{found['forks']} open, {found.get('healed_forks', 0)} healed"
-    yield "Digest", f"{found['replica_digest']} (of all data here)"
-    if found.get("shared_digest", found["replica_digest"]) != found["replica_digest"]:
-        yield "", f"{found['shared_digest']} (of data that every node may hold)"
 
 
 def _work(found: _Report) -> _Rows:
     """What the node still has to erase, hand over or index."""
     erasure, recall = found.get("erasure", {}), found.get("recall", {})
     if erasure.get("pending"):
-        deadline = f"erased within {erasure['within_s']:,} s, or by `hive compact`"
-        yield "Erasure", f"{erasure['pending']:,} forgotten entries still on disk; {deadline}"
+        pending = counted(erasure["pending"], "forgotten entry", "forgotten entries")
+        deadline = f"erased within {_duration(erasure['within_s'])}, or by `hive compact`"
+        yield "Erasure", f"{pending} still on disk; {deadline}"
     if erasure.get("cut_off_bytes"):
         yield "Cut off", f"{_size(erasure['cut_off_bytes'])} hidden by a revocation or a fork"
     for each in found.get("policy", {}).get("handover", ()):
@@ -168,11 +179,13 @@ def _work(found: _Report) -> _Rows:
 
 
 def _replication(namespaces: list[_Report]) -> str:
+    """A table of the first namespaces, starting with those whose writes have waited longest."""
     rows = [("NAMESPACE", "DURABILITY", "NODES REACHABLE", "REGIONS", "WRITES NOT YET REPLICATED")]
-    for each in namespaces:
+    ranked = sorted(namespaces, key=lambda row: (not row["at_risk"], -row["lag_ms"]))
+    for each in ranked[:NAMESPACE_COUNT_MAX]:
         waiting = f"{each['at_risk']:,}"
         if each["at_risk"] and each["holders"] == 1:
-            waiting += " (no other node may hold them)"
+            waiting += " (no other holder is known)"
         elif each["at_risk"]:
             waiting += f" (the oldest for {each['lag_ms'] // 1_000:,} s)"
         if each["max_lag_seconds"]:
@@ -180,11 +193,18 @@ def _replication(namespaces: list[_Report]) -> str:
         nodes = f"{each['reachable']} of {each['holders']}"
         regions = _listed(each["reachable_regions"])
         rows.append((each["namespace"], _listed(each["durability"]), nodes, regions, waiting))
+    if (more := len(namespaces) - NAMESPACE_COUNT_MAX) > 0:
+        return f"{table(rows)}\nand {more:,} more; --json lists all"
     return table(rows) if namespaces else ""
 
 
-def _listed(values: Iterable[object], otherwise: str = "none") -> str:
-    return ", ".join(unbroken(str(value)) for value in values) or otherwise
+def _duration(seconds: float) -> str:
+    hours, rest = divmod(seconds, 3_600)
+    return f"{seconds:,} s" if rest or not hours else counted(int(hours), "hour")
+
+
+def _listed(values: Iterable[object]) -> str:
+    return ", ".join(unbroken(str(value)) for value in values) or "none"
 
 
 def _size(count: int) -> str:

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import click
 
+from hive.errors import TransportError
+
 from ..common.command import command
 from ..common.detached import stop_node
-from ..common.session import Session
+from ..common.session import NO_NODE, Session
 
 
 @command("down", example="hive down")
@@ -15,5 +17,11 @@ from ..common.session import Session
 )
 def down(session: Session, within: float) -> None:
     """Stop the running node and wait until its data is on disk."""
-    stop_node(session, within)
-    session.emit({"stopped": True, "home": str(session.home)}, "stopped")
+    try:
+        stop_node(session, within)
+    except TransportError as error:
+        if str(error).startswith(NO_NODE):
+            error.hint = "there is nothing to stop, unless you meant another home: see `--home`"
+        raise
+    text = f"Stopped the node in {session.home}."
+    session.emit({"stopped": True, "home": str(session.home)}, text)

@@ -15,7 +15,7 @@ from ..common.flags import refuse_flags, typed_flags, warn_ignored
 from ..common.grants import allow_option, assertion_option, hours_option
 from ..common.inputs import CELL, NAMESPACE, NEW_FILE
 from ..common.new_node import OLD_FORMATS_COST, is_loopback
-from ..common.output import table
+from ..common.output import counted, table
 from ..common.session import Session
 from ..common.times import moment
 
@@ -197,9 +197,9 @@ def invite(
         )
     if output is not None:
         write_once(output, made["invite"].encode("ascii"), mode=0o600)
-        session.say(f"Wrote {output}.")
         made = {**made, "file": str(output)}
     session.emit(made, made["invite"].rstrip() if output is None else "")
+    session.say(_summary(name, kind, uses, hours, output))
     if kind == "org":
         common = ", ".join(made["shared"])
         session.say(
@@ -215,7 +215,11 @@ def invite(
         )
     elif standby:
         session.say(f"Next: run `hive join INVITE --up` on {name}, while this node runs.")
-    elif kind == "node" and not writer:
+    elif kind == "agent":
+        session.say("Next: run `hive agent join INVITE` on the node where the agent will work.")
+    else:
+        session.say("Next: run `hive join INVITE --up` on the new machine, while this node runs.")
+    if kind == "node" and not (writer or standby):
         session.say("The node will join without an agent. To let it write at once, add --writer.")
         if idle := [each["prefix"] for each in allowed if "issue_agent" not in each["actions"]]:
             session.say(  # not an error, because earlier releases documented it
@@ -240,6 +244,16 @@ def invite(
             "Note: this invite works only on this machine. For others, set `listen` and "
             "`advertise` in config.toml, restart the node and invite again."
         )
+
+
+def _summary(name: str, kind: str, uses: int, hours: int, output: Path | None) -> str:
+    invitee = "organisation" if kind == "org" else kind
+    saved = f"Wrote {output}. " if output else ""
+    times = "once" if uses == 1 else f"{uses:,} times"
+    return (
+        f"{saved}The invite for the {invitee} {name} works {times} within "
+        f"{counted(hours, 'hour')}. Treat it like a password."
+    )
 
 
 def _list(session: Session, name: str | None, kind: str | None) -> None:

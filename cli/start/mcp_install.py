@@ -11,7 +11,7 @@ from hive.errors import HiveError, NotFound
 
 from ..common.command import command
 from ..common.new_node import upgrade_new_home
-from ..common.output import plain
+from ..common.output import counted, plain
 from ..common.session import Session
 from ..mcp.hosts import APPROVAL, INSTALLABLE
 
@@ -75,12 +75,25 @@ def install(
     elif undo:
         steps = [f"restart {about.title}."] if files else []
     changes = [{"path": str(each.path), "diff": each.diff()} for each in files]
-    lines = [x["diff"] if dry_run else f"Changed {x['path']}" for x in changes]
-    lines = [*(lines or ["No file needs a change."]), *(f"Checked: {x}" for x in checks), *notes]
-    lines += [f"Next: {each}" for each in steps]
+    lines = [_summary(about.title, len(changes), is_dry_run=dry_run, is_undone=undo)]
+    lines += [change["diff"] if dry_run else f"  {change['path']}" for change in changes]
+    lines += [f"Checked: {'; '.join(checks)}."] if checks else []
+    lines += [" ".join(notes)] if notes else []
+    lines += [f"Next: {step}" for step in steps]
     result = {"host": host, "agent": setup.agent, "dry_run": dry_run, "changes": changes}
     result |= {"checks": checks, "notes": notes, "steps": steps}
     session.emit(result, plain("\n".join(lines)))
+
+
+def _summary(title: str, file_count: int, *, is_dry_run: bool, is_undone: bool) -> str:
+    if not file_count:
+        state = "not installed" if is_undone else "already installed"
+        return f"hive is {state} in {title}. No file needs a change."
+    if is_dry_run:
+        result = "Would remove hive from" if is_undone else "Would install hive in"
+    else:
+        result = "Removed hive from" if is_undone else "Installed hive in"
+    return f"{result} {title}, by changing {counted(file_count, 'file')}:"
 
 
 def _prepare(session: Session, setup: Setup) -> list[str]:

@@ -85,6 +85,8 @@ def up(
             await_first_contact(session)
         session.warn(started)
         session.emit(*_shown(started))
+        if not session.is_json:
+            session.say(f"It runs until `hive down`, and logs to {session.home / LOG_FILE}.")
         return
     from hive.node.starting import announce_node
 

@@ -7,6 +7,8 @@ import re
 
 import pytest
 
+from cli.main import EVERYDAY
+from cli.memory.kg import kg
 from tests.docs.docs_output import is_same_output
 from tests.docs.docs_pages import (
     CONTINUATIONS,
@@ -28,6 +30,13 @@ CEREMONIES = ROOT / "docs/operate/ceremonies.md"
 POSTGRES = ROOT / "docs/operate/postgres.md"
 GUIDE = [page for page in PAGES if page.parent.name in ("start", "agents", "operate", "compliance")]
 FOR_NEWCOMERS = ("README", "getting-started", "hosts")
+TUTORIALS = ("README.md", "docs/start/getting-started.md", "docs/start/two-organisations.md")
+EVERYDAY_COMMANDS = {
+    *(name for names in EVERYDAY for name in names.split(", ")),
+    *("list", "show", "update", "history", "export"),
+    *(f"kg {name}" for name in kg.commands),
+}
+PRINT_ONLY_AN_ID = {"remember", "kg link", "kg invalidate", "kg entity", "kg merge", "kg split"}
 
 
 @pytest.fixture
@@ -65,6 +74,21 @@ def test_a_guide_page_shows_output_and_leaves_retries_and_checks_to_the_runner(p
         assert not re.search(r"(?<![\w-])(until|sleep|grep)\b", code)
         founds_federation = r"hive init(?=.* --(org|up)\b)"
         assert not re.search(rf"{founds_federation}(?!.*--(upgraded|founder))", code)
+
+
+def test_the_manual_shows_the_output_of_every_everyday_command():
+    """`test_page_runs` compares that output. The demo takes minutes, and has its own test."""
+    code = "\n".join(step.code for page in GUIDE for step in steps(page) if step.shown)
+    wanted = EVERYDAY_COMMANDS - PRINT_ONLY_AN_ID - {"demo"}
+    # The page about teams calls hive through a shell function for each person.
+    assert not {name for name in wanted if not re.search(rf"\b(hive|ann) {name}\b", code)}
+
+
+@pytest.mark.parametrize("name", TUTORIALS)
+def test_every_output_block_of_a_tutorial_is_compared(name):
+    page = ROOT / name
+    compared = [step.shown for step in steps(page) if step.shown]
+    assert [text for _, text in blocks(page, "text")] == compared
 
 
 def test_only_ids_times_and_marked_gaps_may_differ_from_the_shown_output():

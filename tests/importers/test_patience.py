@@ -58,7 +58,7 @@ def import_during(space, clock, monkeypatch):
 def test_an_import_waits_and_writes_each_memory_once(import_during, space, clock, stored_count):
     done = import_during("no_lease", 15, stored_count)
     assert (done.exit_code, done.stderr.count("Waiting up to 60 s")) == (0, 1)
-    assert done.stdout.startswith("3 imported")
+    assert done.stdout.startswith("Imported 3 memories")
     assert (space.texts(), clock.monotonic_us) == (TEXTS, 15e6)
 
 

@@ -17,6 +17,7 @@ from ...common.session import Session
 from ..reachability import restart_with
 
 STAYS_PRIVATE: Final = "Not shared: your personal memories, conversations and other projects."
+CLAIMS_STAY: Final = "Claims do not move with the project; --dry-run shows how to use them there."
 REVOCATION_COST: Final = (
     "Members exchange memories without the founder, because they sign freshness statements for "
     "each other. The cost: members who have not yet heard of a revocation or an expulsion keep "
@@ -101,7 +102,7 @@ class Sharing:
         lines.append(STAYS_PRIVATE)
         if staying := [f"{what} ({count:,})" for what, count in preview["staying"].items()]:
             lines.append(f"Also not shared: {', '.join(staying)}.")
-        return [*lines, _claims_line(target)]
+        return [*lines, _claims_line(target) if self.is_dry_run else CLAIMS_STAY]
 
     def bind(self, namespace: str, founder: str = "", agreed: Iterable[str] = ()) -> None:
         """Asks first, unless the user has `agreed` to every organisation that receives it.

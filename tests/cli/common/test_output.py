@@ -10,8 +10,9 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from cli.common.output import as_json, outline, table
+from cli.common.output import Failure, as_json, outline, table
 from cli.main import main
+from hive.errors import Refused
 from tests.cli.common.helpers import FORGED
 
 
@@ -45,3 +46,10 @@ def test_a_non_utf_8_home_path_is_refused_with_a_hint(tmp_path: Path) -> None:
 def test_timestamps_are_formatted_and_durations_stay_numeric() -> None:
     told = outline({"record_ends_ms": 1_797_655_485_743, "age_ms": 2_838})
     assert told == "record ends: 2026-12-19T04:44:45Z\nage ms: 2838"
+
+
+def test_a_refusal_gives_its_cause_instead_of_an_ingress_step() -> None:
+    shown = Failure(Refused("not_fresh", 8, detail="no answer from acme")).message
+    assert shown.startswith("refused. This node has no recent freshness statement")
+    assert shown.endswith("not_fresh (no answer from acme)")
+    assert "of_a_later_release" in Failure(Refused("of_a_later_release", 8)).message

@@ -19,9 +19,9 @@ def test_without_a_home_the_hint_says_init(empty: Laptop) -> None:
 
 
 def test_what_needs_a_running_node_says_so(laptop: Laptop) -> None:
-    for words in (("down",), ("invite", "berlin")):
-        done = laptop.type(*words)
-        assert (done.exit_code, "hive up" in done.stderr) == (4, True)
+    for command, hint in (("down", "nothing to stop"), ("invite berlin", "hive up")):
+        done = laptop.type(*command.split())
+        assert (done.exit_code, hint in done.stderr) == (4, True)
 
 
 def test_keys_that_others_may_read_are_not_used(laptop: Laptop) -> None:

@@ -81,7 +81,7 @@ def test_an_export_to_stdout_is_not_mixed_with_other_output(laptop: Laptop, tmp_
     made = laptop.type("export", "--namespace", "home", "-o", "-")
     (tmp_path / "otters.bundle").write_bytes(made.stdout_bytes)
     assert laptop.ask("verify", str(tmp_path / "otters.bundle"))["is_valid"] is True
-    assert "1 memories" in made.stderr
+    assert "Exported 1 memory to" in made.stderr
     assert laptop.type("verify", "-", stdin=made.stdout_bytes).exit_code == 0
 
 
@@ -91,7 +91,7 @@ def test_an_export_lists_the_child_namespaces_that_it_omits(laptop: Laptop, tmp_
     assert (empty.exit_code, "such as home/cellar" in empty.stderr) == (1, True)
     laptop.ask("remember", "Otters hold hands")
     made = laptop.type("export", "--namespace", "home", "-o", str(tmp_path / "a.bundle"))
-    assert "1 memories" in made.stdout
+    assert "Exported 1 memory to" in made.stdout
     assert "home/cellar" in made.stderr
 
 

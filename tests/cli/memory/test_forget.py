@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from hive import connect
+from hive.node.home import Home
 from tests.support.cli.shell import Laptop
 
 
@@ -162,8 +163,24 @@ def test_a_forget_by_filter_runs_until_nothing_matches_and_prints_the_first_few(
             ids = hive.call("remember_many", namespace=f"home/{name}", items=items)["ids"]
         hive.update(ids[0], text="[removed]")
     lines = laptop.type("forget", "-n", "home/ann", "--yes").stdout.splitlines()
-    assert (lines[0], len(lines)) == ("Forgot 30 memories in home/ann:", 12)
-    assert "and 20 more" in lines[-1]
+    assert (lines[0], len(lines)) == ("Forgot 30 memories in home/ann:", 13)
+    assert "and 20 more" in lines[-2]
     done = laptop.ask("forget", "-n", "home/bo", "--yes")
     assert (len(done["targets"]), done["more"], done.get("copies", [])) == (31, False, [])
     assert not _readable(laptop, "Visit")
+
+
+@pytest.mark.parametrize("selection", ["ID", "ID --dry-run", "-n home --links --yes"])
+def test_a_forget_prints_the_names_in_a_link(laptop: Laptop, selection: str) -> None:
+    id = laptop.ask("kg", "link", "Ann", "works_at", "Mill")["id"]
+    said = laptop.type("forget", *selection.replace("ID", id).split()).stdout
+    assert f"  {id[:12]}  Ann works_at Mill\n" in said
+
+
+def test_a_repeated_forget_says_so_and_a_stopped_node_remembers_its_peers(laptop: Laptop) -> None:
+    id = laptop.ask("remember", "The gate code is 4711")["id"]
+    assert "knows of no other node" in laptop.type("forget", id).stdout
+    Home(laptop.home).peers.write_text("127.0.0.1:7441\n")
+    said = laptop.type("forget", id).stdout
+    assert "(already forgotten)" in said
+    assert f"`hive forget --status {id[:12]}`" in said

@@ -250,9 +250,9 @@ def test_importing_bundles_out_of_order_gives_a_hint(home: Path, tmp_path: Path)
     asked(home, "export", *ids[2:], "-o", str(late))
     refused = typed(other, "import", str(late))
     assert (refused.exit_code, "import earlier bundles first" in refused.stderr) == (3, True)
-    for bundle, told in ((early, "2 of 2"), (late, "2 of 2"), (late, "0 of 2")):
+    for bundle, told in ((early, 2), (late, 2), (late, 0)):
         done = typed(other, "import", str(bundle))
-        assert (done.exit_code, f"{told} admitted" in done.stdout) == (0, True)
+        assert (done.exit_code, f"Imported {told} of the bundle's 2" in done.stdout) == (0, True)
     assert "2 already known" in done.stdout
 
 

@@ -52,3 +52,13 @@ def test_status_metrics_and_peers_work_without_a_running_node(laptop: Laptop) ->
     drawn = laptop.type("peers", "--tree").stdout
     assert "cluster cell-1" in drawn
     assert "laptop: this node, healthy" in drawn
+
+
+def test_status_answers_first_and_lists_the_namespaces_that_wait_longest(laptop: Laptop) -> None:
+    laptop.ask("remember", "Pump seven hums")
+    found = laptop.ask("status")
+    (row,) = found["replication"]
+    found["replication"] = [row | {"namespace": f"home/n{n}", "lag_ms": n} for n in range(25)]
+    lines = status_text(found).splitlines()
+    assert lines[0] == "laptop of home is offline, and accepts writes."
+    assert (lines[-11].split()[0], lines[-1]) == ("home/n24", "and 15 more; --json lists all")

@@ -41,7 +41,7 @@ def test_a_reused_id_is_named_and_not_counted_as_known(space):
     space.load("a.csv", TICKETS, *SYNC)
     write("a.csv", BOILER)
     said = space.said("import", "a.csv", "--sync")
-    assert "0 imported, 2 already known, 1 files; 1 withheld" in said
+    assert "Imported 0 memories from 1 file; 2 already known, 1 withheld." in said
     assert f"a.csv:4: {Reason.SAME_ID}" in said
 
 
