@@ -218,7 +218,7 @@ async def _try(stage: Stage, federation: Federation, intruder: Intruder, attack:
     require(not grown and not holders, f"{attack.name}: stored by {holders or VICTIM}")
     stage.figure(f"refused: {attack.name}", f"step {step} · {attack.reason}")
     stage.good(f"{attack.name}: {attack.story}")
-    stage.say(f"  refused at step {step} ({attack.reason}); not stored on any of the six nodes")
+    stage.say(f"  refused ({attack.reason}); not stored on any of the six nodes")
 
 
 def _refused(victim: Member) -> dict[str, int]:

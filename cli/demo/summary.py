@@ -7,13 +7,7 @@ from typing import Any
 from ..common.output import table
 from .stage import Figure, Stage
 
-_LABELS = {
-    "acknowledged and lost": "acknowledged writes lost",
-    "bare verifications in the same minute": "raw signature verifications (baseline)",
-    "corpus on all six after its last write": "corpus replicated to all six nodes",
-    "death noticed by the first / last survivor": "failure detected by the first / last peer",
-    "forgotten on all six after its acknowledgement": "forget applied on all six nodes",
-}
+_LABELS = {"acknowledged and lost": "acknowledged writes lost"}
 """Display labels for figures whose names are fixed by the `--json` output."""
 
 
@@ -45,10 +39,11 @@ def as_data(stage: Stage, failure: str) -> dict[str, Any]:
 
 
 def as_text(stage: Stage, failure: str) -> str:
-    """The measurements as a table, and the verdict."""
+    """The verdict, and the figures that have a goal. The steps have printed the others."""
     rows = [
         (each.act, _label(each), f"{_number(each.value)} {each.unit}".strip(), _goal(each))
         for each in stage.figures
+        if each.most is not None
     ]
     late = [_label(each) for each in missed(stage)]
     verdict = "all checks passed"
@@ -56,7 +51,7 @@ def as_text(stage: Stage, failure: str) -> str:
         verdict += f"; slower than the goal: {', '.join(late)}"
     if failure:
         verdict = f"failed in {stage.act_name}: {failure.splitlines()[0]}"
-    return f"\n{table(rows)}\n\n{verdict}; {stage.elapsed_s:.0f} s"
+    return f"\n{verdict}; {stage.elapsed_s:.0f} s\n{table(rows)}".rstrip()
 
 
 def _label(figure: Figure) -> str:
@@ -70,6 +65,4 @@ def _number(value: float | int | str) -> str:
 
 
 def _goal(figure: Figure) -> str:
-    if figure.most is None:
-        return ""
     return f"goal ≤ {figure.most:,.0f} {'✓' if figure.is_met else '✗'}"

@@ -10,7 +10,10 @@ from hive.testbed.member import DemoFailed
 def test_missed_goal_is_shown_and_is_no_failure() -> None:
     stage = Stage(act_name="spreading")
     stage.figure("slow", 300.0, "ms", 200.0)
-    assert "slower than the goal: slow" in as_text(stage, "")
+    stage.figure("samples", 240)
+    verdict, row = as_text(stage, "").strip().splitlines()
+    assert "slower than the goal: slow" in verdict
+    assert row.split() == ["spreading", "slow", "300.00", "ms", "goal", "≤", "200", "✗"]
     data = as_data(stage, "")
     assert (data["is_good"], data["is_fast"]) == (True, False)
 
