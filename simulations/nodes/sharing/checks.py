@@ -135,6 +135,24 @@ class Checks:
                     expected = [memory.published[namespace]]
                     self._expect("P8", host.node, f"partner's memory: {namespace}", found, expected)
 
+    async def check_cut_off(self, person: str, namespace: str) -> None:
+        """Partners keep the memories that a person's expulsion has cut off in a namespace."""
+        model = self._model
+        partners = model.audiences[namespace] - model.former_members
+        expected = [
+            memory.published[namespace]
+            for memory in model.memories_of(person, *model.projects)
+            if namespace in memory.published and not memory.may_be_gone(self._world.now_ms)
+        ]
+        for node, replica in model.replicas.items():
+            if replica.person in partners:
+                page = await self._session.call(
+                    node, "cut_off_list", prefix=namespace, count=PAGE_COUNT
+                )
+                kept = {entry["text"] for entry in page["entries"]}
+                found = [text for text in expected if text in kept]
+                self._expect("P17", node, f"cut-off memories: {namespace}", found, expected)
+
     def _check_own_disputes(self, node: str, memories: list[Memory], rows: list[Row]) -> None:
         """A partner's unchanged memory keeps them in every namespace to which it is relocated."""
         for memory in memories:

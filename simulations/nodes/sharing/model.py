@@ -258,6 +258,14 @@ class SharingModel:
         for memory in self.memories_of(person, *self.projects):
             memory.published.clear()
 
+    def cut_off(self, person: str, namespace: str) -> None:
+        """Partners no longer read the memories and disputes that a person wrote in a namespace."""
+        for memory in self.memories:
+            if memory.person == person:
+                memory.published.pop(namespace, None)
+            elif namespace in self.decisions[memory.person, memory.project]:
+                self.withdraw_disputes(person, memory)
+
     def end_membership(self, person: str) -> None:
         self.former_members.add(person)
         for replica in self.machines_of(person):

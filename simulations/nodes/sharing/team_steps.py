@@ -96,6 +96,11 @@ class TeamSteps:
         await self._machines.expel(step)
         await self._machines.converge()
         await await_ready(world, deployment.pool)
+        for shared, audience in sorted(model.audiences.items()):
+            if step.org in audience and founder not in audience:
+                # The founder has no copy and reached no holder, so its seal keeps none of the log.
+                await self._checks.check_cut_off(step.org, shared)
+                model.cut_off(step.org, shared)
         done = await self._session.call(node, "cut_off_restore", author=step.org)
         self._session.expect("P8", node, "restored entries", done["restored_count"], 1)
         for replica in (holder, author):

@@ -157,6 +157,15 @@ FOUND = {
         acme-1 server-resume project=shop
         bell-1 project-publish project=shop
         bell-1 person-cut-off project=shop""",
+    "an expulsion cuts off a project that the founder does not hold": """
+        bell-1 host-store project=diary
+        bell-1 project-offer project=diary to=cora
+        cora-1 project-accept project=diary
+        cora-1 host-store project=diary
+        bell-1 host-dispute of=4
+        acme-2 project-publish project=shop
+        bell-1 project-publish project=shop
+        bell-1 person-cut-off project=shop""",
     "a write arrives after its project has changed partners and stopped": """
         acme-1 project-offer project=shop to=bell
         acme-2 partition
