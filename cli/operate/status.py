@@ -184,13 +184,16 @@ def _replication(namespaces: list[_Report]) -> str:
     ranked = sorted(namespaces, key=lambda row: (not row["at_risk"], -row["lag_ms"]))
     for each in ranked[:NAMESPACE_COUNT_MAX]:
         waiting = f"{each['at_risk']:,}"
-        if each["at_risk"] and each["holders"] == 1:
+        other_orgs = each.get("orgs_without_known_nodes")  # an older node does not report them
+        if each["at_risk"] and each["holders"] == 1 and not other_orgs:
             waiting += " (no other holder is known)"
         elif each["at_risk"]:
             waiting += f" (the oldest for {each['lag_ms'] // 1_000:,} s)"
         if each["max_lag_seconds"]:
             waiting += f"; the policy allows {each['max_lag_seconds']:,} s"
         nodes = f"{each['reachable']} of {each['holders']}"
+        if other_orgs:
+            nodes += f", and no node of {_listed(other_orgs)}"
         regions = _listed(each["reachable_regions"])
         rows.append((each["namespace"], _listed(each["durability"]), nodes, regions, waiting))
     if (more := len(namespaces) - NAMESPACE_COUNT_MAX) > 0:

@@ -13,6 +13,7 @@ from hive.api.charters import org_names
 from hive.api.governance import read_index
 from hive.errors import HiveError
 from hive.federation.file import issuers_of
+from hive.node.erasure.former_holders import former_holders
 from hive.node.node import Node
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import COMPROMISED
@@ -41,6 +42,16 @@ async def warn_of_roster_gaps(call: Call, orgs: Container[bytes]) -> None:
             f"{', '.join(names)} revoked an agent or node as compromised that this node never saw. "
             "A node that never reached the governance log is not listed, and may have a copy"
         )
+
+
+def may_have_other_nodes(node: Node) -> bool:
+    """Whether another node may have this one's data. It reads no connection, so it works offline.
+
+    Removed nodes count, and so do those that a move has left in the former federation.
+    """
+    if not _is_only_node(node) or len(node.roster.history()) > 1:
+        return True
+    return bool(former_holders(node.home, node.store, node.own.org))
 
 
 def _is_only_node(node: Node) -> bool:

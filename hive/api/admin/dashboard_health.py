@@ -124,17 +124,21 @@ async def dashboard_expiries(call: Call) -> Expiries:
     return {"expiries": shown, "truncated": len(found) > ROW_COUNT_MAX}
 
 
+def _is_only_holder(row: dict[str, Any]) -> bool:
+    return row["holders"] < 2 and not row["orgs_without_known_nodes"]
+
+
 @operation(read_only=True)
 async def dashboard_replication(call: Call) -> Replication:
     """Measure the replication lag, and list the 100 namespaces that are furthest behind."""
     rows = await replication_status(call.node.driver)
-    rows.sort(key=lambda x: (x["holders"] < 2, -x["at_risk"], -x["lag_ms"], x["reachable"]))
+    rows.sort(key=lambda x: (_is_only_holder(x), -x["at_risk"], -x["lag_ms"], x["reachable"]))
     return {
         "namespaces": rows[:ROW_COUNT_MAX],
         "namespace_count": len(rows),
         "at_risk": sum(row["at_risk"] for row in rows),
-        "without_holder": sum(row["at_risk"] for row in rows if row["holders"] < 2),
-        "lag_ms": max((row["lag_ms"] for row in rows if row["holders"] > 1), default=0),
+        "without_holder": sum(row["at_risk"] for row in rows if _is_only_holder(row)),
+        "lag_ms": max((row["lag_ms"] for row in rows if not _is_only_holder(row)), default=0),
     }
 
 

@@ -8,6 +8,7 @@ import trio
 
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.roster_gaps import may_have_other_nodes
 from hive.node.monitoring import (
     health,
     network_checks,
@@ -45,7 +46,11 @@ async def becomes_fresh(call: Call) -> bool:
 @operation(read_only=True)
 async def peers(call: Call) -> View:
     """List the known peers and their health, and the members that are absent."""
-    return {"peers": reports.peers(call.node), "absent": fleet.absent(call.node)}
+    return {
+        "peers": reports.peers(call.node),
+        "absent": fleet.absent(call.node),
+        "may_have_other_nodes": may_have_other_nodes(call.node),
+    }
 
 
 @operation(read_only=True)

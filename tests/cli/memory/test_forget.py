@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from hive import connect
-from hive.node.home import Home
 from tests.support.cli.shell import Laptop
+from tests.support.node.node_world import found
 
 
 def test_an_export_proves_that_a_memory_was_forgotten(
@@ -177,10 +177,15 @@ def test_a_forget_prints_the_names_in_a_link(laptop: Laptop, selection: str) -> 
     assert f"  {id[:12]}  Ann works_at Mill\n" in said
 
 
-def test_a_repeated_forget_says_so_and_a_stopped_node_remembers_its_peers(laptop: Laptop) -> None:
+def test_a_repeated_forget_says_so(laptop: Laptop) -> None:
     id = laptop.ask("remember", "The gate code is 4711")["id"]
     assert "knows of no other node" in laptop.type("forget", id).stdout
-    Home(laptop.home).peers.write_text("127.0.0.1:7441\n")
-    said = laptop.type("forget", id).stdout
-    assert "(already forgotten)" in said
-    assert f"`hive forget --status {id[:12]}`" in said
+    assert "(already forgotten)" in laptop.type("forget", id).stdout
+
+
+def test_a_stopped_node_without_saved_peers_knows_that_a_partner_may_have_copies(
+    tmp_path: Path,
+) -> None:
+    stopped = Laptop(found(tmp_path, ("acme", "bell")).member("acme").path)
+    id = stopped.ask("remember", "The gate code is 4711")["id"]
+    assert f"`hive forget --status {id[:12]}`" in stopped.type("forget", id).stdout

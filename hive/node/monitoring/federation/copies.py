@@ -137,13 +137,21 @@ def _stored_namespaces(node: Node) -> list[str]:
 
 
 def _single_copies(node: Node, survey: Survey, stored: list[str]) -> dict[str, Member]:
-    """A silent node or a partner's node counts as a copy if it may hold the namespace."""
+    """A silent node or a partner's node counts as a copy if it may hold the namespace.
+
+    So does a partner whose nodes are unknown. Without a governance log, a node forgets at each
+    restart the partners' nodes that have written nothing that it stores.
+    """
     access = node.access
     org = node.own.org
-    partners = {(one.org, one.region) for one in node.roster.local_members() if one.org != org}
+    members = node.roster.local_members()
+    partners = {(member.org, member.region) for member in members if member.org != org}
+    has_unknown_nodes = bool(node.governance.orgs_without(members))
     found = {}
     for name in (*stored, *survey.elsewhere()):
         if org not in access.holders.owners(name) or access.policies.is_retired(name):
+            continue
+        if has_unknown_nodes and node.governance.orgs_without(members, name):
             continue
         holders = [*survey.holders(name), *survey.possible_holders(name)]
         regions = (region for other, region in partners if other in access.holders.of(name))

@@ -27,6 +27,9 @@ async def replication_status(driver: Driver) -> list[dict[str, Any]]:
     await driver.ask(MeasureLag(may_connect=True))
     writes = driver.facades.writes
     heads, rows = writes.own_heads(), []
+    members = driver.facades.roster.local_members()
+    orgs_without = driver.facades.governance.orgs_without
+    has_unknown_nodes = bool(orgs_without(members))
     for name in driver.store.namespaces():
         holders = writes.holders(name)
         reachable = [each for each in holders if each.is_reachable]
@@ -36,6 +39,9 @@ async def replication_status(driver: Driver) -> list[dict[str, Any]]:
                 "namespace": name,
                 "durability": list(writes.durability_classes(name) or (LOCAL,)),
                 "holders": len(holders),
+                "orgs_without_known_nodes": (
+                    orgs_without(members, name) if has_unknown_nodes else []
+                ),
                 "reachable": len(reachable),
                 "reachable_regions": sorted({each.region for each in reachable}),
                 "lag_ms": lag_ms,

@@ -6,6 +6,7 @@ from copy import copy
 import pytest
 import trio
 
+from cli.operate.status import status_text
 from hive.custody.backup_record import record_backup
 from hive.node import clocks
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
@@ -297,3 +298,44 @@ def test_a_former_holder_answers_only_holders_and_signs_for_nothing_that_it_stor
         assert answer("bell-2", handed_over) == []
 
     in_world(scenario, names=("acme-1", "acme-2", "bell-1"))
+
+
+def test_a_restarted_node_counts_a_partner_whose_nodes_it_has_forgotten(in_world):
+    async def scenario(world):
+        for namespace in ("bell", "commons"):
+            await world.call("bell-1", "remember", text=TEXT, namespace=namespace)
+        await world.settle()
+        assert world.files_containing("acme-1", TEXT)
+        for name in PARTNERS:
+            await world.stop(name)
+        await world.restart("bell-1")
+
+        advice = (await world.call("bell-1", "doctor"))["advice"]
+        assert "Run `hive backup` regularly, because only bell-1 has bell." in advice
+        status = await world.call("bell-1", "status")
+        found = {row["namespace"]: row["orgs_without_known_nodes"] for row in status["replication"]}
+        assert found == {"bell": [], "commons": ["acme"]}
+        (line,) = (line for line in status_text(status).splitlines() if line.startswith("commons"))
+        assert "1 of 1, and no node of acme" in line
+        assert "no other holder" not in line
+        assert (await world.call("bell-1", "dashboard_replication"))["without_holder"] == 1
+
+    in_world(scenario, names=PARTNERS, is_governed=False)
+
+
+def test_a_node_knows_that_a_stopped_or_retired_node_may_have_copies(in_world):
+    async def may_have_other_nodes(world):
+        await world.stop("acme-1")
+        world.machines["acme-1"].home.peers.unlink(missing_ok=True)
+        await world.restart("acme-1")
+        return (await world.call("acme-1", "peers"))["may_have_other_nodes"]
+
+    async def scenario(world):
+        assert not await may_have_other_nodes(world)
+        await add_eu_node(world, "acme-2")
+        await world.stop("acme-2")
+        assert await may_have_other_nodes(world)
+        await world.call("acme-1", "revoke", name="acme-2", reason="retired", wait_s=1)
+        assert await may_have_other_nodes(world)
+
+    in_world(scenario, names=ALONE, is_governed=False)
