@@ -6,9 +6,12 @@ for the disk, so the rule needs no knowledge of the machine.
 
 A *spacing* delays every write, so a node wants one only if it could not take writes singly. Its
 *demand* estimates the share of time that this would need. For example, a node that is busy for 20%
-of the time with batches of six has a demand of 120%. While the demand is high, the spacing doubles
-for each third of a sample that the node is busy. It halves while the demand is low, or the node is
-busy for under an eighth.
+of the time with batches of six has a demand of 120%. While the demand is high, the spacing is the
+shortest that keeps the node's busy time between `LOW_BUSY_PERCENT` and `HIGH_BUSY_PERCENT`. It also
+halves while the demand is low.
+
+The busy time is mostly waiting, so a node can afford a high share of it. A low limit costs much
+delay: each neighbour sends its own batches, and every hop of a write waits again.
 
 The meter has no timer. It uses the monotonic clock, not the `TimeoutClock`.
 """
@@ -25,15 +28,19 @@ SPACING_US_MAX: Final = 1_024 * MILLISECOND_US
 TRUSTED_SPACING_US: Final = SPACING_US_MAX // 2
 """The most of a neighbour's spacing that lengthens this node's own waits. It may be a lie."""
 RISE_US: Final = SECOND_US // 2
-FALL_US: Final = 3 * SECOND_US // 2
+FALL_US: Final = SECOND_US
 """How long the node must be busy before the spacing doubles, and idle before it halves."""
 PAYLOAD_COUNT_MIN: Final = 2
 """With fewer new payloads in a sample there is nothing to merge, as in a catch-up."""
 HIGH_DEMAND_PERCENT: Final = 80
 LOW_DEMAND_PERCENT: Final = 60
+HIGH_BUSY_PERCENT: Final = 70
+LOW_BUSY_PERCENT: Final = HIGH_BUSY_PERCENT // 2
+"""The spacing doubles above the first and halves below the second, which doubles the batches."""
 SAMPLE_DEMAND_PERCENT_MAX: Final = 200
 SATURATED_PERCENT: Final = 85
-"""A node that is this busy cannot measure how much more is waiting, and assumes the maximum."""
+"""A node that is this busy cannot measure how much more is waiting, and assumes the maximum.
+Its spacing doubles twice."""
 DEMAND_WEIGHT_DIVISOR: Final = 4
 """A sample moves the demand by this fraction of their difference, so one stall is not overload."""
 JOBS_PER_BATCH: Final = 2
@@ -95,12 +102,13 @@ class LoadMeter:
         self._demand_percent += change * weight // DEMAND_WEIGHT_DIVISOR
 
     def _adjust_spacing(self, sample_us: int, now_us: int) -> None:
-        doublings = 3 * self._busy_us // sample_us
+        busy_percent = 100 * self._busy_us // sample_us
+        doublings = (busy_percent >= HIGH_BUSY_PERCENT) + (busy_percent >= SATURATED_PERCENT)
         can_merge = self.payload_count >= PAYLOAD_COUNT_MIN
         if doublings and can_merge and self._demand_percent >= HIGH_DEMAND_PERCENT:
             from_us = max(self.spacing_us, SPACING_US_MIN // 2)
             self.spacing_us = min(from_us << doublings, SPACING_US_MAX)
-        is_busy = 8 * self._busy_us > sample_us and (self.payload_count > 0 or self.has_queued)
+        is_busy = busy_percent >= LOW_BUSY_PERCENT and (self.payload_count > 0 or self.has_queued)
         if is_busy and self._demand_percent >= LOW_DEMAND_PERCENT:
             self._idle_since_us = now_us
         elif halvings := (now_us - self._idle_since_us) // FALL_US:
