@@ -325,7 +325,8 @@ class Listener:
     def _make_links(self) -> Links:
         driver = self._node.driver
         config = link_config(self._node.settings)
-        return Links(self.streams, driver.post, driver.has_room, self._serve, config)
+        post, has_room, post_last = driver.post, driver.has_room, driver.post_frame
+        return Links(self.streams, post, has_room, self._serve, config, post_last=post_last)
 
     def _make_poller(self) -> Poller:
         node = self._node

@@ -129,6 +129,7 @@ class Authoring(Component):
     """
 
     version = ANY_VERSION
+    sees_all_stores = True
     commands = (Author, ReleaseBatch)
 
     def __init__(
@@ -326,7 +327,7 @@ class Authoring(Component):
         """Checks the policy per request, because a refusal in ingress fails the whole batch."""
         core, name, at_ms = self.core, command.namespace, now.wall_us // MILLISECOND_US
         refusal = None
-        if not core.policies.of(name) or self._is_node(command.agent):
+        if command.is_allowed or not core.policies.of(name) or self._is_node(command.agent):
             return None
         chain = chain_digest(command.agent, core.own.inception, name)
         for kind in dict.fromkeys([each.kind for each in command.drafts]):
@@ -349,6 +350,7 @@ class Authoring(Component):
             del self._jobs[job.author, job.namespace]
             return self._fail(job, _no_lease(job.namespace))
         self._parked[job.author, job.namespace] = job
+        self.core.timers.reschedule_all()  # the policy service resumes it
         return []
 
     def _is_handed_over(self, job: _Job, head: Head | None) -> bool:
@@ -388,6 +390,7 @@ class Authoring(Component):
         requests = list(takewhile(lambda each: each.is_reissue, job.requests))
         if not requests and self._must_wait(job.author, job.namespace, now):
             self._delayed[job.author, job.namespace] = job
+            self.core.timers.reschedule_all()  # healing resumes it
             return []
         if not (self.core.access.gate.has_lease(job.namespace, now) or self._is_node(job.author)):
             return self._park(job, now)
@@ -581,6 +584,7 @@ class Authoring(Component):
         is_current = all(gate.is_current(each.header) for each in request.unconfirmed)
         if is_current and not gate.is_unavailable and now.monotonic_us < until_us:
             self._unconfirmed[request] = until_us
+            self.core.timers.reschedule_all()  # the policy service resumes it
             return []
         detail = "the policy lease ended during the disk write"
         return self._decline(request, Refusal(refusals.NO_LEASE, detail))

@@ -51,6 +51,9 @@ class Author(Command):
     stage: Stage | None = None
     on_composed: Callable[[Draft, DeltaId], None] | None = None
     """Gets each draft's id before `stage` gets its batch. A retried draft has several ids."""
+    is_allowed: bool = False
+    """The caller has just found that the policy allows every draft without approval, so `Authoring`
+    need not look for the request to refuse. Ingress checks every delta either way."""
 
 
 @dataclass(frozen=True, slots=True)

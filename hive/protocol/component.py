@@ -4,6 +4,10 @@ A component declares the frames, datagrams, commands and events that it handles,
 hooks that it needs. `Peer` decodes each frame, charges the sender's rate limit and calls the hook.
 A hook that is not overridden is never called, so an idle component costs nothing per event.
 
+A component's `deadline` is registered in `core.timers`. `Peer` registers it again after each frame,
+datagram, command, result or tick that is addressed to the component. Code that changes the deadline
+in any other way, as in a method that another component calls, must call `reschedule`.
+
 Namespace data that a component sends must pass `core.access.may_hold`.
 """
 
@@ -58,9 +62,21 @@ class Component:
     """The command types that are passed to `asked`."""
     events: ClassVar[tuple[type[Event], ...]] = ()
     """The transport's events about contacts that are passed to `notified`."""
+    has_upkeep: ClassVar[bool] = False
+    """Whether `ticked` also has periodic work without a deadline; see `peer.UPKEEP_US`."""
+    sees_all_stores: ClassVar[bool] = False
+    """Whether `stored` is called for every write, such as those of ingress."""
 
     def __init__(self, core: Core) -> None:
         self.core = core
+
+    def reschedule(self) -> None:
+        """Has `deadline` read again after the current event."""
+        self.core.timers.reschedule(self)
+
+    def store_token(self) -> Token:
+        """The token for one `Store` effect. Once that is durable, it is passed to `stored`."""
+        return self.core.tokens.route_store(self)
 
     def send(self, peer: PeerId, message: Record) -> Effects:
         """The frame, or nothing if the peer is not connected or speaks an older protocol."""
@@ -104,7 +120,7 @@ class Component:
         """One of `events` has happened."""
         raise NotImplementedError(type(event).__name__)
 
-    # Results: called on the component that was passed to `core.sign` or `core.verify`.
+    # Results: called on the component that asked for them.
 
     def signed(self, token: Token, signature: bytes, now: Now) -> Effects:
         """Handles the result of `core.sign`. The signature is empty if signing failed."""
@@ -112,6 +128,10 @@ class Component:
 
     def verified(self, token: Token, verdicts: tuple[bool, ...], now: Now) -> Effects:
         """Handles one verdict per check, or none if a datagram's sender was over its rate limit."""
+        return []
+
+    def stored(self, token: Token, now: Now) -> Effects:
+        """The write with this `store_token` is durable. See also `sees_all_stores`."""
         return []
 
     # Called on every component, in the order of `Assembly.components`.
@@ -124,11 +144,11 @@ class Component:
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The latest time at which `ticked` must be called. It is read after every event."""
+        """The latest time at which `ticked` must be called."""
         return None
 
     def ticked(self, now: Now) -> Effects:
-        """Called on every tick of the peer, also before `deadline`."""
+        """Called once `deadline` has passed and, with `has_upkeep`, periodically."""
         return []
 
     def connected(self, peer: PeerId, now: Now) -> Effects:
@@ -144,10 +164,6 @@ class Component:
 
     def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
         """A stored write changed a namespace at timestamp `stamp`, or anywhere if it is None."""
-        return []
-
-    def stored(self, token: Token, now: Now) -> Effects:
-        """A `Store` effect of any component is durable. Take tokens from `core.tokens.fresh()`."""
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:

@@ -27,6 +27,7 @@ from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.protocol.state.stalls import Stalls
 from hive.protocol.state.timeout_clock import TimeoutClock
+from hive.protocol.timers import Timers
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
@@ -69,12 +70,21 @@ class TokenOwner(Protocol):
         """Handles the result of `SignAs`. The signature is empty if signing failed."""
 
 
+class StoreOwner(Protocol):
+    """Learns when the `Store` effects that it asked for are durable."""
+
+    def stored(self, token: Token, now: Now) -> Effects: ...
+
+    def reschedule(self) -> None: ...
+
+
 @dataclass(slots=True)
 class Tokens:
     """Maps the token of an effect to the owner that waits for it, and to the owner's own token."""
 
     _next: int = 1
     _of_deltas: dict[Token, tuple[TokenOwner, Token]] = field(default_factory=dict)
+    _of_stores: dict[Token, StoreOwner] = field(default_factory=dict)
     _routes: BoundedMap[Token, tuple[TokenOwner, Token]] = field(
         default_factory=lambda: BoundedMap(ROUTE_COUNT_MAX)
     )
@@ -95,6 +105,15 @@ class Tokens:
         outer = self.fresh()
         self._of_deltas[outer] = (owner, inner)
         return outer
+
+    def route_store(self, owner: StoreOwner) -> Token:
+        """A new token for a `Store`. Every one ends in `resolve_store`, even if it fails."""
+        token = self.fresh()
+        self._of_stores[token] = owner
+        return token
+
+    def resolve_store(self, token: Token) -> StoreOwner | None:
+        return self._of_stores.pop(token, None)
 
     def resolve(self, outer: Token) -> tuple[TokenOwner | None, Token]:
         """Removes a route and returns it. The owner is None if the route was lost."""
@@ -126,12 +145,13 @@ class Core:
     stalls: Stalls = field(default_factory=Stalls)
     hidden: HiddenDeltas = field(default_factory=HiddenDeltas)
     tokens: Tokens = field(default_factory=Tokens)
+    timers: Timers = field(default_factory=Timers)
     connected: dict[PeerId, None] = field(default_factory=dict)
     """The peers with an open link, in the order in which they connected."""
     now: Now | None = None
     """The time of the current event, for code that is not handed it; None before the first."""
-    has_queued_pushes: Callable[[PeerId], bool] = lambda peer: False
-    """Whether pushes of a peer wait to be handled; see `Peer.attach_inbox`."""
+    has_queued_pushes: Callable[[PeerId | None], bool] = lambda peer: False
+    """Whether pushes of a peer, or with None of any, are queued; see `Peer.attach_inbox`."""
     is_restored: bool = False
     """Whether the store came from a backup."""
 

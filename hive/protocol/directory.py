@@ -63,6 +63,7 @@ class Directories(Component):
     """
 
     version = ANY_VERSION
+    has_upkeep = True
     datagrams = (DISCOVERY, SCOPED_DISCOVERY)
 
     def __init__(
@@ -84,6 +85,8 @@ class Directories(Component):
             Directory(core, config, handshakes, regions, seed, wanted, orgs_sought, make_discovery)
             for regions in [(), *sets]
         ]
+        for directory in directories:
+            directory.reschedule = self.reschedule
         self.by_tag = {each.scope.tag: each for each in directories}
         self.main = directories[0]
         """The global DHT."""
@@ -170,6 +173,8 @@ class Directory:
         )
         self._kind = SCOPED_DISCOVERY if regions else DISCOVERY
         self._is_joined = False
+        self.reschedule: Callable[[], None] = lambda: None
+        """Called when `deadline` may have changed."""
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -177,8 +182,9 @@ class Directory:
         return earliest(self.discovery.deadline, self.providers.deadline)
 
     def ticked(self, now: Now) -> Effects:
-        """Runs discovery's timers."""
-        return self.tell(Ticked(), now) if is_due(self.discovery.deadline, now) else []
+        """Runs the timers of discovery and of the providers."""
+        effects = self.tell(Ticked(), now) if is_due(self.discovery.deadline, now) else []
+        return [*effects, *self.review_providers(now)]
 
     def review_providers(self, now: Now) -> Effects:
         """Publishes what this node holds and looks up what it lacks, if that is due."""
@@ -234,8 +240,13 @@ class Directory:
 
     def tell(self, event: DiscoveryEvent, now: Now) -> Effects:
         """Passes an event to discovery, and translates its effects."""
+        self.reschedule()
+        was_joining = self.discovery.is_joining()
+        outputs = self.discovery.handle(event, now)
+        if self.discovery.is_joining() != was_joining:  # replication chooses neighbours by it
+            self._core.timers.reschedule_all()
         effects: Effects = []
-        for effect in self.discovery.handle(event, now):
+        for effect in outputs:
             match effect:
                 case Send():
                     effects.append(SendDatagram(effect.receiver, self._kind, effect.payload))

@@ -51,6 +51,8 @@ class Dispatcher(Component):
     """The component around `IngressPipeline`."""
 
     version = ANY_VERSION
+    sees_all_stores = True
+    has_upkeep = True
     frames = unbilled_frames = (Deltas, Push)
     commands = (Import,)
 
@@ -119,7 +121,10 @@ class Dispatcher(Component):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        return earliest(self.ingress.missing.deadline, self.ingress.early.deadline)
+        ingress, now, release_at = self.ingress, self.core.now, None
+        if ingress.waiting.due_at_us is not None and now is not None:
+            release_at = now.monotonic_us + ingress.waiting.due_at_us - now.wall_us
+        return earliest(ingress.missing.deadline, ingress.early.deadline, release_at)
 
     def ticked(self, now: Now) -> Effects:
         return [*self.dispatch(self.ingress.ticked(now), now), *self._review_held_back(now)]
@@ -152,6 +157,7 @@ class Dispatcher(Component):
 
     def dispatch(self, outputs: Sequence[Output], now: Now) -> Effects:
         """The effects of ingress outputs."""
+        self.reschedule()
         effects: Effects = []
         missing: dict[PeerId, list[RecordId]] = {}
         for output in outputs:

@@ -104,10 +104,7 @@ class Machine(Protocol[Event, Effect]):
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        """The monotonic time of the next `Ticked`, or None if it needs none.
-
-        It is read after every event of the whole peer, so `handle` should precompute it.
-        """
+        """The monotonic time of the next `Ticked`, or None if it needs none."""
 
     def handle(self, event: Event, now: Now) -> Sequence[Effect]:
         """Takes one event and returns the effects in the order in which they must happen."""

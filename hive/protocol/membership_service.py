@@ -58,6 +58,7 @@ class MembershipService(Component):
     """
 
     version = ANY_VERSION
+    has_upkeep = True
     datagrams = tuple(_LEVELS)
     commands = (Leave,)
 
@@ -133,6 +134,7 @@ class MembershipService(Component):
         return self._translate(self.hierarchy.tell(event, self._clock.read(now)), now)
 
     def _translate(self, outputs: GroupEffects, now: Now) -> Effects:
+        self.reschedule()
         effects: Effects = []
         for level, output in outputs:
             match output:

@@ -30,6 +30,7 @@ class Neighbours(Component):
     """Makes and retires contacts, and maintains `core.connected`."""
 
     version = ANY_VERSION
+    has_upkeep = True
     datagrams = (ev.INTRODUCTION, ev.INTRODUCTION_WANTED, ev.STREAM_WANTED)
     commands = (Join, Announce)
     events = (ev.Greeted, ev.Reached, ev.Unreachable, ev.StreamMissed)
@@ -73,7 +74,6 @@ class Neighbours(Component):
             if not self.core.trust.is_locally_revoked(known.chain):
                 self.bootstrap.remember_former(known)
             effects += self.retire(known.peer, now)
-        effects += self._directories.in_each(lambda each: each.review_providers(now))
         if self.bootstrap.is_due(now):
             effects += self._bootstrap(now)
         return effects

@@ -1,9 +1,10 @@
 """The peer: routes each event to the components that handle it.
 
 `handle(event, now)` is the only entry point. A frame, datagram or command goes to the component
-that declares it, once `Metering` has charged its sender. A signature or verdict goes to the
-component that asked for it. Ticks, link changes and store results go to every component that
-overrides the hook. `component` defines the interface, and `assembly` builds the components.
+that declares it, once `Metering` has charged its sender. A signature, a verdict or a commit goes to
+the component that asked for it, and a tick to those whose timers are due. Link changes and failed
+commits go to every component that overrides the hook. `component` defines the interface, and
+`assembly` builds the components.
 
 Effects are ordered store, send, reply. The writes of one event are merged into one `Store`, and the
 driver drops the effects that follow a store that failed. Only a relay sends first, because the
@@ -14,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import cache
-from typing import Final, TypeVar, assert_never
+from typing import Final, TypeAlias, TypeVar, assert_never
 
 from hive.errors import MalformedFrame
 from hive.protocol import events as ev
@@ -22,28 +23,40 @@ from hive.protocol import refusals
 from hive.protocol.assembly import Assembly
 from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.config import PeerConfig, PeerPorts
-from hive.protocol.core import Effects, OwnNode
+from hive.protocol.core import Effects, OwnNode, TokenOwner
 from hive.protocol.datagram_frames import needs_stream
 from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified
 from hive.protocol.refusals import Refusal
-from hive.wire.clock import MonotonicUs, Now
+from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import FederationId, PeerId
 from hive.wire.schema import Record, label_of_untrusted
 
+UPKEEP_US: Final = SECOND_US // 2
+"""The least time between two rounds of upkeep, in which the components with `has_upkeep` are ticked
+and all deadlines are read again. A round needs no timer, because membership causes frequent ticks.
+A tick for which no timer is due also starts one, so a driver can ask for it at any time."""
 _BROADCAST_HOOKS: Final = (
     "deadline",
     "ticked",
     "connected",
     "disconnected",
     "changed",
-    "stored",
     "store_failed",
     "after_event",
 )
 _RAW_FRAME: Final[Cost] = (1, 1)
+_SharedEvent: TypeAlias = (
+    ev.StoreFailed
+    | ev.StreamOpened
+    | ev.StreamClosed
+    | ev.StreamMissed
+    | ev.Reached
+    | ev.Greeted
+    | ev.Unreachable
+)
 Key = TypeVar("Key")
 Value = TypeVar("Value")
 
@@ -67,6 +80,9 @@ class Peer(Assembly):
         self._by_kind: dict[int, Component] = {}
         self._by_type: dict[type, Component] = {}
         self._by_hook: dict[str, list[Component]] = {hook: [] for hook in _BROADCAST_HOOKS}
+        self._store_watchers: list[Component] = []
+        self._upkeep_at_us = 0
+        self._shared_version: tuple[int, ...] = ()
         (self._raw_reader,) = (each for each in self.components if each.takes_other_frames)
         for component in self.components:
             self._add_routes(component)
@@ -76,7 +92,7 @@ class Peer(Assembly):
         self._add_routes(component)
         self.components.append(component)
 
-    def attach_inbox(self, has_pushes_of: Callable[[PeerId], bool]) -> None:
+    def attach_inbox(self, has_pushes_of: Callable[[PeerId | None], bool]) -> None:
         """Lets the peer ask its driver whether a sender's pushes have arrived and are waiting."""
         self.core.has_queued_pushes = has_pushes_of
 
@@ -87,6 +103,10 @@ class Peer(Assembly):
         cls: type = type(component)
         for hook in _overridden_hooks(cls):
             self._by_hook[hook].append(component)
+        if component.sees_all_stores:
+            self._store_watchers.append(component)
+        if "deadline" in _overridden_hooks(cls):
+            self.core.timers.add(component)
 
     def recover(self, now: Now, *, is_restored: bool = False) -> None:
         """Rebuilds the state from the store. `is_restored` says that it came from a backup."""
@@ -96,16 +116,28 @@ class Peer(Assembly):
             component.load(now)
         for component in self.components:
             component.recover(now)
+        self.core.timers.reschedule_all()
 
     @property
     def deadline(self) -> MonotonicUs | None:
         """The earliest deadline of any component."""
-        first = None
-        for component in self._by_hook["deadline"]:
-            deadline = component.deadline
-            if deadline is not None and (first is None or deadline < first):
-                first = deadline
-        return first
+        self._notice_shared_changes()
+        return self.core.timers.earliest()
+
+    def _notice_shared_changes(self) -> None:
+        """Reschedules all timers if state has changed that many of the deadlines depend on."""
+        core = self.core
+        version = (
+            core.trust.version,
+            core.quarantine.version,
+            core.policies.revision,
+            core.timeout_clock.stretch,
+            self.handshakes.change_count,
+            self.hierarchy.change_count,
+        )
+        if version != self._shared_version:
+            self._shared_version = version
+            core.timers.reschedule_all()
 
     def handle(self, event: ev.Event, now: Now) -> Effects:
         """Takes one event and returns the effects, in the order in which they must happen."""
@@ -113,29 +145,40 @@ class Peer(Assembly):
         effects = [*self._route(event, now)]
         for component in self._by_hook["after_event"]:
             effects += component.after_event(now)
-        return [*self.write_queue.merge_stores(effects), *self.metering.close_shunned()]
+        if effects:
+            effects = self.write_queue.merge_stores(effects)
+        return effects + self.metering.close_shunned()
 
     def _route(self, event: ev.Event, now: Now) -> Effects:
         match event:
-            case Ticked():
-                return self._ticked(now)
-            case ev.DatagramOpened():
-                return self._datagram(event, now)
             case ev.FrameReceived():
                 return self._frame(event.sender, event.untrusted_payload, now)
             case Verified():
                 self.metering.refund_deposit(event)
-                owner, token = self.core.tokens.resolve(event.token)
+                owner, token = self._resolve(event.token)
                 return owner.verified(token, event.verdicts, now) if owner else []
-            case SignatureMade():
-                owner, token = self.core.tokens.resolve(event.token)
-                return owner.signed(token, event.signature, now) if owner else []
             case ev.Stored():
                 return self._stored(event.token, now)
+            case SignatureMade():
+                owner, token = self._resolve(event.token)
+                return owner.signed(token, event.signature, now) if owner else []
+            case ev.Asked(request, command):
+                component = self._owner_of(command)
+                self.core.timers.reschedule(component)
+                return component.asked(request, command, now)
+            case Ticked():
+                return self._ticked(now)
+            case ev.DatagramOpened():
+                return self._datagram(event, now)
+            case _:
+                self.core.timers.reschedule_all()
+                return self._route_shared(event, now)
+
+    def _route_shared(self, event: _SharedEvent, now: Now) -> Effects:
+        """Routes the events that concern several components: about contacts, links or the disk."""
+        match event:
             case ev.StoreFailed():
                 return self._store_failed(event, now)
-            case ev.Asked(request, command):
-                return self._owner_of(command).asked(request, command, now)
             case ev.StreamOpened(peer):
                 if self.metering.is_shunned(peer, now):
                     return [ev.CloseStream(peer)]
@@ -153,10 +196,25 @@ class Peer(Assembly):
             case _:
                 assert_never(event)
 
+    def _resolve(self, outer: Token) -> tuple[TokenOwner | None, Token]:
+        owner, token = self.core.tokens.resolve(outer)
+        if isinstance(owner, Component):
+            self.core.timers.reschedule(owner)
+        return owner, token
+
     def _ticked(self, now: Now) -> Effects:
+        timers, now_us = self.core.timers, now.monotonic_us
+        deadline = self.deadline
+        is_upkeep = now_us >= self._upkeep_at_us or deadline is None or deadline > now_us
+        if is_upkeep:
+            self._upkeep_at_us = now_us + UPKEEP_US
+            timers.reschedule_all()
+        due = timers.due(now_us)
         effects: Effects = []
         for component in self._by_hook["ticked"]:
-            effects += component.ticked(now)
+            if component in due or (is_upkeep and component.has_upkeep):
+                timers.reschedule(component)
+                effects += component.ticked(now)
         return effects
 
     def _owner_of(self, subject: object) -> Component:
@@ -191,7 +249,10 @@ class Peer(Assembly):
             return [ev.RefusedNews(Refusal(refusals.NO_SESSION), sender, b"")]
         if is_misplaced:
             return metering.malformed(sender, "a frame that needs a stream", now)
-        effects = component.datagram(event, now) if component else []
+        effects: Effects = []
+        if component:
+            self.core.timers.reschedule(component)
+            effects = component.datagram(event, now)
         if cost:
             metering.charge_replies(sender, effects, now)
         return metering.take_deposits(sender, effects, now, is_spared=cost is None)
@@ -203,6 +264,7 @@ class Peer(Assembly):
         if label not in self._by_label:
             if refused := metering.charge(sender, len(untrusted), _RAW_FRAME, "asks", now):
                 return refused
+            self.core.timers.reschedule(self._raw_reader)
             effects = self._raw_reader.received_raw(untrusted, sender, now, by_datagram=by_datagram)
             return metering.charge_replies(sender, effects, now)
         component, cls = self._by_label[label]
@@ -213,6 +275,7 @@ class Peer(Assembly):
         cost = component.cost(message)
         if cost and (refused := metering.charge(sender, len(untrusted), cost, label, now)):
             return refused
+        self.core.timers.reschedule(component)
         received = component.received_by_datagram if by_datagram else component.received
         effects = received(message, sender, now)
         if cls in component.unbilled_frames:
@@ -225,8 +288,11 @@ class Peer(Assembly):
             for component in self._by_hook["changed"]:
                 for namespace, stamp in changes:
                     effects += component.changed(namespace, stamp, now)
-            for component in self._by_hook["stored"]:
+            for component in self._store_watchers:
                 effects += component.stored(token, now)
+            if (owner := self.core.tokens.resolve_store(token)) is not None:
+                owner.reschedule()
+                effects += owner.stored(token, now)
         return [*effects, *self.write_queue.after_commit()]
 
     def _store_failed(self, event: ev.StoreFailed, now: Now) -> Effects:
@@ -234,6 +300,7 @@ class Peer(Assembly):
         refusal = Refusal(reason, event.detail)
         effects: Effects = []
         for token in self.write_queue.failed(event.token):
+            self.core.tokens.resolve_store(token)
             for component in self._by_hook["store_failed"]:
                 effects += component.store_failed(token, refusal, now)
         return [*effects, ev.RefusedNews(refusal, None, b"")]

@@ -168,7 +168,15 @@ class _Session:
             self._pending.discard(self)
             self._slots.release(self)
 
+    def _descriptor(self) -> int:
+        if (descriptor := self._stream.socket.fileno()) < 0:
+            raise trio.ClosedResourceError
+        return descriptor
+
     async def _read_line(self) -> bytes | None:
+        """Yields to other tasks at least once, also if the client sends without a pause."""
+        if b"\n" in self._buffer:
+            await trio.lowlevel.checkpoint()
         searched = 0
         while (end := self._buffer.find(b"\n", searched)) < 0:
             searched = len(self._buffer)
@@ -176,12 +184,12 @@ class _Session:
                 raise MalformedFrame("a control message is too long")
             if self in self._pending:
                 self._silent_since = trio.current_time()
-                await trio.lowlevel.wait_readable(self._stream.socket)
-                self._silent_since = None
-            chunk = await self._stream.receive_some(CHUNK_BYTES)
-            if not chunk:
-                return None
-            self._buffer += chunk
+            await trio.lowlevel.wait_readable(self._descriptor())
+            self._silent_since = None
+            with contextlib.suppress(BlockingIOError):
+                if not (chunk := os.read(self._descriptor(), CHUNK_BYTES)):
+                    return None
+                self._buffer += chunk
         line = bytes(self._buffer[:end])
         del self._buffer[: end + 1]
         return line
@@ -189,6 +197,8 @@ class _Session:
     async def _send(self, response: bytes) -> None:
         """A suspended command may resume much later, so it is dropped only if slots are scarce."""
         unsent = memoryview(response)
+        with contextlib.suppress(BlockingIOError):  # most responses fit the socket's buffer
+            unsent = unsent[os.write(self._descriptor(), unsent) :]
         while unsent:
             with trio.move_on_after(SEND_S) as timeout:
                 unsent = unsent[await self._stream.socket.send(unsent) :]

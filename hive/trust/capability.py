@@ -7,7 +7,7 @@ does not cover `org/europe`.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import replace
 from typing import Annotated, Final
 
@@ -43,6 +43,11 @@ FOREVER_MS: Final = INTEGER_MAX
 def covers_namespace(prefix: str, namespace: str) -> bool:
     """Whether `namespace` is `prefix` or lies below it, segment by segment; "" covers all."""
     return not prefix or namespace == prefix or namespace.startswith(prefix + "/")
+
+
+def any_covers_namespace(prefixes: Collection[str], namespace: str) -> bool:
+    """Whether one of the prefixes covers the namespace."""
+    return "" in prefixes or any(covers_namespace(prefix, namespace) for prefix in prefixes)
 
 
 @part

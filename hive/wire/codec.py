@@ -9,6 +9,7 @@ the value). `decode_untrusted` does both and raises `MalformedFrame` and nothing
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from dataclasses import field
 from typing import Any, Final, Protocol, TypeAlias
 
 import msgpack
@@ -19,6 +20,7 @@ from hive.lazy_dataclass import dataclass
 Plain: TypeAlias = "int | bytes | str | bool | Sequence[Plain]"
 
 INTEGER_MAX = 2**64 - 1
+_CHARACTER_BYTES_MAX: Final = 4
 
 
 class Checker(Protocol):
@@ -122,14 +124,39 @@ class Fields:
     """A fixed-arity array, one shape a field."""
 
     fields: tuple[Shape, ...]
+    _bounds: tuple[_Bounds, ...] = field(init=False, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        object.__setattr__(self, "_bounds", tuple(map(_bounds_of, self.fields)))
 
     def check(self, value: object) -> None:
         if type(value) is not tuple:
             raise MalformedFrame("an array was expected")
         if len(value) != len(self.fields):
             raise MalformedFrame(f"expected {len(self.fields)} fields, got {len(value)}")
-        for shape, item in zip(self.fields, value, strict=True):
-            shape.check(item)
+        for (kind, lowest, highest, shape), item in zip(self._bounds, value, strict=True):
+            if (
+                type(item) is not kind
+                or not lowest <= (item if kind is int else len(item)) <= highest
+            ):
+                shape.check(item)
+
+
+_Bounds: TypeAlias = tuple[Any, int, int, Shape]
+
+
+def _bounds_of(shape: Shape) -> _Bounds:
+    """A type, and a range of values or lengths, in which every value fits the shape.
+
+    Most fields are within it, and are checked without a call. `shape` decides about the others.
+    """
+    if type(shape) is Integer:
+        return int, shape.lowest, shape.highest, shape
+    if type(shape) is Octets:
+        return bytes, shape.bytes_min, shape.bytes_max, shape
+    if type(shape) is Text:
+        return str, 0, shape.bytes_max // _CHARACTER_BYTES_MAX, shape
+    return (tuple, 0, 0, shape) if type(shape) is Array else (None, 0, 0, shape)
 
 
 class Unchecked:

@@ -176,6 +176,8 @@ class _StreamEnd(trio.abc.Stream):
         self._received: deque[bytes] = deque()
         self._reader = trio.lowlevel.ParkingLot()
         self._is_closed = False
+        self._writable_at = 0.0
+        """Until then, a slow line holds more than `QUEUE_S` of what this end has sent."""
         host.streams[self] = None
 
     def getpeercert(self, binary_form: bool) -> bytes | None:
@@ -184,15 +186,30 @@ class _StreamEnd(trio.abc.Stream):
     def selected_alpn_protocol(self) -> str | None:
         return self.session.protocol
 
+    @property
+    def has_unsent(self) -> bool:
+        return self._is_closed or trio.current_time() < self._writable_at
+
+    def send_nowait(self, data: bytes) -> None:
+        if not self._is_closed:
+            self._network.record(self._host.ip, data)
+            for segment in self._segments(data):
+                self._writable_at = trio.current_time() + self._transmit(segment) - QUEUE_S
+
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._is_closed:
             raise trio.BrokenResourceError
+        if self.has_unsent:
+            await trio.sleep_until(self._writable_at)
         self._network.record(self._host.ip, bytes(data))
-        size = SEGMENT_BYTES if self._network.lines else len(data)
-        for at in range(0, len(data), size):
-            if (queued_s := self._transmit(bytes(data[at : at + size]))) > QUEUE_S:
+        for segment in self._segments(bytes(data)):
+            if (queued_s := self._transmit(segment)) > QUEUE_S:
                 await trio.sleep(queued_s - QUEUE_S)
+
+    def _segments(self, data: bytes) -> list[bytes]:
+        size = SEGMENT_BYTES if self._network.lines else len(data) or 1
+        return [data[at : at + size] for at in range(0, len(data), size)]
 
     def _transmit(self, chunk: bytes) -> float:
         """Returns how long the chunk waits for the lines."""

@@ -214,3 +214,19 @@ def test_a_node_whose_routing_table_timed_out_finds_peers_again(
     world.is_deaf = False
     world.run(60)
     assert any(map(len, tables)) is not is_twin
+
+
+def test_rounds_are_skipped_under_steady_writes_but_not_after_them(monkeypatch):
+    world, nodes, agents = three_orgs()
+    reconciler, sessions = nodes[1].peer.replication.reconciler, []
+    sample = reconciler._sample
+    monkeypatch.setattr(reconciler, "_sample", lambda: sessions.append(None) or sample())
+    config = reconciler._config
+    round_s = (config.round_interval_us + config.round_jitter_us) / 1e6
+    for number in range(int(16 * round_s)):
+        world.remember(nodes[0], agents[0], f"note {number}")
+        world.run(0.5)
+    assert 2 <= len(sessions) <= 4  # of at least eight rounds
+    sessions.clear()
+    world.run(1 + round_s)
+    assert sessions

@@ -143,3 +143,20 @@ def test_shape_refuses_what_is_outside_it(shape: Shape, value: object) -> None:
 def test_frame_beyond_its_cap_is_refused_before_it_is_parsed() -> None:
     with pytest.raises(MalformedFrame, match="cap"):
         decode_typed(b"\xc1" * 65, Octets(0, 64), bytes_max=64)
+
+
+@pytest.mark.parametrize(
+    "shape", [Integer(1, 3), Octets(1, 3), Text(3), Text(8), Array(Integer(), 1), Flag()], ids=repr
+)
+def test_a_field_accepts_exactly_the_values_that_its_shape_does(shape) -> None:
+    def fits(checker, value):
+        try:
+            checker.check(value)
+        except MalformedFrame:
+            return False
+        return True
+
+    texts = [letter * count for letter in "a€😀" for count in range(10)]
+    values = [*range(5), True, None, 1.0, (), (1,), ("a",), (1, 2), *map(bytes, range(5)), *texts]
+    for value in values:
+        assert fits(Fields((shape,)), (value,)) == fits(shape, value), value

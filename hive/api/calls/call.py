@@ -271,6 +271,8 @@ class Call:
         """Set by `confine_to_own`, whose caller removes other organisations' entries."""
         self._checked: dict[str, bool] = {}
         self._destinations: set[str] = set()
+        self._allowed: tuple[str, Sequence[Draft]] | None = None
+        """The write that `check` passed last, unless it needs approval."""
         self.authorise()
 
     def authorise(self) -> None:
@@ -614,7 +616,7 @@ class Call:
             if drafts:
                 if pool := self.node.pool:
                     pool.require_allowed_region(namespace)
-                found = await require_admissible(
+                found, is_allowed = await require_admissible(
                     self.node,
                     self.chain,
                     namespace,
@@ -622,6 +624,7 @@ class Call:
                     is_restore=is_restore,
                     pool_settings=pool.voting.settings.of_others() if pool else (),
                 )
+                self._allowed = (namespace, drafts) if is_allowed else None
                 # The result that prepared a signed write had its warnings.
                 self.warnings += [x for x in found if not (is_signed or x in self.warnings)]
         except HiveError as error:
@@ -642,7 +645,8 @@ class Call:
 
     async def _write(self, namespace: str, drafts: Sequence[Draft]) -> tuple[DeltaId, ...]:
         await require_storable(self, namespace, drafts)
-        command = Author(self.agent, namespace, tuple(drafts))
+        is_allowed = self._allowed == (namespace, drafts) and not self.caller.preparation
+        command = Author(self.agent, namespace, tuple(drafts), is_allowed=is_allowed)
         if preparation := self.caller.preparation:
             head = preparation.heads.get(namespace)
             batches = self.node.writes.prepare(command, head)

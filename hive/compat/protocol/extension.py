@@ -47,6 +47,8 @@ class _NamedTokens:
             tokens.resolve,
             tokens.route_delta,
         )
+        self.route_store = tokens.route_store
+        self.resolve_store = tokens.resolve_store
         self._tokens = tokens
         self.owners: dict[str, Component] = {}
 
@@ -60,10 +62,15 @@ members.apply(core_module, "Tokens.route(part)", "owner")
 
 
 class Extension(Component):
-    """A component with a `name`, whose `store_failed` takes no refusal."""
+    """A component with a `name`, whose `store_failed` takes no refusal.
+
+    It registers nothing, so it gets every store and periodic ticks, and its deadline is polled.
+    """
 
     name: str
     version = EXTENSIONS
+    has_upkeep = True
+    sees_all_stores = True
 
     def __init_subclass__(cls) -> None:
         if released := vars(cls).get("store_failed"):
@@ -78,6 +85,10 @@ class Extension(Component):
         shared.tokens.owners[self.name] = self
 
     def received(self, message: Record, sender: PeerId, now: Now) -> Effects:
+        return []
+
+    def after_event(self, now: Now) -> Effects:
+        self.reschedule()
         return []
 
 

@@ -155,10 +155,28 @@ class Alone:
     _envelope: bytes | None = None
     first: Header = field(init=False)
     chain: Digest = field(init=False)
+    name: Digest = field(init=False)
+    ids: tuple[DeltaId, ...] = field(init=False)
+    kinds: tuple[int, ...] = field(init=False)
+    last_sequence: int = field(init=False)
+    last_stamp: Hlc = field(init=False)
+    is_whole: bool = field(init=False)
+    bytes_count: int = field(init=False)
+    count: int = field(init=False, default=1)
+    signature_count: int = field(init=False, default=1)
+    is_ascending: bool = field(init=False, default=True)
 
     def __post_init__(self) -> None:
-        self.first = self.opening.header
-        self.chain = self.first.chain
+        delta = self.opening
+        self.first = header = delta.header
+        self.chain = header.chain
+        self.name = Digest(delta.id)
+        self.ids = (delta.id,)
+        self.kinds = (header.kind,)
+        self.last_sequence = header.sequence
+        self.last_stamp = Hlc(header.hlc)
+        self.is_whole = bool(delta.body)
+        self.bytes_count = len(delta.header_bytes) + len(delta.body)
 
     @property
     def envelope(self) -> bytes:
@@ -167,32 +185,8 @@ class Alone:
         return self._envelope
 
     @property
-    def name(self) -> Digest:
-        return Digest(self.opening.id)
-
-    @property
-    def count(self) -> int:
-        return 1
-
-    @property
-    def ids(self) -> tuple[DeltaId, ...]:
-        return (self.opening.id,)
-
-    @property
-    def kinds(self) -> tuple[int, ...]:
-        return (self.first.kind,)
-
-    @property
     def stamps(self) -> tuple[int, ...]:
         return (self.first.hlc,)
-
-    @property
-    def last_sequence(self) -> int:
-        return self.first.sequence
-
-    @property
-    def last_stamp(self) -> Hlc:
-        return Hlc(self.first.hlc)
 
     @property
     def deltas(self) -> tuple[Delta, ...]:
@@ -201,22 +195,6 @@ class Alone:
     def delta(self, id: DeltaId) -> Delta:
         assert id == self.opening.id
         return self.opening
-
-    @property
-    def is_whole(self) -> bool:
-        return bool(self.opening.body)
-
-    @property
-    def is_ascending(self) -> bool:
-        return True
-
-    @property
-    def signature_count(self) -> int:
-        return 1
-
-    @property
-    def bytes_count(self) -> int:
-        return len(self.opening.header_bytes) + len(self.opening.body)
 
     @property
     def root(self) -> Digest:

@@ -57,6 +57,12 @@ class _Summary(NamedTuple):
     sets_expiry: bool
 
 
+class Admission(NamedTuple):
+    warnings: list[str]
+    is_allowed: bool
+    """False if the policy wants some of the drafts approved."""
+
+
 async def require_admissible(
     node: Admitting,
     agent: Chain,
@@ -66,8 +72,8 @@ async def require_admissible(
     is_restore: bool = False,
     pool_settings: Sequence[NodeConfig] = (),
     name_of: Callable[[int], str] = lambda at: f"write {at + 1}",
-) -> list[str]:
-    """Raises a `HiveError` if what this node knows rules out any of the drafts. Returns warnings.
+) -> Admission:
+    """Raises a `HiveError` if what this node knows rules out any of the drafts.
 
     The need for approval is no refusal. A restore keeps the expiries that were accepted earlier.
     `pool_settings` are those of the other nodes of a pool, which must allow the write too.
@@ -79,12 +85,13 @@ async def require_admissible(
         return _Summary(draft.kind, size, credential_in(body), sets_expiry and not is_restore)
 
     if not (summaries := await paced_map(summarise, drafts)):
-        return []
+        return Admission([], is_allowed=True)
     kinds = [each.kind for each in summaries]
     settings = (node.settings, *pool_settings)
     _require_interest(node, settings, namespace, kinds)
     try:
-        require_rights(node, agent, namespace, kinds, any(each.sets_expiry for each in summaries))
+        sets_expiry = any(each.sets_expiry for each in summaries)
+        is_allowed = require_rights(node, agent, namespace, kinds, sets_expiry)
         credentials = [each.credential for each in summaries]
         warnings = _screen(node, settings, namespace, credentials, name_of)
         require_quota(node, agent, namespace, kinds, sum(each.size for each in summaries))
@@ -92,7 +99,7 @@ async def require_admissible(
         refusal = Refusal(REASONS[error.reason], f"{agent.name} in {namespace}")
         node.driver.report(RefusedNews(refusal, None, b""))
         raise
-    return warnings
+    return Admission(warnings, is_allowed)
 
 
 def require_quota(
@@ -173,8 +180,8 @@ def _require_interest(
 
 def require_rights(
     node: Admitting, agent: Chain, namespace: str, kinds: Sequence[Kind], sets_expiry: bool = False
-) -> None:
-    """Checks capabilities and policies.
+) -> bool:
+    """Checks capabilities and policies. Returns False if the policy wants a write approved.
 
     An expiry is a forget in advance, so it needs a policy that allows forgets outright.
     """
@@ -184,18 +191,22 @@ def require_rights(
     def decide(kind: Kind) -> Decision:
         return access.decide_write(agent, kind, namespace, region, now_ms)
 
+    is_allowed = True
     for kind in dict.fromkeys(kinds):
         if not agent.allows(ACTION_OF[kind], namespace, region, now_ms):
             raise missing_right(node, agent, ACTION_OF[kind], namespace)
         if access.policies.is_retired(namespace):
             raise error_of(Refusal(NAMESPACE_RETIRED, namespace))
-        if has_policy and (decision := decide(kind)).effect == DENY:
-            raise error_of(Refusal(LAW_DENIED, decision.reason))
+        if has_policy and (decision := decide(kind)).effect != ALLOW:
+            if decision.effect == DENY:
+                raise error_of(Refusal(LAW_DENIED, decision.reason))
+            is_allowed = False
     if has_policy and sets_expiry and (decision := decide(Kind.FORGET)).effect != ALLOW:
         raise NotPermitted(
             f"a memory in {namespace} cannot have an expiry: {decision.reason}",
             hint="leave the expiry out; `valid_until` ends a memory without erasing it",
         )
+    return is_allowed
 
 
 def _sets_expiry(node: Admitting, draft: Draft) -> bool:

@@ -8,6 +8,9 @@ frames go round-robin between *origins*, the organisations that wrote their delt
 origin, pushes overtake reconciliation replies. On overflow the outbox drops and counts frames of
 the origin with the largest share; reconciliation recovers them.
 
+`Links.flush` writes a short outbox to the socket at once. A link's sending task wakes only for what
+needs waiting: a long outbox, a full socket, a keepalive or the end of the stream.
+
 A stream costs about 60 kB, so both ends of an idle link send an empty frame and close it without
 telling the protocol. The link then *rests*, and the end that dialled last reopens the stream for
 the next frame. A stream's first frame says whether the sender still has the link. Unless both ends
@@ -206,10 +209,20 @@ class Link:
         if not self._frames or not ends_reply(payload):
             self._last_origin = origin
         frames = self._frames.setdefault(self._last_origin, [])
-        frames.insert(len(frames) - overtaken_count(payload, reversed(frames)), payload)
+        overtaken = overtaken_count(payload, reversed(frames)) if frames else 0
+        frames.insert(len(frames) - overtaken, payload)
         self.queued_bytes += len(payload)
-        self._notify()
         return True
+
+    def flush(self) -> None:
+        """Sends the outbox if that needs no waiting, and otherwise wakes the sending task."""
+        stream = self.stream
+        is_short = 0 < self.queued_bytes <= WRITE_BYTES and not self.is_closing
+        if is_short and stream is not None and stream.can_send_nowait:
+            stream.send_nowait(*self.take_some())
+            if not stream.has_unsent:
+                return
+        self._notify()
 
     def _next_origin(self) -> bytes:
         if CONTROL in self._frames and self._control_bytes < CONTROL_TURN_BYTES:
@@ -266,6 +279,7 @@ _REST: Final = b""
 class Links:
     """All links. `post` takes the peer's events, and `answer` serves requests to the issuer.
 
+    `post_last` takes the last frame of a read in place of `post`, and may handle it at once.
     Peers that run in one process should share one `dials` limiter.
     """
 
@@ -277,14 +291,18 @@ class Links:
         answer: Callable[[FrameStream, bytes], Awaitable[bool]],
         config: LinkConfig = LinkConfig(),  # noqa: B008 (frozen)
         dials: trio.CapacityLimiter | None = None,
+        *,
+        post_last: Callable[[ev.Event], None] | None = None,
     ) -> None:
         self._dials = dials or trio.CapacityLimiter(DIALS_MAX)
         self._carrier = carrier
         self._post = post
+        self._post_last = post_last or post
         self._has_room = has_room
         self._answer = answer
         self._config = config
         self._links: dict[PeerId, Link] = {}
+        self._unflushed: dict[Link, None] = {}
         self._dialling: dict[PeerId, None] = {}
         self._handshakes: dict[PeerId, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
@@ -460,6 +478,8 @@ class Links:
                 payloads = link.take_some()
                 self._queued_bytes -= sum(map(len, payloads))
                 await stream.send(*payloads)
+            elif stream.has_unsent:
+                await stream.flush()
             elif link.is_shut:
                 link.finish_sending()
                 return
@@ -469,8 +489,8 @@ class Links:
         link.finish_sending()
 
     async def _wait_or_keep_alive(self, link: Link, stream: FrameStream) -> None:
-        """Waits for a frame to send. Sends a keepalive if none comes, because the link stays open
-        while the peer is sending, and the peer would time out a silent stream."""
+        """Waits for work. Sends a keepalive if none comes, because the link stays open while the
+        peer is sending, and the peer would time out a silent stream."""
         with trio.move_on_after(1.5 * seconds(self._config.rest_after_us)) as timeout:
             await link.wait_for_change()
         if timeout.cancelled_caught:
@@ -480,7 +500,7 @@ class Links:
         """Posts incoming frames. One keepalive per `wake_interval_us` is free; more frequent ones
         are charged to the sender like any other frame."""
         free_at = trio.current_time()
-        while (untrusted := await stream.receive()) is not None:
+        while (untrusted := await stream.receive(may_idle=True)) is not None:
             if untrusted == _REST:
                 link.start_closing()
                 while not link.has_finished_sending:
@@ -493,7 +513,8 @@ class Links:
             if not link.is_closing:  # a peer that keeps sending must not delay the close
                 link.touch()
             if not await self._answer(stream, untrusted):
-                self._post(ev.FrameReceived(peer, untrusted))
+                post = self._post if stream.has_frames else self._post_last
+                post(ev.FrameReceived(peer, untrusted))
             await self._has_room(peer)
 
     # Idle links.
@@ -513,6 +534,9 @@ class Links:
             # The dialler reconnects first; the other end waits twice as long.
             if quiet_s >= seconds(config.rest_longest_us) * (1 if link.is_ours else 2):
                 self._wake(peer, link)
+        elif link.stream.is_silent:
+            self.drops["stream_broken"] += 1
+            self._end(peer, link)
         elif link.is_closing:
             if quiet_s >= seconds(config.wake_deadline_us):
                 self._end(peer, link)
@@ -551,7 +575,20 @@ class Links:
         payload: bytes,
         origin_of: Callable[[bytes], bytes] = lambda payload: DIRECT,
     ) -> None:
-        """Queues a frame for a peer, or drops it and counts the drop."""
+        """Sends a frame to a peer, or drops it and counts the drop."""
+        self.queue(receiver, payload, origin_of)
+        self.flush()
+
+    def flush(self) -> None:
+        """Starts to send the queued frames. Those for one peer share a write."""
+        unflushed, self._unflushed = self._unflushed, {}
+        for link in unflushed:
+            self._queued_bytes -= link.queued_bytes
+            link.flush()
+            self._queued_bytes += link.queued_bytes
+
+    def queue(self, receiver: PeerId, payload: bytes, origin_of: Callable[[bytes], bytes]) -> None:
+        """Like `send`, but the frame waits for `flush`."""
         link = self._links.get(receiver)
         if link is None:
             self.drops["no_stream"] += 1
@@ -571,6 +608,7 @@ class Links:
             self.drops["outbox_full"] += 1
             return
         self._queued_bytes += len(payload)
+        self._unflushed[link] = None
         if link.stream is None:
             self._wake(receiver, link)
 

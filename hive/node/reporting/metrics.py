@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict, deque
+from itertools import repeat
 from typing import Final, NamedTuple
 
 from hive.errors import HiveError, StoreError
@@ -48,9 +49,9 @@ class Metrics:
                 self.refused[news.refusal.reason.code] += news.count
             case events.Admitted():
                 origin = "own" if news.sender is None else "peers"
-                self.counts[f"deltas_admitted_{origin}"] += sum(run.count for run in news.runs)
-                at_us = clocks.read().wall_us
-                self.arrivals.extend((id, at_us) for run in news.runs for id in run.ids)
+                ids = [id for run in news.runs for id in run.ids]
+                self.counts[f"deltas_admitted_{origin}"] += len(ids)
+                self.arrivals.extend(zip(ids, repeat(clocks.read().wall_us)))
             case events.MemberNews():
                 self.counts[f"members_{news.state}"] += 1
             case events.ForkNews():

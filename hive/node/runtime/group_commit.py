@@ -114,6 +114,11 @@ class GroupCommit:
             self._store.release()
 
     @property
+    def is_open(self) -> bool:
+        """Whether batches wait for `release`."""
+        return self._open is not None
+
+    @property
     def held_bulk_count(self) -> int:
         """The deltas in the open group if it has only bulk batches, else 0."""
         return self._open.bulk_size if self._open and not self._open.size else 0

@@ -39,6 +39,7 @@ from hive.node.network.origins import (
     CONTROL,
     DIRECT,
     ends_reply,
+    has_deltas,
     is_consensus,
     is_priority,
     is_urgent,
@@ -139,6 +140,8 @@ class _Queued(NamedTuple):
     arrived_us: int
     stale_at_us: int | None
     is_push: bool
+    size: int
+    """The bytes of a frame; 0 for other events."""
 
 
 _Turns: TypeAlias = "OrderedDict[tuple[bytes, bool], deque[_Lane]]"
@@ -153,15 +156,15 @@ class _Lane:
     barrier_count: int = 0
     """The number of queued `StreamOpened` and `StreamClosed` events, which no frame may
     overtake."""
+    group: tuple[bytes, bool] = field(init=False)
+    """The lanes of one group take turns with each other."""
+    flow: Flow | None = field(init=False)
+    """None for datagrams, which are never paused."""
 
-    @property
-    def group(self) -> tuple[bytes, bool]:
-        return self.org, self.key.kind in _OF_DATAGRAMS
-
-    @property
-    def flow(self) -> Flow | None:
-        key = self.key
-        return None if key.kind in _OF_DATAGRAMS else (self.org, key.origin or key.kind.value)
+    def __post_init__(self) -> None:
+        _, kind, origin = self.key
+        self.group = self.org, kind in _OF_DATAGRAMS
+        self.flow = None if kind in _OF_DATAGRAMS else (self.org, origin or bytes(kind))
 
 
 class Inbox:
@@ -205,10 +208,10 @@ class Inbox:
     def put(self, event: Event) -> None:
         """Appends the event to its lane."""
         match event:
-            case DatagramOpened():
-                self._put_datagram(_Key(event.sender, _kind_of(event)), event)
             case FrameReceived():
                 self._put_frame(event)
+            case DatagramOpened():
+                self._put_datagram(_Key(event.sender, _kind_of(event)), event)
             case StreamOpened() | StreamClosed():
                 self._put_barrier(event)
             case Greeted() if not event.is_called:
@@ -221,9 +224,8 @@ class Inbox:
         frame = _frame_of(event)
         is_push = len(frame) > PROBE_BYTES_MAX and label_of_untrusted(frame) == Push.LABEL
         self._arrival_count += 1
-        return _Queued(
-            event, self._arrival_count, now_us, now_us + life_us if life_us else None, is_push
-        )
+        stale_at_us = now_us + life_us if life_us else None
+        return _Queued(event, self._arrival_count, now_us, stale_at_us, is_push, len(frame))
 
     def _put_datagram(self, key: _Key, event: Event) -> None:
         life_us = QUESTION_LIFE_US if _is_discovery_request(event) else None
@@ -233,9 +235,15 @@ class Inbox:
             self.dropped_count += 1
 
     def _key_of(self, sender: PeerId, untrusted: bytes) -> _Key:
-        direct = self._lanes.get(_Key(sender))
+        direct = self._lanes.get(_Key(sender)) if self._lanes else None
         if direct is not None and direct.barrier_count:
             return direct.key
+        if not has_deltas(untrusted) and (key := self._control_key(sender, untrusted)):
+            return key
+        return _Key(sender, origin=self._origin_of(untrusted, self._org_of(sender)))
+
+    def _control_key(self, sender: PeerId, untrusted: bytes) -> _Key | None:
+        """The lane of a frame without deltas, unless it shares that of the sender's own deltas."""
         if is_consensus(untrusted):
             return _Key(sender, _Kind.LEASES if is_urgent(untrusted) else _Kind.CONSENSUS)
         if is_priority(untrusted):
@@ -244,7 +252,7 @@ class Inbox:
             return _Key(sender, _Kind.RECORDS)
         if self._relayed and ends_reply(untrusted):
             return next((lane.key for lane in reversed(self._relayed_by(sender))), _Key(sender))
-        return _Key(sender, origin=self._origin_of(untrusted, self._org_of(sender)))
+        return None
 
     def _put_frame(self, event: FrameReceived) -> None:
         key = self._key_of(event.sender, event.untrusted_payload)
@@ -309,18 +317,19 @@ class Inbox:
         return self._urgent_turns if lane.key.kind in _URGENT else self._turns
 
     def _append(self, key: _Key, entry: _Queued) -> _Lane:
-        event = entry.event
         lane = self._lanes.get(key)
         if lane is None:
             lane = self._lanes[key] = _Lane(key, self._org_of(key.sender))
             self._turns_of(lane).setdefault(lane.group, deque()).append(lane)
-        queued = (_frame_of(earlier.event) for earlier in reversed(lane.events))
-        passed = overtaken_count(_frame_of(event), queued) if lane.events and lane.flow else 0
+        passed = 0
+        if lane.events and lane.flow:
+            queued = (_frame_of(earlier.event) for earlier in reversed(lane.events))
+            passed = overtaken_count(_frame_of(entry.event), queued)
         lane.events.insert(len(lane.events) - passed, entry)
         if entry.is_push:
             self._push_counts[key.sender] = self._push_counts.get(key.sender, 0) + 1
         self._lane_count += 1
-        self.bytes_count += _frame_bytes(event)
+        self.bytes_count += entry.size
         return lane
 
     def _removed(self, lane: _Lane, waiting: _Queued) -> _Queued:
@@ -328,7 +337,7 @@ class Inbox:
         if waiting.is_push and (push_count := self._push_counts.pop(lane.key.sender)) > 1:
             self._push_counts[lane.key.sender] = push_count - 1
         self._lane_count -= 1
-        self.bytes_count -= _frame_bytes(event)
+        self.bytes_count -= waiting.size
         if lane.barrier_count and not isinstance(event, FrameReceived):
             lane.barrier_count -= 1
         if self._marked and (marked_count := self._marked.pop(lane, 0)) > 1:
@@ -349,9 +358,9 @@ class Inbox:
         kinds = (_Kind.STREAM, *_OF_CONSENSUS, *_NOT_OVERTAKEN)
         return any(_Key(sender, kind) in self._lanes for kind in kinds)
 
-    def has_pushes_of(self, sender: PeerId) -> bool:
-        """True if deltas that the sender has pushed are queued."""
-        return sender in self._push_counts
+    def has_pushes_of(self, sender: PeerId | None) -> bool:
+        """True if deltas that the sender has pushed are queued. None stands for any sender."""
+        return bool(self._push_counts) if sender is None else sender in self._push_counts
 
     def oldest_wait_us(self, now_us: int) -> int:
         """The longest that the first frame of any lane has waited; 0 without frames."""
@@ -379,10 +388,10 @@ class Inbox:
         """True if an event is ready. `take` may still drop it as stale."""
         return bool(self._local) or self._lane(with_streams) is not None
 
-    def take(self, *, with_streams: bool = True) -> Event | None:
+    def take(self, *, with_streams: bool = True, now_us: int | None = None) -> Event | None:
         """The next event, or None. `with_streams=False` leaves all but urgent frames queued."""
-        self._grant_extra_turns()
-        lane = self._lane(with_streams)
+        self._grant_extra_turns(self._read().monotonic_us if now_us is None else now_us)
+        lane = self._lane(with_streams) if self._lanes else None
         is_local_turn = self._local_in_a_row < OWN_IN_A_ROW and not self._extra_urgent_count
         if self._local and (is_local_turn or lane is None):
             self._local_in_a_row += 1
@@ -396,9 +405,8 @@ class Inbox:
             lane = self._lane(with_streams)
         return self._local.popleft() if self._local else None
 
-    def _grant_extra_turns(self) -> None:
+    def _grant_extra_turns(self, now_us: int) -> None:
         """See `LONG_EVENT_US`."""
-        now_us = self._read().monotonic_us
         urgent = self._first(self._urgent_turns, True) if self._urgent_turns else None
         if urgent is None:
             self._extra_urgent_count = 0
@@ -439,7 +447,8 @@ class Inbox:
 
     def _lane_ahead_of(self, lane: _Lane) -> _Lane | None:
         """A lane whose first frame must precede this lane's, and therefore gets its turn."""
-        for kind in _NOT_OVERTAKEN if lane.key.kind is _Kind.STREAM else ():
+        has_rivals = len(self._lanes) > 1 and lane.key.kind is _Kind.STREAM
+        for kind in _NOT_OVERTAKEN if has_rivals else ():
             other = self._lanes.get(_Key(lane.key.sender, kind))
             if other is not None and other.events[0].number < lane.events[0].number:
                 return other
@@ -447,15 +456,11 @@ class Inbox:
 
 
 def _weight(event: Event) -> int:
-    return max(_frame_bytes(event), RELAYED_FRAME_BYTES_MIN)
+    return max(len(_frame_of(event)), RELAYED_FRAME_BYTES_MIN)
 
 
 def _frame_of(event: Event) -> bytes:
     return event.untrusted_payload if isinstance(event, FrameReceived) else b""
-
-
-def _frame_bytes(event: Event) -> int:
-    return len(_frame_of(event))
 
 
 def _kind_of(event: DatagramOpened) -> _Kind:

@@ -72,6 +72,7 @@ class FreshnessGossip(Component):
     """
 
     version = ANY_VERSION
+    has_upkeep = True
     frames = (StatementsWanted,)
 
     def __init__(self, core: Core, admit: Callable[[bytes, Now], Effects]) -> None:
@@ -111,6 +112,7 @@ class FreshnessGossip(Component):
     def retry(self) -> None:
         """Makes the next statement due now, because the key can sign again."""
         self._due_at = MonotonicUs(0)
+        self.reschedule()
 
     def duties(self, now: Now) -> list[tuple[RecordId, IssuerRecord]]:
         """The valid records of the issuers whose keys this node holds, one per issuer."""
@@ -192,6 +194,7 @@ class FreshnessGossip(Component):
         self, statements: Sequence[Signed[FreshnessRecord]], sender: PeerId | None, now: Now
     ) -> Effects:
         """Records verified statements, and batches new ones for the other connected peers."""
+        self.reschedule()
         effects: Effects = []
         has_news = False
         public = [each for each in statements if not self.core.freshness.is_internal(each.record)]

@@ -549,6 +549,7 @@ class Handshakes:
     def _arm(self, now: Now) -> None:
         """Schedules an upkeep pass within `repeat_interval_us`, to check on a pending attempt."""
         self._checked_version = None
+        self._core.timers.reschedule_all()
         if self._soon_at <= now.monotonic_us:
             self._soon_at = MonotonicUs(now.monotonic_us + self._config.repeat_interval_us)
 

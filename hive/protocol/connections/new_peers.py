@@ -39,6 +39,7 @@ class NewPeers(Component):
     """The connected peers that are in their first catch-up."""
 
     version = CATCH_UP_NOTICES
+    has_upkeep = True
     frames = (CatchUpNotice,)
 
     def __init__(self, core: Core, metering: Metering, reconciler: Reconciler) -> None:
@@ -78,4 +79,5 @@ class NewPeers(Component):
         elif sender in self.peers:
             del self.peers[sender]
             self._reconciler.probe_soon(sender, now.monotonic_us)
+            self.core.timers.reschedule_all()
         return self._metering.charge(sender, len(message.to_body()), (0, 1), message.LABEL, now)

@@ -49,6 +49,7 @@ class StreamPins(Component):
     """The pins of this node, and those that it accepted from others."""
 
     version = EXTENSIONS
+    has_upkeep = True
     frames = linkless_frames = (Pin,)
 
     def __init__(
@@ -71,6 +72,7 @@ class StreamPins(Component):
         wanted = tuple(peer for peer in peers if peer != self.core.own.peer)
         if wanted != self._by_owner.get(owner, ()):
             self._by_owner[owner], self._is_stale = wanted, True
+            self.reschedule()
 
     def is_overdue(self, peer: PeerId, now: Now) -> bool:
         """Whether the stream to a pinned peer has failed to open in time."""

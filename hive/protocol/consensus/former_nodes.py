@@ -32,6 +32,7 @@ class FormerNodes(Component):
     """Reviews the roster after each new node, and each revocation that arrives or is recorded."""
 
     version = ANY_VERSION
+    has_upkeep = True
 
     def __init__(self, log: GovernanceLog, write_queue: WriteQueue) -> None:
         super().__init__(log.core)

@@ -87,7 +87,8 @@ class GovernanceLog:
     @property
     def is_catching_up(self) -> bool:
         """Whether the state is still incomplete after joining or after a reset."""
-        return self.is_enabled and not self.ledger.position.is_synced
+        position = self.ledger.position
+        return bool(position.charter) and not position.is_synced
 
     @property
     def is_leader(self) -> bool:

@@ -101,6 +101,7 @@ class Requests:
             request.outcome = _BUSY
         nonce = self._core.stream.bits(63)
         self.open[nonce] = request
+        self._core.timers.reschedule_all()  # any component may begin one, and the log sends it
         return nonce, request
 
     def receive(self, sender: PeerId, message: ReadReply | Rejected) -> None:

@@ -163,6 +163,7 @@ class Governance(Component):
     def wake(self) -> None:
         """Makes the next tick advance the log, which another component has changed."""
         self._is_due = True
+        self.reschedule()
 
     def ticked(self, now: Now) -> Effects:
         deadline = self.deadline
@@ -255,6 +256,7 @@ class Governance(Component):
         The peer delays all effects of an event until its `Store` succeeds, and drops them if it
         fails. So if there are other effects, the `Store` is postponed to the next tick.
         """
+        self.reschedule()
         if self._postponed is not None:
             store, self._postponed = self._postponed, None
             return [store]
@@ -265,10 +267,11 @@ class Governance(Component):
         progress = self.log.ledger.version, self.log.requests.finished_count
         if progress != self._reported:
             self._reported = progress
+            self.core.timers.reschedule_all()
             self._pins.keep(self, self._needed_peers())
             effects += [effect for listener in self.listeners for effect in listener(now)]
         if writes:
-            self._writing = self.core.tokens.fresh()
+            self._writing = self.store_token()
             if not effects:
                 return [Store(self._writing, writes)]
             self._postponed, self._is_due = Store(self._writing, writes), True

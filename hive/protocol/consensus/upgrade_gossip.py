@@ -18,6 +18,7 @@ class UpgradeGossip(Component):
     """Sends the signed charter to every peer that connects, and reports the switch to the node."""
 
     version = NEW_FORMATS
+    has_upkeep = True
     frames = (SignedCharter,)
 
     def __init__(self, governance: Governance) -> None:

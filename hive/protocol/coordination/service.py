@@ -213,6 +213,7 @@ class Coordination(Component):
 
     def _advance(self, now: Now, *touched: str) -> Effects:
         """Advances the replicas that an event has touched, and those that are due."""
+        self.reschedule()
         now_us, own = now.monotonic_us, self.core.own.peer
         prefixes = [*touched, *(x for x, due_us in self._due_us.items() if due_us <= now_us)]
         if self._has_new_leases:
@@ -368,7 +369,7 @@ class Coordination(Component):
             self._effects += self.send(peer, message)
 
     def store(self, prefix: str, writes: tuple[PutMeta | DropMeta, ...]) -> None:
-        token = self.core.tokens.fresh()
+        token = self.store_token()
         self._writing[token] = self._replicas[prefix]
         self._effects.append(Store(token, writes))
 

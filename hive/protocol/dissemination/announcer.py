@@ -4,6 +4,9 @@ A node has several lazy links for each eager one, so under steady writes most fr
 digests of one id each. After a short burst, a namespace therefore gets one digest a second on each
 link. Each node draws the phase of its digests, so that some neighbour reports a broken tree soon. A
 graft shows that the tree needs repair, and allows another burst.
+
+A mesh has no relays that could fail, because each writer pushes to every member. Its digests only
+repair a lost push or a broken link, so their steady pace is slower.
 """
 
 from __future__ import annotations
@@ -30,6 +33,7 @@ from hive.wire.randomness import Stream
 
 DIGEST_SPACING_US: Final = SECOND_US
 """The time between a busy namespace's digests. It bounds the extra delay when its tree breaks."""
+MESH_DIGEST_SPACING_US: Final = 3 * DIGEST_SPACING_US
 DIGEST_BURST_US: Final = 8 * DIGEST_SPACING_US
 """How far a namespace's digests may be ahead of that pace."""
 BATCHES_PER_DIGEST: Final = 3
@@ -84,7 +88,7 @@ class Announcer:
     def announce_new_tree(self, namespace: str, now_us: MonotonicUs) -> None:
         """Children graft when they first hear of a tree, so its first digest does not wait."""
         tree = self._trees.of(namespace)
-        if not tree.has_announced and not all(map(self._views.is_in_mesh, self._sender.links)):
+        if not tree.has_announced:
             self.deadline = now_us
         tree.has_announced = True
 
@@ -100,12 +104,18 @@ class Announcer:
 
     def _pace_digests(self, now_us: int) -> None:
         """Counts one digest for each namespace with queued ids, up to the size of a burst."""
-        queued = (namespace for link in self._sender.links.values() for namespace in link.digests)
-        for namespace in dict.fromkeys(queued):
+        spacings_us: dict[str, int] = {}
+        for peer, link in self._sender.links.items():
+            spacing_us = (
+                MESH_DIGEST_SPACING_US if self._views.is_in_mesh(peer) else DIGEST_SPACING_US
+            )
+            for namespace in link.digests:
+                spacings_us[namespace] = min(spacing_us, spacings_us.get(namespace, spacing_us))
+        for namespace, spacing_us in spacings_us.items():
             from_us = min(
                 max(self._paced_until.get(namespace) or 0, now_us), now_us + self._burst_us
             )
-            self._paced_until.put(namespace, from_us + DIGEST_SPACING_US)
+            self._paced_until.put(namespace, from_us + spacing_us)
 
     def _flush_if_due(self, link: Link, now_us: int) -> None:
         """Sends the link's digests, unless a busy neighbour has had some recently."""

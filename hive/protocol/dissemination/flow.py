@@ -191,16 +191,16 @@ class Inflow:
         self.report = report
         self.is_silent = False
 
-    def due_credit(self, spacing_us: int, now_us: int) -> Credit | None:
-        """The credit to send now, if any."""
+    def is_credit_due(self, spacing_us: int, now_us: int) -> bool:
         spacing_ms = spacing_us // MILLISECOND_US
-        is_due = (
+        return (
             self.received_bytes - self._credit.received_bytes >= BATCH_BYTES
             or spacing_ms != self._credit.spacing_ms
             or (spacing_ms > 0 and now_us >= self._credited_at_us + SPACING_RENEWAL_US)
         )
-        if not is_due:
-            return None
-        self._credit = Credit(self.received_bytes, spacing_ms)
+
+    def give_credit(self, spacing_us: int, now_us: int) -> Credit:
+        """The credit to send now."""
+        self._credit = Credit(self.received_bytes, spacing_us // MILLISECOND_US)
         self._credited_at_us = now_us
         return self._credit

@@ -108,6 +108,19 @@ class RankedTrees:
         tree = self.of(namespace)
         return link.peer in tree.held or link.peer in tree.children
 
+    def eager_peers(self, namespace: str) -> list[PeerId]:
+        """The peers of all links for which `is_eager` holds."""
+        tree = self.of(namespace)
+        return [
+            peer
+            for peer, link in self._links.items()
+            if (
+                link.legacy.is_eager(namespace)
+                if link.legacy is not None
+                else peer in tree.held or peer in tree.children
+            )
+        ]
+
     # Parents and roots.
 
     def attach(self, namespace: str, now_us: MonotonicUs) -> Link | None:

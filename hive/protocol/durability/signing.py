@@ -70,6 +70,7 @@ class ReceiptSigner(Component):
     """Signs storage receipts for other nodes and for this node's own `ReceiptCollector`."""
 
     version = EXTENSIONS
+    sees_all_stores = True
     frames = (WantReceipt, NotSubscribed, Backends)
     commands = (BackendCommitted,)
 

@@ -131,6 +131,8 @@ class ForgetExchange(Component):
     """Announces, requests and serves forgets. `interest_of` is that of the `Disseminator`."""
 
     version = EARLY_FORGETS
+    sees_all_stores = True
+    has_upkeep = True
     frames = (ForgetsHeld, WantForgets, Forgets)
 
     def __init__(
@@ -232,6 +234,7 @@ class ForgetExchange(Component):
         return []
 
     def note_new(self, header: Header, sender: PeerId | None) -> None:
+        self.core.timers.reschedule_all()  # ingress has a timer for its early forgets
         for peer in self._links:
             if peer != sender:
                 self._queue(peer, header, header.sequence, header.sequence)

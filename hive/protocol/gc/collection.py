@@ -94,6 +94,7 @@ class Collector(Component):
     """Runs the passes."""
 
     version = ANY_VERSION
+    has_upkeep = True
     commands = (CollectRecords,)
 
     def __init__(self, core: Core, config: CollectionConfig, write_queue: _WriteQueue) -> None:
@@ -137,7 +138,7 @@ class Collector(Component):
         writes = next(self._pass, None)
         if not writes:
             return self._end() if writes is None else []
-        self._writing = self.core.tokens.fresh()
+        self._writing = self.store_token()
         return [self._write_queue.store(self._writing, writes)]
 
     def _is_due(self, now_ms: int) -> bool:

@@ -201,7 +201,8 @@ class RecordRetention:
         found: dict[RecordId, PutRecord] = {}
         for write in writes:
             for cited in _cited_by(write):
-                self._add_with_dependencies(cited, found)
+                if cited in self._dropping or cited not in self._kept:
+                    self._add_with_dependencies(cited, found)
         self._committing |= dict.fromkeys(found)
         if self.cited is not None:
             for write in (*found.values(), *writes):

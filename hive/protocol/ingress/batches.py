@@ -72,14 +72,16 @@ class IngressBatch:
     """The submissions in a batch of local runs. Empty for runs from peers."""
 
     receipt: Receipt | None = None
+    receipt_body: bytes = b""
     is_signing: bool = False
     signature: bytes = b""
 
     @property
     def is_ready(self) -> bool:
         """Whether no verification, signature or release is outstanding."""
-        is_held = any(submission.is_held for submission in self.submissions)
-        return self.is_verified and not (self.is_signing or is_held)
+        if not self.is_verified or self.is_signing:
+            return False
+        return not (self.submissions and any(each.is_held for each in self.submissions))
 
     # Step 10: verifying each signature once.
 
@@ -136,7 +138,7 @@ class IngressBatch:
             first.header.federation,
             first.header.writer,
             writer_record,
-            first.now.wall_us // MILLISECOND_US,
+            first.admitted_at_ms,
             first.header.epochs,
             first.header.lease,
             freshness_index,
@@ -149,7 +151,7 @@ class IngressBatch:
         assert self.receipt is not None
         passed = self.passed
         if len(passed) == 1:
-            return (ReceiptProof(self.receipt, self.receipt.to_body(), self.signature, 0, ()),)
+            return (ReceiptProof(self.receipt, self.receipt_body, self.signature, 0, ()),)
         ids = [judgement.run.ids[0] for judgement in passed]
         return receipt_proofs(self.receipt, self.signature, ids)
 
@@ -168,12 +170,13 @@ class Committer:
 
     def admit(self, judgement: Judgement, state: State, run: Run) -> list[Write]:
         """Adds a run to `PendingStore` and returns its writes. Charges quota for a peer's run."""
-        if not judgement.is_own and judgement.leaf is not None:
-            self._count(run, state, judgement.leaf.org)
         store = self.view.store
-        was_void = (
-            not judgement.is_own and store.holds(run) and store.state(run.ids[0]) is State.VOID
-        )
+        was_held = not judgement.is_own and store.holds(run)
+        was_void = was_held and store.state(run.ids[0]) is State.VOID
+        if not (judgement.is_own or was_held):
+            self.charge(judgement, run)
+        elif was_void and state is State.LIVE and judgement.leaf is not None:
+            self._charge_revived(run)
         # With the same receipt, it was only waiting for the proof that it is within a watermark.
         held = store.delta(run.ids[0]) if was_void else None
         is_revived = held is not None and held.receipt != run.opening.receipt
@@ -215,21 +218,22 @@ class Committer:
         forgets = forgets_in(delta, leaf, region, judgement.admitted_at_ms, self.view.access)
         return [PutDelta(delta, State.LIVE, is_repair=True), *forgets]
 
-    def _count(self, run: Run, state: State, org: Inception) -> None:
-        """Charges a peer's run to the quota. A void delta that becomes live pays for its body."""
-        store, quotas, id = self.view.store, self.view.quotas, run.ids[0]
-        if not store.holds(run):
-            quotas.charge(org, run)
-        elif state is State.LIVE and store.state(id) is State.VOID:
-            quotas.release(run.opening, -len(run.opening.body), is_cut=False)
-            if (held := store.held(id)) is not None:
-                quotas.move(held)
+    def _charge_revived(self, run: Run) -> None:
+        """A void delta that becomes live pays for its body."""
+        quotas = self.view.quotas
+        quotas.release(run.opening, -len(run.opening.body), is_cut=False)
+        if (held := self.view.store.held(run.ids[0])) is not None:
+            quotas.move(held)
 
-    def charge(self, judgement: Judgement, *, is_back: bool = False) -> None:
-        """Charges a local run to its organisation's quota, or with `is_back` refunds it."""
+    def charge(self, judgement: Judgement, run: Run) -> None:
+        """Charges a run to the quota of its author's organisation."""
         if judgement.leaf is not None:
-            quotas, org = self.view.quotas, judgement.leaf.org
-            (quotas.refund if is_back else quotas.charge)(org, judgement.run)
+            self.view.quotas.charge(judgement.leaf.org, run)
+
+    def refund(self, judgement: Judgement) -> None:
+        """Undoes `charge` for a local run that will not be stored."""
+        if judgement.leaf is not None:
+            self.view.quotas.refund(judgement.leaf.org, judgement.run)
 
     def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:
         """The output that stores a batch's writes. Marks them as submitted in `PendingStore`."""

@@ -676,8 +676,6 @@ STEPS: Final[tuple[Step, ...]] = (
     Step(13, "durability", durability_is_met),
     Step(13, "7 and 8 again", policy_still_holds),
 )
-_JUDGED_AT_ADMISSION: Final = (leaf_covers, leaf_was_valid, writer_was_valid, stamp_fits_admission)
-"""The checks of steps 5–9 that peers evaluate at the time in the receipt."""
 
 
 class Ingress:
@@ -694,8 +692,6 @@ class Ingress:
         self._acknowledging = tuple(s.run for s in steps if s.number == LAST_STEP)
         self._policy = tuple(step.run for step in steps if step.number == POLICY_STEP)
         self._repeated = tuple(s.run for s in steps if 5 <= s.number < FIRST_CONCLUDING_STEP)
-        timed = [step for step in steps if step.run in _JUDGED_AT_ADMISSION]
-        self._timed = tuple(s.run for s in timed)
         self._sifts = any(step.run is is_new for step in steps)
 
     def sift(self, arrivals: Sequence[Arrival], now: Now) -> tuple[Sequence[Arrival], int]:
@@ -715,9 +711,11 @@ class Ingress:
             whole
         )
 
-    def begin(self, arrival: Arrival, now: Now) -> tuple[Judgement, Verdict]:
+    def begin(
+        self, arrival: Arrival, now: Now, arrived_at_ms: int = 0
+    ) -> tuple[Judgement, Verdict]:
         """Runs steps 0–9. On `Passed` or `Voided`, the judgement holds the signatures to verify."""
-        judgement = Judgement(arrival, now)
+        judgement = Judgement(arrival, now, arrived_at_ms=arrived_at_ms)
         verdict = self._run(self._opening, judgement)
         if isinstance(verdict, Passed | Voided):
             self._require_signatures(judgement)
@@ -726,15 +724,14 @@ class Ingress:
     def conclude(self, judgement: Judgement, now: Now) -> Verdict:
         """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy has changed.
 
-        The receipt of a local write will be dated `now`, so its records must still be valid.
-        Otherwise this node would acknowledge a delta that every peer refuses.
+        Time alone changes no rights: a local write's receipt bears the time at which they were
+        checked, and peers judge it by that.
         """
         judgement.now = now
-        repeated = self._timed if judgement.is_own else ()
         if judgement.snapshot != self.view.snapshot:
-            judgement.void, repeated = None, self._repeated
-        if repeated and not isinstance(verdict := self._run(repeated, judgement), Passed | Voided):
-            return verdict
+            judgement.void = None
+            if not isinstance(verdict := self._run(self._repeated, judgement), Passed | Voided):
+                return verdict
         return self._run(self._concluding, judgement)
 
     def acknowledge(self, judgement: Judgement) -> Verdict:
@@ -749,8 +746,9 @@ class Ingress:
         self, checks: tuple[Callable[[Judgement, View], Verdict | None], ...], judgement: Judgement
     ) -> Verdict:
         """Returns the first failing verdict. After `Voided`, the remaining checks still run."""
+        view = self.view
         for check in checks:
-            verdict = check(judgement, self.view)
+            verdict = check(judgement, view)
             if verdict is None:
                 continue
             if not isinstance(verdict, Voided):

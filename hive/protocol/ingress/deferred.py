@@ -7,16 +7,19 @@ fetches again. Entries are keyed by delta and sender, so a forged copy cannot di
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.protocol.ingress.verdicts import Arrival
 from hive.protocol.limits.bounded import SharedMap
-from hive.wire.clock import SECOND_US
+from hive.protocol.machine import earliest
+from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, Digest, PeerId, RecordId
 
 Position: TypeAlias = tuple[Digest, int]
+RELEASE_STEP_US: Final = 50 * MILLISECOND_US
+"""Arrivals that wait for the clock are released at multiples of this, so that they share a tick."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -61,6 +64,8 @@ class DeferredQueue:
         self._by_record: dict[RecordId, dict[_Key, None]] = {}
         self._by_position: dict[Position, dict[_Key, None]] = {}
         self._timed: dict[_Key, int] = {}
+        self.due_at_us: int | None = None
+        """When to call `release_due`, on the wall clock."""
         self.dropped_count = 0
 
     def __len__(self) -> int:
@@ -91,6 +96,7 @@ class DeferredQueue:
             self._by_position.setdefault(kept.position, {})[key] = None
         if kept.until_us:
             self._timed[key] = kept.until_us
+            self.due_at_us = earliest(self.due_at_us, _next_step_us(kept.until_us))
         org = self._org_of(kept.arrival.sender)
         for displaced, what in self._kept.put(org, key, kept, len(kept.arrival.untrusted)):
             self._unlist(displaced, what)
@@ -131,4 +137,10 @@ class DeferredQueue:
 
     def release_due(self, wall_us: int) -> list[Arrival]:
         """Removes and returns the arrivals whose time has come."""
-        return self._release([key for key, until_us in self._timed.items() if until_us <= wall_us])
+        due = self._release([key for key, until_us in self._timed.items() if until_us <= wall_us])
+        self.due_at_us = _next_step_us(min(self._timed.values())) if self._timed else None
+        return due
+
+
+def _next_step_us(wall_us: int) -> int:
+    return wall_us + -wall_us % RELEASE_STEP_US

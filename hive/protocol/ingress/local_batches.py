@@ -182,7 +182,8 @@ class LocalBatches:
         view = self._ingress.view
         batch.receipt = batch.receipt_under(view.writer_record(), view.freshness.index(now))
         batch.is_signing = True
-        subject = Receipt.id_of(batch.receipt.to_body())
+        batch.receipt_body = batch.receipt.to_body()
+        subject = Receipt.id_of(batch.receipt_body)
         return [*outputs, SignReceipt(batch.token, Receipt.LABEL, subject)]
 
     def _conclude_submission(self, submission: Submission, now: Now) -> list[Output]:
@@ -195,7 +196,7 @@ class LocalBatches:
             if isinstance(verdict, Passed | Voided):
                 verdict = self._ingress.conclude(judgement, now)
             if isinstance(verdict, Passed):
-                self._committer.charge(judgement)
+                self._committer.charge(judgement, judgement.run)
                 self._ingress.view.store.admit(judgement.run, State.LIVE)
                 submission.passed.append(judgement)
             elif isinstance(verdict, Parted):
@@ -205,8 +206,12 @@ class LocalBatches:
         return outputs
 
     def _begin_separately(self, judgement: Judgement, now: Now) -> list[tuple[Judgement, Verdict]]:
-        """Runs steps 0–9 on each delta of a run, reusing the run's signature verdict."""
-        found = [self._ingress.begin(arrival, now) for arrival in split_run(judgement)]
+        """Runs steps 0–9 on each delta of a run, reusing the run's signature verdict.
+
+        They keep the time of the batch, because they share its receipt.
+        """
+        at_ms = judgement.arrived_at_ms
+        found = [self._ingress.begin(arrival, now, at_ms) for arrival in split_run(judgement)]
         for each, _ in found:
             each.is_signed = judgement.is_signed
         return found
@@ -267,7 +272,7 @@ class LocalBatches:
         """Removes runs that will not be stored from `PendingStore`, and refunds their quota."""
         self._ingress.view.store.withdraw([judgement.run for judgement in judgements])
         for judgement in judgements:
-            self._committer.charge(judgement, is_back=True)
+            self._committer.refund(judgement)
 
 
 def _stage(batch: IngressBatch) -> None:

@@ -37,6 +37,8 @@ class DeltasAdmitted:
 
     runs: tuple[Run, ...]
     sender: PeerId | None
+    was_held: bool = False
+    """Whether they supply bodies for headers that are stored already."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Continuation, State, continuation, head_after
@@ -68,6 +68,13 @@ _POLICY: Final = RecordId(b"policy")
 _KEPT_OUT: Final = (refusals.GAP, refusals.BEING_CUT, refusals.OVER_QUOTA)
 """The reasons for which a verified delta cannot join its log yet."""
 _OUTSIDE: Final = (refusals.OUTSIDE_RESIDENCY, refusals.OUTSIDE_POLICY_REGIONS)
+
+
+class _Source(NamedTuple):
+    """The fields of `DeltasAdmitted` beside its runs."""
+
+    sender: PeerId | None
+    was_held: bool
 
 
 class IngressPipeline:
@@ -258,7 +265,7 @@ class IngressPipeline:
         done: list[Output] = []
         outputs: list[Output] = []
         writes: list[Write] = []
-        admitted: dict[PeerId | None, list[Run]] = {}
+        admitted: dict[_Source, list[Run]] = {}
         for judgement in batch.judgements:
             verdict = self._ingress.conclude(judgement, now)
             if isinstance(verdict, Passed | Voided) and self._replaces(judgement.run):
@@ -274,10 +281,11 @@ class IngressPipeline:
             if isinstance(verdict, Passed | Voided):
                 run = _kept(judgement.run, verdict)
                 state = State.LIVE if isinstance(verdict, Passed) else State.VOID
+                source = _Source(judgement.arrival.sender, self._view.store.holds(run))
                 writes += self._committer.admit(judgement, state, run)
                 if isinstance(verdict, Voided) and verdict.reason is refusals.BEYOND_POLICY_CUT:
                     writes.append(self._committer.hold(judgement))
-                admitted.setdefault(judgement.arrival.sender, []).append(run)
+                admitted.setdefault(source, []).append(run)
                 if state is State.LIVE and run.first.kind == Kind.FORGET:
                     self.early.storing(judgement)
             if not isinstance(verdict, Passed):
@@ -285,10 +293,10 @@ class IngressPipeline:
         return [*done, *self._store_admitted(batch.token, writes, admitted), *outputs]
 
     def _store_admitted(
-        self, token: Token, writes: Sequence[Write], admitted: dict[PeerId | None, list[Run]]
+        self, token: Token, writes: Sequence[Write], admitted: dict[_Source, list[Run]]
     ) -> list[Output]:
         runs = [run for brought in admitted.values() for run in brought]
-        told = [DeltasAdmitted(tuple(some), sender) for sender, some in admitted.items()]
+        told = [DeltasAdmitted(tuple(some), *source) for source, some in admitted.items()]
         for run in runs:
             self._released += self.waiting.release_run(run.chain, run.last_sequence + 1)
         return [*self._committer.store(token, writes, runs), *told]
@@ -468,7 +476,7 @@ class IngressPipeline:
         self._bodies[delta.id], self._body_writes[token] = None, delta.id
         return [
             StoreWrites(token, tuple(writes)),
-            DeltasAdmitted((alone(delta),), judgement.arrival.sender),
+            DeltasAdmitted((alone(delta),), judgement.arrival.sender, was_held=True),
         ]
 
     def _forgets_of_held(self, delta: Delta) -> list[Write]:

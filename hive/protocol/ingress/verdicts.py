@@ -138,6 +138,14 @@ class Judgement:
     """Whether step 9 charged the sender for all of the run's signatures."""
     snapshot: tuple[int, ...] = ()
     void: Voided | None = None
+    arrived_at_ms: int = 0
+    """When its checks began, unless given. The receipt of a local write bears this time."""
+    is_own: bool = field(init=False)
+    """Whether it is a local write."""
+
+    def __post_init__(self) -> None:
+        self.arrived_at_ms = self.arrived_at_ms or self.now.wall_us // MILLISECOND_US
+        self.is_own = self.arrival.sender is None
 
     def decoded(self, undecoded: UndecodedRun) -> None:
         """Records the result of step 1."""
@@ -159,16 +167,9 @@ class Judgement:
         return self.arrival.is_charged or self.is_paid_in_full or self.run.signature_count == 1
 
     @property
-    def is_own(self) -> bool:
-        """Whether it is a local write."""
-        return self.arrival.sender is None
-
-    @property
     def admitted_at_ms(self) -> int:
-        """The time by which validity is judged: the receipt's, or now if there is none."""
-        if self.receipt is None:
-            return self.now.wall_us // MILLISECOND_US
-        return self.receipt.receipt.admitted_at_ms
+        """The time in the receipt, by which every node judges rights and validity."""
+        return self.arrived_at_ms if self.receipt is None else self.receipt.receipt.admitted_at_ms
 
 
 @dataclass(slots=True, kw_only=True)

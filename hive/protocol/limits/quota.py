@@ -171,10 +171,8 @@ class StorageQuotas:
         self, org: Inception, namespace: str, kinds: Sequence[int], size: int
     ) -> str:
         """The limit of bytes or entities that some deltas would exceed, or an empty string."""
-        count, is_forget = (
-            self._counts.get(org, {}).get(namespace, Count()),
-            kinds[0] == Kind.FORGET,
-        )
+        count = self._counts.get(org, {}).get(namespace) or Count()
+        is_forget = kinds[0] == Kind.FORGET
         if lack := self._lacks_bytes(count, namespace, size, is_forget=is_forget):
             return lack
         entities, most = kinds.count(Kind.ENTITY), self._config.namespace_entities_max
@@ -335,8 +333,7 @@ class StorageQuotas:
 
     def charge(self, org: Inception, run: Run) -> None:
         """Charges for an admitted run."""
-        self._count(org, run, 1)
-        self._note_growth(org, run.kinds, size_of_run(run))
+        self._note_growth(org, run.kinds, self._count(org, run, 1))
 
     def _note_growth(self, org: Inception, kinds: Sequence[int], size: int) -> None:
         self.charged_bytes += size
@@ -355,12 +352,14 @@ class StorageQuotas:
         """Reverses `charge` for a run that will not be stored."""
         self._count(org, run, -1)
 
-    def _count(self, org: Inception, run: Run, sign: int) -> None:
+    def _count(self, org: Inception, run: Run, sign: int) -> int:
+        """Adds a run to the usage, or with a `sign` of -1 removes it. Returns its size."""
         header, size = run.first, size_of_run(run)
         logs, entities = int(header.sequence == 1), run.kinds.count(Kind.ENTITY)
         counted = Count(size, size if header.kind == Kind.FORGET else 0, logs, entities)
         self._add(org, header.namespace, counted, sign)
         self._unsaved_count += run.count
+        return size
 
     def release(
         self, delta: Delta, bytes_count: int, *, is_cut: bool, row: int | None = None
@@ -395,11 +394,12 @@ class StorageQuotas:
 
     def _add(self, org: Inception, namespace: str, counted: Count, sign: int) -> None:
         spaces = self._counts.setdefault(org, {})
-        count = spaces.setdefault(namespace, Count())
+        count = spaces[namespace] = spaces.get(namespace) or Count()
         count.add(counted, sign)
-        if count == Count():  # frees a namespace slot
+        if not count.bytes_count and count == Count():  # frees a namespace slot
             del spaces[namespace]
-        self._totals.setdefault(org, Count()).add(counted, sign)
+        total = self._totals[org] = self._totals.get(org) or Count()
+        total.add(counted, sign)
 
     # Checkpoints.
 

@@ -295,6 +295,11 @@ class CutOffKeeper:
         if affected and (reader.cut_off_ids(b"", 1) or reader.restored_pairs(1)):
             self._to_check.update(dict.fromkeys(affected))
 
+    @property
+    def has_work(self) -> bool:
+        """Whether `consequences` has ids to check."""
+        return bool(self._to_check)
+
     def consequences(self) -> tuple[Write, ...]:
         """The erasures that follow from what was stored since the last call."""
         ids, self._to_check, writes = self._to_check, {}, dict[Write, None]()

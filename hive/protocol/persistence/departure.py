@@ -36,6 +36,7 @@ class DepartureErasure(Component):
     """Notices the departure, and removes the other organisations' logs in steps."""
 
     version = ANY_VERSION
+    has_upkeep = True
     commands = (AwaitDepartureErasure,)
 
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:
@@ -82,7 +83,7 @@ class DepartureErasure(Component):
             return []
         for chain in chains:
             core.pending.truncate(chain, 0)
-        self._storing = core.tokens.fresh()
+        self._storing = self.store_token()
         return [self._write_queue.store(self._storing, tuple(Truncate(x, 0) for x in chains))]
 
     def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
@@ -90,6 +91,7 @@ class DepartureErasure(Component):
         if self._remaining is not None and namespace not in self._remaining:
             self._remaining.append(namespace)
             self.is_erased, self._step_at = False, now.monotonic_us
+            self.reschedule()
         return []
 
     def stored(self, token: Token, now: Now) -> Effects:

@@ -7,9 +7,10 @@ until durable.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Final, TypeAlias
 
+from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import State
 from hive.memory.proofs.fork import parse_fork_untrusted
@@ -60,10 +61,26 @@ Change: TypeAlias = tuple[str, Hlc | None]
 """A namespace, and the timestamp at which something changed in it (None: anywhere)."""
 
 
+@dataclass(slots=True)
+class _Flight:
+    """What follows from one write that is being committed."""
+
+    changes: tuple[Change, ...]
+    affected: tuple[DeltaId, ...]
+    """See `CutOffKeeper.affected_by`."""
+    added_records: tuple[PutRecord, ...]
+    """Trust records stored with deltas. Not retried: a resent delta adds them again."""
+    charged_bytes: int = 0
+    """The bytes that were charged to the quotas for it."""
+    retry_writes: tuple[Write, ...] = ()
+    is_sweep: bool = False
+
+
 class WriteQueue(Component):
     """A peer's writes that are not durable yet."""
 
     version = ANY_VERSION
+    has_upkeep = True
 
     def __init__(
         self,
@@ -75,23 +92,16 @@ class WriteQueue(Component):
     ) -> None:
         super().__init__(core)
         self._measure_space = measure_space
-        self._charges: dict[Token, int] = {}
-        """The bytes that were charged to the quotas for each write in flight."""
+        self._flights: dict[Token, _Flight] = {}
         self._submitted_bytes = 0
         """`StorageQuotas.charged_bytes` at the latest write."""
         self.expiry = Expiry(core, config, watermarks)
         self.cut_off = CutOffKeeper(core, config, self.expiry)
-        self._affected: dict[Token, tuple[DeltaId, ...]] = {}
         self.leaves = leaves
         self._requests: dict[Token, RequestId] = {}
         """Commands whose reply follows a store. The driver bounds how many are open."""
-        self._changes: dict[Token, tuple[Change, ...]] = {}
         self._merged: dict[Token, tuple[Token, ...]] = {}
-        self._retry_writes: dict[Token, tuple[Write, ...]] = {}
-        self._added_records: dict[Token, tuple[PutRecord, ...]] = {}
-        """Trust records stored with deltas. Not retried: a resent delta adds them again."""
         self._retries: list[Write] = []
-        self._sweeps: dict[Token, None] = {}
         self._truncation_token: Token | None = None
         """The transaction that is removing a batch of a long truncation."""
         self._erased: dict[DeltaId, Token] = {}
@@ -114,26 +124,28 @@ class WriteQueue(Component):
         return self._store(token, self.core.pending.cuts.without_deferred(writes))
 
     def _store(self, token: Token, writes: tuple[Write, ...]) -> Store:
-        writes = self.cut_off.keeping(self.expiry.settle(writes))
-        if affected := self.cut_off.affected_by(writes):
-            self._affected[token] = affected
+        quotas, rules = self.core.quotas, self.core.access.rules
+        writes = self.expiry.settle(writes)
+        others = [write for write in writes if not _is_append(write)]
+        if others:
+            writes = self.cut_off.keeping(writes)
         brought = self.leaves.dependencies_of(writes)
-        self._changes[token] = self._changed_by(writes)
-        self._release(writes, token)
-        self._charges[token] = self.core.quotas.charged_bytes - self._submitted_bytes
-        self._submitted_bytes = self.core.quotas.charged_bytes
-        writes += self.core.quotas.removal_writes()
-        if any(map(_rewrites_history, writes)):
-            writes += invalidate_marks(self.core.reader)
-        if [header for header in _headers_in(writes) if self.core.access.rules.add_header(header)]:
-            writes += (self.core.access.rules.signed_regions_write(),)
-        duties = tuple(filter(_must_retry, writes))
-        if brought:
-            self._added_records[token] = brought
-        if duties:
-            self._retry_writes[token] = self.leaves.dependencies_of(duties) + duties
-        self.core.pending.cuts.begin(token, writes)
-        return Store(token, brought + writes)
+        flight = _Flight(self._changed_by(writes), self.cut_off.affected_by(writes), brought)
+        self._flights[token] = flight
+        if others or len(self._awaited):
+            self._release(writes, token)
+        flight.charged_bytes = quotas.charged_bytes - self._submitted_bytes
+        self._submitted_bytes = quotas.charged_bytes
+        added: tuple[Write, ...] = quotas.removal_writes()
+        if any(map(_rewrites_history, others)):
+            added += invalidate_marks(self.core.reader)
+        if [header for header in _headers_in(writes) if rules.add_header(header)]:
+            added += (rules.signed_regions_write(),)
+        if duties := tuple(filter(_must_retry, (*others, *added))):
+            flight.retry_writes = self.leaves.dependencies_of(duties) + duties
+        if others:
+            self.core.pending.cuts.begin(token, others)
+        return Store(token, brought + writes + added)
 
     def _changed_by(self, writes: Sequence[Write]) -> tuple[Change, ...]:
         """The changes to report to reconciliation: the earliest in each leaf of its tree."""
@@ -185,8 +197,11 @@ class WriteQueue(Component):
         stores = [effect for effect in effects if isinstance(effect, Store)]
         if not stores:
             return effects
-        first = [effect for effect in effects if _is_independent_of_store(effect)]
-        rest = [e for e in effects if not isinstance(e, Store) and not _is_independent_of_store(e)]
+        first: Effects = []
+        rest: Effects = []
+        for effect in effects:
+            if not isinstance(effect, Store):
+                (first if _is_independent_of_store(effect) else rest).append(effect)
         if len(stores) == 1:
             return [*first, stores[0], *rest]
         token = self.core.tokens.fresh()
@@ -198,53 +213,42 @@ class WriteQueue(Component):
         """Handles a durable store. Returns each token merged into it, with its changes."""
         done = []
         for token in self._merged.pop(merged, (merged,)):
-            self._truncation_token = (
-                None if token == self._truncation_token else self._truncation_token
-            )
-            self._retry_writes.pop(token, None)
-            self.cut_off.stored(self._affected.pop(token, ()))
-            self.leaves.stored(self._added_records.pop(token, ()))
-            self._sweeps.pop(token, None)
-            self._charges.pop(token, None)
-            done.append((token, self._changes.pop(token, ())))
-        self._end_erasing({token: None for token, _ in done})
+            self._requests.pop(token, None)
+            flight = self._end_flight(token)
+            if flight is not None and flight.affected:
+                self.cut_off.stored(flight.affected)
+            if flight is not None and flight.added_records:
+                self.leaves.stored(flight.added_records)
+            done.append((token, flight.changes if flight else ()))
         return done
+
+    def _end_flight(self, token: Token) -> _Flight | None:
+        """Ends a write that succeeded or failed. None if it did not come from `store`."""
+        if token == self._truncation_token:
+            self._truncation_token = None
+        if self._erased:
+            self._erased = {id: by for id, by in self._erased.items() if by != token}
+        if self._truncated_from:
+            cuts = self._truncated_from.items()
+            self._truncated_from = {chain: cut for chain, cut in cuts if cut[1] != token}
+        return self._flights.pop(token, None)
 
     def decline_on_failure(self, token: Token, request: RequestId) -> None:
         """Declines a command if this store fails, because the driver then drops its reply."""
         self._requests[token] = request
 
-    def stored(self, token: Token, now: Now) -> Effects:
-        self._requests.pop(token, None)
-        return []
-
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         request = self._requests.pop(token, None)
         return [] if request is None else [Reply(request, Declined(refusal))]
 
-    def _end_erasing(self, tokens: Container[Token]) -> None:
-        if self._erased:
-            self._erased = {id: by for id, by in self._erased.items() if by not in tokens}
-        if self._truncated_from:
-            cuts = self._truncated_from.items()
-            self._truncated_from = {chain: cut for chain, cut in cuts if cut[1] not in tokens}
-
     def failed(self, merged: Token) -> tuple[Token, ...]:
         """Handles a failed store: queues the writes to retry, and returns the merged tokens."""
         tokens = self._merged.pop(merged, (merged,))
-        if any(token in self._sweeps for token in tokens):
-            self.expiry.reset_sweep()
-        for token in tokens:
-            self._truncation_token = (
-                None if token == self._truncation_token else self._truncation_token
-            )
-            self._changes.pop(token, None)
-            self._charges.pop(token, None)
-            self._sweeps.pop(token, None)
-            self._affected.pop(token, None)
-            self.leaves.refused(self._added_records.pop(token, ()))
-            self._retries += self._retry_writes.pop(token, ())
-        self._end_erasing(tokens)
+        for flight in filter(None, map(self._end_flight, tokens)):
+            if flight.is_sweep:
+                self.expiry.reset_sweep()
+            self.leaves.refused(flight.added_records)
+            self._retries += flight.retry_writes
         self._is_miscounted = True
         return tokens
 
@@ -253,6 +257,7 @@ class WriteQueue(Component):
         cuts = self.core.pending.cuts
         if self._truncation_token is not None or not (bits := cuts.next_batch()):
             return []
+        self.core.timers.reschedule_all()  # other sweeps wait while truncations are backlogged
         self._truncation_token = self.core.tokens.fresh()
         return [self._store(self._truncation_token, (*bits, cuts.note()))]
 
@@ -260,7 +265,8 @@ class WriteQueue(Component):
         """The writes that follow from those that have just become durable."""
         if self.core.quotas.is_outdated(self.core.trust.org_count):
             self.observe_usage()
-        return [*self._store_any(self.cut_off.consequences()), *self.continue_cuts()]
+        effects = self._store_any(self.cut_off.consequences()) if self.cut_off.has_work else []
+        return effects + self.continue_cuts() if self.core.pending.cuts else effects
 
     def _store_any(self, writes: tuple[Write, ...]) -> Effects:
         return [self.store(self.core.tokens.fresh(), writes)] if writes else []
@@ -291,7 +297,7 @@ class WriteQueue(Component):
             self.core.trust.org_count,
             self._measure_space(),
             reader.last_row(),
-            in_flight_bytes=sum(self._charges.values()),
+            in_flight_bytes=sum(flight.charged_bytes for flight in self._flights.values()),
         )
         quotas.cut_off_bytes = reader.cut_off_bytes()
 
@@ -339,7 +345,7 @@ class WriteQueue(Component):
     def _refund_truncated(self, cut: Truncate, token: Token) -> None:
         """Refunds the stored part of a truncation. If other writes are in flight, requests a
         recount."""
-        self._is_miscounted |= len(self._changes) > 1
+        self._is_miscounted |= len(self._flights) > 1
         first, (end, _) = (
             cut.last_sequence + 1,
             self._truncated_from.get(cut.chain, (_NO_END, token)),
@@ -393,12 +399,12 @@ class WriteQueue(Component):
         ]
         if ended := (*self.expiry.sweep(now), *self.expiry.sweep_deadlines(now)):
             token = self.core.tokens.fresh()
-            self._sweeps[token] = None
             effects.append(self.store(token, ended))
+            self._flights[token].is_sweep = True
         if now.monotonic_us >= self._observe_at:
             self._observe_at = now.monotonic_us + OBSERVE_INTERVAL_US
             self.observe_usage()
-            if not self._changes and (notes := self._quota_checkpoint()):
+            if not self._flights and (notes := self._quota_checkpoint()):
                 effects.append(self.store(self.core.tokens.fresh(), notes))
         return effects
 
@@ -430,6 +436,11 @@ def _headers_in(writes: Sequence[Write]) -> Iterator[Header]:
                 yield write.run.first
             case _:
                 pass
+
+
+def _is_append(write: Write) -> bool:
+    """Whether a write only adds deltas, and so erases and replaces nothing."""
+    return isinstance(write, PutRun) or (isinstance(write, PutDelta) and not write.is_repair)
 
 
 def _rewrites_history(write: Write) -> bool:

@@ -209,7 +209,7 @@ class Handover(Component):
         notes = [PutMeta(handed_over_meta(each.chain), each.sequence.to_bytes(8)) for each in own]
         unsaved = tuple(n for n in notes if (core.reader.meta(n.name) or b"") < n.value)
         if unsaved := unsaved + unsaved_note(core.reader, heads):
-            self._noting = core.tokens.fresh()
+            self._noting = self.store_token()
             return [self._write_queue.store(self._noting, unsaved)]
         for head in heads:
             core.pending.truncate(head.chain, 0)

@@ -235,7 +235,7 @@ class HeldWrites(Component):
         if (slot := self._free_slot()) is None:
             detail = f"{HELD_COUNT_MAX} writes of this node are pending; this one was not queued"
             return [Reply(request, Declined(Refusal(refusals.APPROVAL_REQUIRED, detail)))]
-        token = self.core.tokens.fresh()
+        token = self.store_token()
         self.held[command.proposal.id] = _Entry(slot, command, command.sequence)
         self._storing[token] = request
         store = self._write_queue.store(
@@ -244,7 +244,7 @@ class HeldWrites(Component):
         return [store, Reply(request, Done())]
 
     def _change_outbox(self, request: RequestId, change: ChangeOutbox) -> Effects:
-        token, writes = self.core.tokens.fresh(), change.to_writes()
+        token, writes = self.store_token(), change.to_writes()
         self._changing[token] = request, change
         if change.is_erasing:
             self._drops = Drops(self._drops.last + 1, self._drops.last + 1)
@@ -464,7 +464,7 @@ class HeldWrites(Component):
         is_lost = entry.is_lost and bool(reason)
         if not (entry.write.drafts or is_closed or is_lost):
             return []
-        token, writes = self.core.tokens.fresh(), []
+        token, writes = self.store_token(), []
         self._storing[token], self._clearing[token] = request, replace(entry)
         is_erasing = bool(self._erasure(entry)) or self._has_bodiless_source(entry)
         if is_erasing or is_lost or len(entry.written) < len(entry.write.drafts):

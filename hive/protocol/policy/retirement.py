@@ -92,7 +92,7 @@ class Retirement(Component):
         self._step_at_us = now.monotonic_us + STEP_US
         if not (writes := self._next(list(self.core.policies.retired)[self._done_count])):
             return []
-        self._writing = self.core.tokens.fresh()
+        self._writing = self.store_token()
         return [self._write_queue.store(self._writing, writes)]
 
     def _next(self, prefix: str) -> tuple[Write, ...]:

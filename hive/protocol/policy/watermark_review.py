@@ -104,6 +104,8 @@ class WatermarkReview(Component):
 
     def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
         self._is_due |= namespace in self._check.unsettled
+        if self.core.policies.watermarks.all:  # ingress may also have held a delta for a watermark
+            self.reschedule()
         return []
 
     def ticked(self, now: Now) -> Effects:
@@ -287,7 +289,7 @@ class WatermarkReview(Component):
     def _store(self, writes: list[Write]) -> Effects:
         if not writes:
             return []
-        token = self.core.tokens.fresh()
+        token = self.store_token()
         self._writing[token] = None
         return [self._dispatcher.write_queue.store(token, tuple(writes))]
 

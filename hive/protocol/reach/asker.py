@@ -115,6 +115,7 @@ class Asker(Component):
     """
 
     version = EXTENSIONS
+    has_upkeep = True
     frames = (Response,)
     commands = (Gather,)
 

@@ -33,6 +33,11 @@ TOP, MIDDLE, LEAF, FINE = range(4)
 CHILD_BITS: Final = 5
 STAMP_BYTES: Final = 8
 PAGE: Final = 4_096
+CHECKPOINT_LINES: Final = PAGE // 2
+RECENT_CHECKPOINT_LINES: Final = 16
+"""The least lines between two checkpoints of a leaf, and of one that is being written to."""
+RECENT_CHECKPOINT_COUNT: Final = 4
+"""How many close checkpoints a tree keeps. A write that arrives late invalidates the last ones."""
 HEADS_COMPARED_MAX: Final = 4_096
 """Above this many logs in a namespace, heads are not compared, because buckets are cheaper."""
 _SCAN_COST: Final = 64
@@ -166,6 +171,7 @@ def scan(
     level: int,
     slice: Slice,
     checkpoints: dict[int, list[_Checkpoint]] | None = None,
+    checkpoint_lines: int = CHECKPOINT_LINES,
 ) -> Work[Buckets]:
     """Hashes the buckets at `level` between two timestamps from the time index.
 
@@ -188,7 +194,7 @@ def scan(
                 saved_count = 0
             hasher.update(pairs_of(run))
             count += len(run) // LINE_BYTES
-            if checkpoints is not None and count - saved_count >= PAGE // 2:
+            if checkpoints is not None and count - saved_count >= checkpoint_lines:
                 checkpoint = _Checkpoint(
                     _stamp_at(run, len(run) - LINE_BYTES), count, hasher.copy()
                 )
@@ -229,6 +235,8 @@ class TimeTree:
         self._dirty: dict[int, int] = {}
         """The earliest changed timestamp of each changed leaf."""
         self._checkpoints: dict[int, list[_Checkpoint]] = {}
+        self._last_rehashed = -1
+        """The only leaf that has close checkpoints."""
         self._levels: tuple[Buckets, Buckets, Buckets] = ({}, {}, {})
         self._children: tuple[dict[int, dict[int, None]], ...] = ({}, {})
         self.counted = 0
@@ -300,12 +308,28 @@ class TimeTree:
             saved = self._checkpoints.get(leaf)
             while saved and saved[-1].stamp >= stamp:
                 saved.pop()
+            span, lines = span_of(leaf, LEAF), RECENT_CHECKPOINT_LINES
             found = yield from scan(
-                reader, self._namespace, *span_of(leaf, LEAF), LEAF, slice, self._checkpoints
+                reader, self._namespace, *span, LEAF, slice, self._checkpoints, lines
             )
+            self._thin_checkpoints(leaf, RECENT_CHECKPOINT_COUNT)
+            if leaf != self._last_rehashed:
+                self._thin_checkpoints(self._last_rehashed, 0)
+                self._last_rehashed = leaf
             self._put(LEAF, leaf, found.get(leaf, NOTHING))
             slice.spend(8)
         self._update_parents(leaves)
+
+    def _thin_checkpoints(self, leaf: int, spared_count: int) -> None:
+        """Drops a leaf's close checkpoints, except among the last `spared_count`."""
+        saved = self._checkpoints.pop(leaf, [])
+        kept: list[_Checkpoint] = []
+        for at, checkpoint in enumerate(saved):
+            gap = checkpoint.line_count - (kept[-1].line_count if kept else 0)
+            if gap >= CHECKPOINT_LINES or at >= len(saved) - spared_count:
+                kept.append(checkpoint)
+        if kept:
+            self._checkpoints[leaf] = kept
 
     def _scan(self, reader: StoreReader, slice: Slice) -> Work[None]:
         self._is_scanned, self._dirty = True, {}

@@ -219,6 +219,10 @@ class Fetcher:
         ]
         return min([*pending, self._review_at] if self._held else pending, default=None)
 
+    @property
+    def has_fetches(self) -> bool:
+        return bool(self._fetches)
+
     def remaining(self, now_us: int) -> dict[PeerId, int]:
         """How many deltas each peer is known to have that are still to be fetched from it."""
         counts = {

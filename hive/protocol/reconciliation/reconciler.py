@@ -24,6 +24,9 @@ a stream breaks, the next session finds the rest. Scanning, hashing and encoding
 Fetched `Deltas` pass ingress like any others, and the caller reports stored ones with `Changed`.
 After a fetch the peer is probed again, until the roots match. Roots that differ with nothing to
 exchange (different interests, a quarantine) are skipped for `settled_us` unless one changes.
+
+While writes keep arriving and sessions find nothing to fetch, up to `SKIPPED_ROUNDS_MAX` rounds in
+a row are skipped. The first round after the writes always runs.
 """
 
 from __future__ import annotations
@@ -73,7 +76,7 @@ from hive.protocol.reconciliation.settled import Settled
 from hive.protocol.reconciliation.slices import Jobs, Work
 from hive.protocol.state.stalls import Work as StalledWork
 from hive.trust.records import chain_digest
-from hive.wire.clock import MonotonicUs, Now
+from hive.wire.clock import SECOND_US, Hlc, MonotonicUs, Now
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.randomness import Stream
 
@@ -84,6 +87,9 @@ _NO_ROOT = Digest(b"")
 PROBE_BURST = 8
 CACHED_PER_READ = 32
 """Comparing this many namespaces of a cached view costs about as much as reading one."""
+SKIPPED_ROUNDS_MAX = 3
+WRITING_US = SECOND_US
+"""A round may be skipped if the replica has changed within this time."""
 INBOX_MAX = 24
 """Messages queued per session while a reply is being computed. Enough for the pages of one list."""
 
@@ -141,6 +147,10 @@ class Reconciler:
         self._round_at: MonotonicUs | None = None
         self._round_wait_us = config.round_interval_us
         self._is_idle = False
+        self._writing_until_us = 0
+        self._skipped_count = 0
+        self._ask_count_at_round = -1
+        """The requests for deltas until the last round that ran."""
         self.deadline: MonotonicUs | None = None
         """When the next round, probe, slice or timeout is due."""
         self._now_us = MonotonicUs(0)
@@ -190,8 +200,7 @@ class Reconciler:
             case Received():
                 self._on_frame(event.sender, event.untrusted_payload, now_us)
             case Changed():
-                self._replica.changed(event.namespace, event.hlc)
-                self._reset_interval(now_us)
+                self.changed(event.namespace, event.hlc, now_us)
             case Taken():
                 self._fetcher.note_taken(event.peer, event.count, now_us)
                 if event.has_bodies:  # it may have more bodies
@@ -209,6 +218,17 @@ class Reconciler:
         self.deadline = self._next_due()
         effects, self._out = self._out, []
         return effects
+
+    def changed(self, namespace: str, stamp: Hlc | None, now_us: MonotonicUs) -> None:
+        """Invalidates the digests that a stored write has changed. See `Changed`."""
+        self._replica.changed(namespace, stamp)
+        self._writing_until_us = now_us + WRITING_US
+        self._reset_interval(now_us)
+
+    @property
+    def has_fetches(self) -> bool:
+        """Whether a fetch is under way, and so waits for `Taken` and `Changed`."""
+        return self._fetcher.has_fetches
 
     def probe_soon(self, peer: PeerId, now_us: MonotonicUs) -> None:
         """Plans a session with a peer that has deltas which this node lacks."""
@@ -297,6 +317,7 @@ class Reconciler:
             self._plan_round(now_us)
             self._round_at = min(self._round_at, planned_at)
             self._is_idle = False
+            self.deadline = self._next_due()
 
     def _request(self, peer: PeerId | None, now_us: MonotonicUs) -> None:
         for each in self._sample() if peer is None else [peer]:
@@ -319,8 +340,19 @@ class Reconciler:
             self._open_in_turn(peer, now_us)
         if self._round_at is not None and now_us >= self._round_at:
             self._plan_round(now_us)
-            for peer in self._sample():
-                self._open_in_turn(peer, now_us)
+            self._run_round(now_us)
+
+    def _run_round(self, now_us: MonotonicUs) -> None:
+        has_fetched = self._fetcher.ask_count != self._ask_count_at_round
+        is_writing = now_us < self._writing_until_us
+        if is_writing and not has_fetched and self._skipped_count < SKIPPED_ROUNDS_MAX:
+            self._skipped_count += 1
+            self._is_idle = False
+            return
+        self._skipped_count = 0
+        self._ask_count_at_round = self._fetcher.ask_count
+        for peer in self._sample():
+            self._open_in_turn(peer, now_us)
 
     def _open_in_turn(self, peer: PeerId, now_us: MonotonicUs) -> None:
         is_early = now_us < self._opened_at_us + self._holds.session_spacing_us()

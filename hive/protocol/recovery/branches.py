@@ -97,6 +97,7 @@ class BranchFetcher(Component):
     frames = (WantBranches, Branches)
     commands = (KeepSealed,)
     version = RECOVERY
+    has_upkeep = True
 
     def __init__(
         self, core: Core, write_queue: WriteQueue, found: Callable[[Delta, Now], bool]
@@ -204,7 +205,7 @@ class BranchFetcher(Component):
                 writes.append(PutCutOff(delta, at_ms))
         effects = self.send(sender, WantRecords(tuple(missing)[:64])) if missing else []
         if writes:
-            self._keeping = core.tokens.fresh()
+            self._keeping = self.store_token()
             effects.append(self._write_queue.store(self._keeping, tuple(writes)))
         return effects
 
@@ -242,7 +243,7 @@ class BranchFetcher(Component):
                 writes.append(PutCutOff(delta, at_ms))
             elif not delta.body or reader.cut_off(delta.id) or was_dropped(reader, delta.header):
                 settled_count += 1
-        self._keeping = self.core.tokens.fresh()
+        self._keeping = self.store_token()
         store = self._write_queue.store(self._keeping, tuple(writes))
         self._write_queue.decline_on_failure(store.token, request)
         return [store, Reply(request, Imported(settled_count + len(writes)))]

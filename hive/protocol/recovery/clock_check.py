@@ -52,6 +52,7 @@ class ClockCheck(Component):
     """Maintains `core.clock`."""
 
     version = OWN_AUTHORITY
+    has_upkeep = True
     frames = (WantTime, TimeReading)
     commands = (ConfirmClock,)
 

@@ -55,6 +55,7 @@ class Healing(Component):
     """Repairs this node's forked logs. `holders` ranks the nodes that hold a namespace."""
 
     version = EXTENSIONS
+    has_upkeep = True
 
     def __init__(
         self, core: Core, dispatcher: Dispatcher, holders: Callable[[str, Now], list[PeerId]]

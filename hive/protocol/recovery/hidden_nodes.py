@@ -44,6 +44,7 @@ class HiddenNodes(Component):
     """Sends the requests. `VersionSurvey` owns their frames, and passes the answers to `listed`."""
 
     version = NEW_FORMATS
+    has_upkeep = True
 
     def __init__(
         self,

@@ -30,6 +30,7 @@ class RevocationCheck(Component):
     """Maintains `core.access.confirmation`."""
 
     version = ANY_VERSION
+    has_upkeep = True
     commands = (ConfirmRevocations,)
 
     def __init__(self, core: Core, write_queue: WriteQueue) -> None:

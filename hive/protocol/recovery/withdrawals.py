@@ -76,6 +76,7 @@ class Withdrawals(Component):
 
     frames = (WithdrawalIds, WantWithdrawals, SignedWithdrawal)
     version = RECOVERY
+    has_upkeep = True
 
     def __init__(
         self,

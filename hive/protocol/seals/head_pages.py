@@ -99,7 +99,7 @@ class HeadPages(Component):
         kept = [page for page in pages if self.heads(page.root).add(page)]
         if not kept:
             return []
-        token = self.core.tokens.fresh()
+        token = self.store_token()
         self._storing[token] = kept
         return [self._write_queue.store(token, tuple(map(put_page, kept)))]
 
@@ -133,6 +133,7 @@ class HeadPages(Component):
         """Fetches the pages of a root that any store lacks."""
         if source is not None or root not in self._fetches:
             self._fetches[root], self._due_us = Fetch(DELAYS, source), 0
+            self.reschedule()
 
     # The `PageStore` of the roots passed to `publish` and `want`.
 

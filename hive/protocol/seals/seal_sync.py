@@ -84,6 +84,7 @@ class SealSync(Component):
 
     def admitted(self, records: Sequence[RecordId], now: Now) -> Effects:
         """Fetches the pages of new revocations, and resumes what waited for new pages."""
+        self.reschedule()
         effects: Effects = []
         for id in records if self._pages.roots else ():
             if root := self._pages.roots.get(id):
@@ -149,7 +150,7 @@ class SealSync(Component):
         self._slice_at_us = now.monotonic_us + SLICE_PAUSE_US
         if not (writes := self._scans.next_slice()):
             return []
-        self._slice = self.core.tokens.fresh()
+        self._slice = self.store_token()
         return [self._write_queue.store(self._slice, tuple(writes))]
 
     def stored(self, token: Token, now: Now) -> Effects:

@@ -124,7 +124,8 @@ class LogCuts:
 
     def settle(self, token: Token) -> None:
         """Handles a transaction that became durable."""
-        self._end(self._in_flight.pop(token, {}))
+        if ends := self._in_flight.pop(token, None):
+            self._end(ends)
 
     def fail(self, token: Token) -> None:
         """Defers the truncations of a failed transaction, unless a later one removes at least as

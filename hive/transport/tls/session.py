@@ -2,7 +2,7 @@
 
 `trio.SSLStream` also supports renegotiation, for which both directions lock each other out. Those
 locks cost two passes of the event loop for each frame. TLS 1.3 has no renegotiation, so after the
-handshake only `send_all` writes to the socket and only `receive_some` reads from it.
+handshake only the sending methods write to the socket, and only `receive_some` reads from it.
 """
 
 from __future__ import annotations
@@ -32,6 +32,8 @@ class TlsSession(trio.abc.Stream):
         self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side=is_server)
         self._is_broken = self._is_sending = False
+        self._unsent = b""
+        """The encrypted bytes that `send_nowait` could not write."""
 
     def selected_alpn_protocol(self) -> str | None:
         return self._tls.selected_alpn_protocol()
@@ -59,10 +61,29 @@ class TlsSession(trio.abc.Stream):
         await trio.lowlevel.checkpoint_if_cancelled()
         if self._is_sending:
             raise trio.BusyResourceError
-        self._attempt(lambda: self._tls.write(data))
+        self._attempt(lambda: self._tls.write(data) if data else 0)
         await self._flush()
         if len(data) > UNYIELDING_BYTES_MAX:
             await trio.lowlevel.cancel_shielded_checkpoint()
+
+    @property
+    def has_unsent(self) -> bool:
+        """See `BufferedStream`."""
+        return bool(self._unsent) or self._is_broken
+
+    def send_nowait(self, data: bytes) -> None:
+        """See `BufferedStream`. No `send_all` may be in progress."""
+        assert not self._is_sending
+        try:
+            self._tls.write(data)
+            self._unsent += self._outgoing.read()
+            sent_count = os.write(self.transport_stream.socket.fileno(), self._unsent)
+        except BlockingIOError:
+            return
+        except OSError:  # including those of TLS, and of a closed socket
+            self._is_broken = True
+            return
+        self._unsent = self._unsent[sent_count:]
 
     async def wait_send_all_might_not_block(self) -> None:
         await self.transport_stream.wait_send_all_might_not_block()
@@ -121,7 +142,8 @@ class TlsSession(trio.abc.Stream):
             self._incoming.write_eof()
 
     async def _flush(self) -> None:
-        rest = memoryview(self._outgoing.read())
+        rest = memoryview(self._unsent + self._outgoing.read())
+        self._unsent = b""
         self._is_sending = True
         try:
             with suppress(OSError):  # the stream below waits, or raises the error in trio's form

@@ -138,7 +138,7 @@ class _Mesh:
         Returns the wall time at which each write began, by its id, and the floor's CPU seconds.
         """
         frames = [self._floor.frame(text) for text in texts]
-        began_at_us = {}
+        began_at_us: dict[str, int] = {}
         floor_s = 0.0
         with self._writer.connection() as client:
             due_s = time.perf_counter()

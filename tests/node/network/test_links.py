@@ -115,6 +115,24 @@ def test_small_frames_share_a_write_and_a_large_one_has_its_own(monkeypatch) -> 
     run(main)
 
 
+def test_a_link_whose_peer_stays_silent_is_closed() -> None:
+    async def main() -> None:
+        async with trio.open_nursery() as nursery:
+            network = LoopbackNetwork()
+            here, there = End(network, b"a"), End(network, b"b")
+            await nursery.start(there.links.run, [(there.host, 1)])
+            stream = await here.carrier.dial((there.host, 1), there.node)
+            await stream.send(b"\0")
+            idle_s = StreamConfig().idle_deadline_us / SECOND_US
+            await trio.sleep(idle_s - 1)
+            assert there.news == [ev.StreamOpened]
+            await trio.sleep(1 + REST_S)
+            assert there.news == [ev.StreamOpened, ev.StreamClosed]
+            nursery.cancel_scope.cancel()
+
+    trio.run(main, clock=trio.testing.MockClock(autojump_threshold=0))
+
+
 def test_a_retired_peer_receives_the_queued_frames_and_no_later_ones() -> None:
     async def main() -> None:
         async with trio.open_nursery() as nursery:

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
+import pytest
+
 from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.events import (
     Blamed,
@@ -213,3 +215,23 @@ def test_records_precede_their_delta_and_go_only_where_it_may() -> None:
     sent = bench.tell(DeltasStored((restricted,), None))
     assert labels(sent) == [("records", ALICE), ("push", ALICE)]
     assert not bench.hear(BOB, Graft(NAME, id_of(1)))
+
+
+@pytest.mark.parametrize(("is_mesh", "digest_count"), [(False, 30), (True, 10)])
+def test_steady_writes_are_announced_less_often_in_a_mesh(is_mesh, digest_count) -> None:
+    bench = Bench(ALICE, BOB, is_mesh=is_mesh)
+    bench.hear(BOB, Prune(NAME))
+    sent = []
+    for number in range(200):
+        now_us = number * 250_000
+        bench.arrive(number, ALICE, now_us=now_us)
+        digests = labels(bench.tick(now_us)).count((IHave.LABEL, BOB))
+        sent.append(digests)
+    assert sum(sent[80:]) == digest_count
+
+
+def test_a_digest_omits_a_namespace_that_the_neighbour_may_not_hold() -> None:
+    bench = Bench(ALICE, BOB, CAROL, is_mesh=True, may=lambda peer, *_: peer != BOB)
+    bench.arrive(1, ALICE)
+    sent = labels(bench.tick(1_000_000))
+    assert [peer for label, peer in sent if label == IHave.LABEL] == [CAROL]

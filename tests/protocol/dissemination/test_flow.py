@@ -25,5 +25,6 @@ def test_dropped_frames_and_credits_do_not_close_the_window_for_ever():
     credits = []
     for turn, is_queued in enumerate([False, True, False, False], 1):
         inflow.reported(Sent(0, WINDOW_BYTES_MIN, 9), turn * REPORT_US, is_queued=is_queued)
-        credits.append(inflow.due_credit(0, turn * REPORT_US))
+        is_due = inflow.is_credit_due(0, turn * REPORT_US)
+        credits.append(inflow.give_credit(0, turn * REPORT_US) if is_due else None)
     assert credits == [None, None, Credit(WINDOW_BYTES_MIN, 0), Credit(WINDOW_BYTES_MIN, 0)]

@@ -176,38 +176,28 @@ def test_a_batch_holds_up_to_64_single_deltas_with_equal_residency_epochs_and_le
     assert boarded(delta, delta, fresh(pen, epochs=(2,)), fresh(pen, lease=3)) == [2, 1, 1]
 
 
-def test_a_write_is_refused_if_its_record_expires_before_the_receipt_is_dated() -> None:
-    """Every peer would refuse that receipt, and penalise this node for sending it."""
-    gate = BusyGate()
-    gate.state_fresh()
-    expiring = gate.pen(gate.acme.agent("ann", MS - 1_000, 1_000), gate.node)
-    assert expiring.agent.record.not_after_ms == MS
-    gate.writes(fresh(expiring), 0)
-    gate.writes(fresh(authors(gate, 1)[0]), 1)
-    gate.now_us += 1_000
-    gate.go_on()
-    assert [each.reason.code for each in of(gate, 0).refused] == ["leaf_not_valid"]
-    assert not of(gate, 0).admitted
-    assert of(gate, 1).admitted
-
-
 @pytest.mark.parametrize(
-    ("node_left_ms", "capability_left_ms", "step_ms", "code"),
-    [(0, 9, 1, "writer_not_valid"), (9, 0, 1, "not_covered"), (9, 9, -6_000, "stamp_ahead")],
+    ("agent_left_ms", "node_left_ms", "capability_left_ms"), [(0, 9, 9), (9, 0, 9), (9, 9, 0)]
 )
-def test_the_other_timed_checks_also_use_the_receipts_time(
-    node_left_ms: int, capability_left_ms: int, step_ms: int, code: str
+def test_the_receipt_bears_the_time_at_which_the_rights_were_checked(
+    agent_left_ms: int, node_left_ms: int, capability_left_ms: int
 ) -> None:
-    gate = BusyGate()
+    """A right that ends during the verification must not make every peer refuse the write."""
+    gate, peer = BusyGate(), Gate()
     gate.state_fresh()
     life_ms = gate.node.record.not_after_ms - gate.node.record.not_before_ms
     gate.node = gate.acme.node("gate", EU, MS + node_left_ms - life_ms)
-    capability = Capability("acme", REMEMBER, (), (), MS + capability_left_ms)
-    gate.writes(fresh(gate.pen(gate.acme.agent("ann", capabilities=(capability,)), gate.node)), 0)
-    assert gate.refused == []
-    gate.skew_us = step_ms * MILLISECOND_US
-    assert gate.go_on() == []
-    assert gate.refused == [code]
+    rights = (Capability("acme", REMEMBER, (), (), MS + capability_left_ms),)
+    ann = gate.acme.agent("ann", MS - 1_000, 1_000 + agent_left_ms, capabilities=rights)
+    gate.writes(delta := fresh(gate.pen(ann, gate.node)), 0)
+    gate.skew_us = peer.skew_us = MILLISECOND_US
+    gate.go_on()
+    (run,) = of(gate, 0).admitted
+    assert run.receipt.receipt.admitted_at_ms == MS
+    peer.knows(gate.node, ann)
+    peer.send(run.opening)
+    assert peer.refused == []
+    assert peer.store.delta(delta.id).state is State.LIVE
 
 
 def test_a_forget_keeps_a_right_that_expires_while_its_receipt_is_signed() -> None:
