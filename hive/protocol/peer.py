@@ -134,6 +134,8 @@ class Peer(Assembly):
             core.timeout_clock.stretch,
             self.handshakes.change_count,
             self.hierarchy.change_count,
+            self.watermark_check.held_count,
+            len(self.watermark_check.wanted),
         )
         if version != self._shared_version:
             self._shared_version = version

@@ -113,6 +113,7 @@ class ReceiptCollector(Component):
             return finished(NotDurable("too many writes are waiting for receipts"))
         wait = _Wait(command, now.monotonic_us + command.timeout_us, finished, {})
         self._waits[self.core.tokens.fresh()] = wait
+        self.reschedule()
         for at in range(0, len(command.ids), PAGE_COUNT):
             wait.pages[WantReceipt(command.namespace, command.ids[at : at + PAGE_COUNT])] = {}
         return self._attempt(wait, now)
@@ -140,6 +141,7 @@ class ReceiptCollector(Component):
         for peer in peers:
             self._pinned.put(peer, None)
         self._unpin_at_us = now.monotonic_us + PIN_US
+        self.reschedule()
         self._pins.keep(self, sorted(peer for peer, _ in self._pinned.items()))
 
     def shares(self, peer: PeerId, namespace: str) -> bool:

@@ -92,6 +92,7 @@ class PolicyService(Component):
 
     def _wake(self) -> None:
         self._due_us = 0
+        self.reschedule()
 
     @property
     def deadline(self) -> MonotonicUs | None:

@@ -100,11 +100,12 @@ class WatermarkReview(Component):
     def _pages_arrived(self, root: HeadRoot, now: Now) -> Effects:
         """Starts another review, because a proof may have become complete."""
         self._is_due |= bool(self._check.unsettled)
+        self.reschedule()
         return []
 
     def changed(self, namespace: str, stamp: Hlc | None, now: Now) -> Effects:
         self._is_due |= namespace in self._check.unsettled
-        if self.core.policies.watermarks.all:  # ingress may also have held a delta for a watermark
+        if self._is_due:
             self.reschedule()
         return []
 

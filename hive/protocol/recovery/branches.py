@@ -129,6 +129,7 @@ class BranchFetcher(Component):
     def connected(self, peer: PeerId, now: Now) -> Effects:
         if self._is_wanted:
             self._passes[peer] = _Pass(now.monotonic_us)
+            self.reschedule()
             self._awaited[peer] = now.monotonic_us + ANSWER_US
         return []
 

@@ -156,6 +156,7 @@ class Healing(Component):
         quarantine = self.core.quarantine
         if self._seen_version == quarantine.version:
             return
+        self.reschedule()
         self._seen_version = quarantine.version
         before, self._forks = self._forks, {}
         for proof in sorted(quarantine.proofs(), key=lambda each: -each.sequence):
