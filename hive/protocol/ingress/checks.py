@@ -712,24 +712,26 @@ class Ingress:
         )
 
     def begin(
-        self, arrival: Arrival, now: Now, arrived_at_ms: int = 0
+        self, arrival: Arrival, now: Now, checked_at_ms: int = 0
     ) -> tuple[Judgement, Verdict]:
         """Runs steps 0–9. On `Passed` or `Voided`, the judgement holds the signatures to verify."""
-        judgement = Judgement(arrival, now, arrived_at_ms=arrived_at_ms)
+        judgement = Judgement(arrival, now, checked_at_ms=checked_at_ms)
         verdict = self._run(self._opening, judgement)
         if isinstance(verdict, Passed | Voided):
             self._require_signatures(judgement)
         return judgement, verdict
 
     def conclude(self, judgement: Judgement, now: Now) -> Verdict:
-        """Runs steps 10–13, after repeating 5–9 if trust, quarantine or policy has changed.
+        """Runs steps 10–13, after repeating 5–9 if `View.snapshot` has changed.
 
         Time alone changes no rights: a local write's receipt bears the time at which they were
-        checked, and peers judge it by that.
+        last checked, and peers judge it by that. A repeat moves that time forward, because the
+        receipt may have to name a record of this node that has only just become valid.
         """
         judgement.now = now
         if judgement.snapshot != self.view.snapshot:
             judgement.void = None
+            judgement.checked_at_ms = now.wall_us // MILLISECOND_US
             if not isinstance(verdict := self._run(self._repeated, judgement), Passed | Voided):
                 return verdict
         return self._run(self._concluding, judgement)

@@ -210,7 +210,7 @@ class LocalBatches:
 
         They keep the time of the batch, because they share its receipt.
         """
-        at_ms = judgement.arrived_at_ms
+        at_ms = judgement.checked_at_ms
         found = [self._ingress.begin(arrival, now, at_ms) for arrival in split_run(judgement)]
         for each, _ in found:
             each.is_signed = judgement.is_signed

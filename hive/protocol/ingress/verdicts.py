@@ -136,15 +136,15 @@ class Judgement:
     is_receipt_signed: bool = False
     is_paid_in_full: bool = False
     """Whether step 9 charged the sender for all of the run's signatures."""
-    snapshot: tuple[int, ...] = ()
+    snapshot: tuple[object, ...] = ()
     void: Voided | None = None
-    arrived_at_ms: int = 0
-    """When its checks began, unless given. The receipt of a local write bears this time."""
+    checked_at_ms: int = 0
+    """When steps 5–9 last ran, unless given. The receipt of a local write bears this time."""
     is_own: bool = field(init=False)
     """Whether it is a local write."""
 
     def __post_init__(self) -> None:
-        self.arrived_at_ms = self.arrived_at_ms or self.now.wall_us // MILLISECOND_US
+        self.checked_at_ms = self.checked_at_ms or self.now.wall_us // MILLISECOND_US
         self.is_own = self.arrival.sender is None
 
     def decoded(self, undecoded: UndecodedRun) -> None:
@@ -169,7 +169,7 @@ class Judgement:
     @property
     def admitted_at_ms(self) -> int:
         """The time in the receipt, by which every node judges rights and validity."""
-        return self.arrived_at_ms if self.receipt is None else self.receipt.receipt.admitted_at_ms
+        return self.checked_at_ms if self.receipt is None else self.receipt.receipt.admitted_at_ms
 
 
 @dataclass(slots=True, kw_only=True)
@@ -200,9 +200,11 @@ class View:
         self.refused_leaves = BoundedMap(self.config.refused_leaf_count_max)
 
     @property
-    def snapshot(self) -> tuple[int, ...]:
-        """A version of the inputs to steps 5–9: trust records, quarantine and policies."""
-        return self.trust.version, self.quarantine.version, self.access.policies.revision
+    def snapshot(self) -> tuple[object, ...]:
+        """A version of the inputs to steps 5–9: trust records, quarantine, policies, and the record
+        of this node that a receipt would name."""
+        revision = self.access.policies.revision
+        return self.trust.version, self.quarantine.version, revision, self.writer_record()
 
 
 @dataclass(frozen=True, slots=True)

@@ -200,6 +200,23 @@ def test_the_receipt_bears_the_time_at_which_the_rights_were_checked(
     assert peer.store.delta(delta.id).state is State.LIVE
 
 
+def test_a_write_survives_a_renewal_of_the_nodes_record_during_its_verification() -> None:
+    """The receipt names the new record, which was not yet valid when the write arrived."""
+    gate, peer = BusyGate(), Gate()
+    gate.state_fresh()
+    pen = gate.own_pen()
+    gate.writes(delta := fresh(pen), 0)
+    gate.skew_us = peer.skew_us = MILLISECOND_US
+    gate.node = gate.acme.node("gate", EU, MS + 1)
+    gate.knows(gate.node)
+    gate.go_on()
+    assert gate.refused == []
+    peer.knows(gate.node, pen.agent)
+    peer.send(of(gate, 0).admitted[0].opening)
+    assert peer.refused == []
+    assert peer.store.delta(delta.id).state is State.LIVE
+
+
 def test_a_forget_keeps_a_right_that_expires_while_its_receipt_is_signed() -> None:
     gate, peer = Gate(delay_receipt_us=MILLISECOND_US), Gate()
     gate.state_fresh()
