@@ -127,6 +127,29 @@ def test_a_follower_that_is_not_needed_stays_closed_and_applies_erasures_later(s
     assert rows.held == {2, 3, 4, 5}
 
 
+@pytest.mark.parametrize(
+    ("cause", "pause_s"), [("erasure", 0), ("start", 0), ("commit", follower.CLOSED_PAUSE_S)]
+)
+def test_a_closed_follower_delays_only_commits_that_erase_nothing(store, cause, pause_s):
+    rows = Rows(store)
+    rows.is_wanted = False
+
+    async def scenario():
+        rows.store_changed(())
+        await trio.sleep(rows.gather_s + 0.1)
+        rows.is_wanted = True
+        if cause == "start":
+            rows._changed.set()
+        else:
+            rows.store_changed(erase(store, 1) if cause == "erasure" else ())
+        await trio.sleep(pause_s + rows.gather_s - 0.2)
+        assert not rows.is_open
+        await trio.sleep(0.3)
+        assert rows.row == 5
+
+    in_background(rows, scenario)
+
+
 def test_a_scrub_reaches_every_local_follower_and_finds_unreported_erasures(store):
     first, second, remote = all_three = Rows(store), Rows(store), Rows(store)
     remote.is_local = False
