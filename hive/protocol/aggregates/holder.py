@@ -204,6 +204,7 @@ class AggregateHolder(Component):
 
     def _charged(self, job: _Job, outcome: Outcome) -> None:
         job.outcome, job.due_us = outcome, 0
+        self.reschedule()
 
     def _start(self, ticket: int, job: _Job, now: Now) -> Effects:
         core, query, voucher = self.core, job.request.query, job.request.charge.voucher
@@ -277,6 +278,7 @@ class AggregateHolder(Component):
             if refusal and job.result is None:
                 job.result = "failed"
             job.due_us = 0
+            self.reschedule()
             return []
 
         log = self._read_log

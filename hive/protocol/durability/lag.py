@@ -234,6 +234,7 @@ class LagMonitor(Component):
             if not self._watched:
                 self._probe_at_us = now.monotonic_us + PROBE_US
             self._watched[namespace] = None
+            self.reschedule()
 
     def _unattainable(self, command: CheckWrite, now: Now) -> Refusal | None:
         core, name = self.core, command.namespace

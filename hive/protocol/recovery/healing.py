@@ -250,6 +250,7 @@ class Healing(Component):
 
     def _replay_soon(self, now: Now) -> None:
         self._pass_at_us, self._pause_us = now.monotonic_us + STEP_US, REVIEW_US
+        self.reschedule()
 
     def _advance(self, now: Now) -> Effects:
         """Runs the next step of the replay. Passes repeat with backoff until one finds no work."""
