@@ -34,6 +34,7 @@ from hive.protocol.refusals import (
     Refusal,
 )
 from hive.store.lmdb.store import LmdbStore
+from hive.trust.capability import FORGET_ANY, FORGET_OWN, INVALIDATE, RECALL, SUPERSEDE
 from hive.trust.identity.issuing import names_of
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId
@@ -123,20 +124,28 @@ def missing_right(node: Admitting, agent: Chain, action: int, namespace: str) ->
         NOT_COVERED.step,
         message=f"{agent.name} may not write to {namespace}: it lacks the right `{right}` there "
         f"({NOT_COVERED.code})",
-        hint=how_to_grant(node, agent.org, right, namespace),
+        hint=how_to_grant(node, agent.org, action, namespace),
     )
 
 
-def how_to_grant(node: Admitting, org: bytes, right: str, namespace: str) -> str:
-    """A hint with the command that gives a right to an agent of the organisation `org`."""
+def how_to_grant(node: Admitting, org: bytes, action: int, namespace: str) -> str:
+    """A hint with the command that lets an agent of the organisation `org` perform an action.
+
+    The command also grants the rights without which that action would still be refused.
+    """
     if org not in node.facades.access.holders.owners(namespace):
         return (
             f"Your organisation does not own {namespace}. "
             "`hive capabilities` lists where this agent may write."
         )
+    if action & FORGET_ANY:
+        action |= FORGET_OWN
+    if action & (INVALIDATE | SUPERSEDE | FORGET_OWN):
+        action |= RECALL  # an agent cannot name an entry that it may not read
+    rights = ",".join(names_of(action))
     return (
         "An agent keeps the rights that it was issued with. "
-        f"Create one that has this right with `hive agent issue NAME --allow {namespace}={right}`."
+        f"Create one that has this right with `hive agent issue NAME --allow {namespace}={rights}`."
     )
 
 

@@ -1,5 +1,9 @@
 from __future__ import annotations
 
+import pytest
+
+from hive import connect
+from hive.errors import HiveError
 from tests.support.cli.shell import Laptop
 
 
@@ -52,6 +56,19 @@ def test_the_command_in_a_refusals_hint_grants_the_right(laptop):
     laptop.ask(*refused.stderr.split("`")[-2].replace("NAME", "linker").split()[1:])
     id = laptop.ask(*link, "--agent", "linker")["id"]
     assert laptop.type("show", id).stdout.startswith("    Pump made_by Acme\n")
+
+
+@pytest.mark.parametrize("operation", ["forget", "update"])
+def test_a_refusals_hint_grants_every_right_that_changing_a_memory_needs(laptop, operation):
+    id = laptop.ask("remember", "Otters", "--namespace", "home/notes")["id"]
+    arguments = {"ids": [id]} if operation == "forget" else {"id": id, "text": "Herons"}
+    laptop.ask("agent", "issue", "reader", "--allow", "home/notes=recall")
+    with connect(laptop.home, agent="reader") as hive, pytest.raises(HiveError) as refused:
+        hive.call(operation, **arguments)
+    laptop.ask(*refused.value.hint.split("`")[-2].replace("NAME", "editor").split()[1:])
+    with connect(laptop.home, agent="editor") as hive:
+        hive.call(operation, **arguments)
+    assert "Otters" not in laptop.type("list").stdout
 
 
 def test_show_says_when_the_author_was_revoked_and_when_the_memory_was_forgotten(laptop):
