@@ -161,8 +161,9 @@ async def policy_propose(
         raise NotPermitted("this agent is not an approver of the namespace", hint=hint)
     policy = document.parse(action.proposal.source)
     changed = changes(call, action.proposal)
+    protocol = await protocol_for_policy(call, policy)  # may refuse, and a log cannot be undone
     await enable_solo(call.node)
-    await require_protocol(call.node, await protocol_for_policy(call, policy))
+    await require_protocol(call.node, protocol)
     await propose(call.node, PROPOSE, action.proposal.to_body())
     found = actions.view(call, action)
     if approve:

@@ -154,7 +154,8 @@ async def protocol_for_policy(call: Call, policy: Policy) -> int:
     if needed >= NEW_FORMATS:
         raise StateError(
             f"this policy needs protocol {needed} throughout the federation, but {obstacles}",
-            hint="run `hive upgrade`, then propose it again",
+            hint="upgrade and start those nodes, or skip stopped ones with "
+            "`hive upgrade --without ORG/NAME`; then propose it again",
         )
     call.warnings.append(
         f"the federation keeps the old formats, because {obstacles}. Until you run `hive upgrade`, "

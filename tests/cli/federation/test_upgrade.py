@@ -52,7 +52,9 @@ def test_a_policy_that_needs_new_formats_cannot_bypass_the_node_version_check(or
             patch.setattr("hive.api.policy.upgrade.upgrade_status", one_is_stopped)
             with pytest.raises(StateError, match="bell/spare did not answer"):
                 hive.call("policy_propose", source=audited)
-        assert not hive.call("upgrade_status")["upgraded"]
+        status = hive.call("upgrade_status")
+        assert not status["upgraded"]
+        assert status["needs_charter"], "the refused proposal started a governance log"
         hive.call("policy_propose", source=audited)
         assert hive.call("upgrade_status")["upgraded"]
 
