@@ -11,7 +11,7 @@ import click
 from ..common.command import command
 from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID
-from ..common.output import first_few, line, outline, table, whose
+from ..common.output import counted, first_few, line, outline, table, whose
 from ..common.session import Session
 from ..common.times import moment
 from .log import shown as log_table
@@ -55,9 +55,19 @@ def list_(session: Session, **options: Any) -> None:
         )
         for each in page["memories"]
     ]
-    _emit_page(session, page, table(rows), "No memories found.")
+    count = _count(session, len(rows), options) if page["cursor"] and not session.is_json else ""
+    _emit_page(session, page, table(rows), "No memories found.", count)
     if not rows and options["prefix"] and not options["cursor"] and not session.is_json:
         _say_other_namespaces(session, options["prefix"], options["agent"])
+
+
+def _count(session: Session, listed: int, options: Mapping[str, Any]) -> str:
+    """How much of a long list was shown. The node has a total only for whole namespaces."""
+    scope = given({name: options[name] for name in ("prefix", "agent")})
+    if any(value for name, value in options.items() if name not in (*scope, "count")):
+        return f"Listed {counted(listed, 'memory', 'memories')}."
+    total = session.call("taxonomy", **scope)["total"]
+    return f"Listed {listed:,} of {counted(total, 'memory', 'memories')}."
 
 
 def _say_other_namespaces(session: Session, prefix: str, agent: str | None) -> None:
@@ -158,8 +168,12 @@ def _named(options: Mapping[str, Any]) -> dict[str, Any]:
     return given(options)
 
 
-def _emit_page(session: Session, page: Mapping[str, Any], text: str, if_empty: str) -> None:
+def _emit_page(
+    session: Session, page: Mapping[str, Any], text: str, if_empty: str, count: str = ""
+) -> None:
     session.emit(page, text)
+    if count:
+        session.say(count)
     if not session.is_json and not text:
         session.say(if_empty)
     if not session.is_json and page.get("final"):

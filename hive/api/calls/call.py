@@ -495,15 +495,15 @@ class Call:
         found = found or self._reissues_of(octets, prefix) or self._queued_with(prefix)
         if not found and self.sees_everything and self.node.store.cut_off_ids(octets, 1):
             hint = "a revocation or a fork may have cut it off: see `hive cut-off list`"
-            raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
+            raise NotFound(f"nothing on this node has the id {prefix}", hint=hint)
         if not found:
             hint = "see `hive log` for ids"
             if self.scope.has_scope_id and self.scope.confines_ids:
                 hint = f"only {self.scope.name} was searched: check `namespace` and `scope_id`"
-            raise NotFound(f"no delta on this node with id {prefix}", hint=hint)
+            raise NotFound(f"nothing on this node has the id {prefix}", hint=hint)
         if len(found) > 1:
             raise StateError(
-                f"{len(found)} deltas on this node with id {prefix}", hint="give more digits"
+                f"{len(found)} ids on this node start with {prefix}", hint="give more digits"
             )
         return self.require_in_scope(found[0])
 

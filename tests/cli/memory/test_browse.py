@@ -27,6 +27,20 @@ def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     assert forgotten.startswith("Forgot 1 memory and 1 update in ")
 
 
+def test_a_long_list_says_how_many_memories_it_has(laptop):
+    ids = [laptop.ask("remember", f"pump {n}", "--tag", "x")["id"] for n in range(4)]
+    laptop.ask("remember", "valve", "-n", "commons", "--valid-from", "2999-01-01")
+    laptop.ask("update", ids[0], "pump zero")
+    laptop.ask("kg", "invalidate", ids[1])
+    laptop.ask("forget", ids[2])
+    whole = laptop.type("list")
+    assert not whole.stderr
+    total = len(whole.stdout.splitlines())
+    assert f"Listed 1 of {total} memories." in laptop.type("list", "-c", "1").stderr
+    assert f"Listed 1 of {total - 1} " in laptop.type("list", "-c", "1", "-n", "home").stderr
+    assert "Listed 1 memory." in laptop.type("list", "-c", "1", "--tag", "x").stderr
+
+
 def test_a_list_of_an_empty_namespace_names_those_with_memories(laptop):
     laptop.ask("remember", "pump", "-n", "commons/plant")
     listed = laptop.type("list", "-n", "home")
