@@ -230,3 +230,19 @@ def test_rounds_are_skipped_under_steady_writes_but_not_after_them(monkeypatch):
     sessions.clear()
     world.run(1 + round_s)
     assert sessions
+
+
+def test_no_round_is_skipped_while_rounds_find_writes_to_fetch(monkeypatch):
+    world, nodes, agents = three_orgs()
+    reconciler, sessions = nodes[1].peer.replication.reconciler, []
+    sample = reconciler._sample
+    monkeypatch.setattr(reconciler, "_sample", lambda: sessions.append(None) or sample())
+    for node in nodes:  # nothing is pushed
+        monkeypatch.setattr(node.peer.replication.disseminator.tree, "stored", lambda *_: None)
+    config = reconciler._config
+    round_s = (config.round_interval_us + config.round_jitter_us) / 1e6
+    for number in range(int(10 * round_s)):
+        for node, agent in zip(nodes[:2], agents, strict=False):
+            world.remember(node, agent, f"note {number}")
+        world.run(0.5)
+    assert len(sessions) >= 4  # of at least five rounds

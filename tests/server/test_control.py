@@ -121,3 +121,33 @@ def test_a_write_in_progress_is_answered_when_the_node_stops(
 
     trio.run(main)
     assert [answer["sequence"] for answer in answers] == [1]
+
+
+def test_pipelined_requests_do_not_starve_other_tasks(tmp_path: Path, monkeypatch) -> None:
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    home = Home(tmp_path / "home")
+    turn_count, request_count = 0, 50
+    turns_at_request = []
+    parse = control._parse
+
+    def note_turn(api, line):
+        turns_at_request.append(turn_count)
+        return parse(api, line)
+
+    async def main() -> None:
+        nonlocal turn_count
+        async with (
+            running(home, home.settings(), None, is_online=False) as node,
+            trio.open_nursery() as nursery,
+        ):
+            await nursery.start(control.serve, node)
+            async with await trio.open_unix_socket(home.socket) as stream:
+                await stream.send_all(b"malformed, so answered at once\n" * request_count)
+                while len(turns_at_request) < request_count:
+                    turn_count += 1
+                    await trio.lowlevel.checkpoint()
+            nursery.cancel_scope.cancel()
+
+    monkeypatch.setattr(control, "_parse", note_turn)
+    trio.run(main)
+    assert turns_at_request[-1] - turns_at_request[0] >= request_count // 2

@@ -3,6 +3,7 @@
 import anyio
 import pytest
 
+from hive.protocol.authoring import Authoring
 from tests.server.mcp.test_mcp import error_of, over_http, use
 from tests.support.node.server_world import bearer
 
@@ -119,3 +120,18 @@ def test_a_policy_rule_on_recall_applies_to_the_other_reads_too(served, post):
     assert served.operator.policy_propose(source=source, approve=True)["state"] == "active"
     assert revealing() == []
     assert post("stranger", "lineage_bundle", id=id).status_code == 404
+
+
+def test_a_write_that_needs_approval_is_refused_before_it_joins_a_batch(post, monkeypatch):
+    """A refusal in ingress would also fail the agent's other writes in that batch."""
+    queued = []
+    enqueue = Authoring._enqueue
+
+    def note(authoring, command, *rest):
+        queued.append(command.namespace)
+        return enqueue(authoring, command, *rest)
+
+    monkeypatch.setattr(Authoring, "_enqueue", note)
+    held = post("clerk", "remember", text="a heron", namespace="home/clerk")
+    assert "approval_required" in held.text
+    assert "home/clerk" not in queued

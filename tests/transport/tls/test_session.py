@@ -4,6 +4,7 @@ import pytest
 import trio
 
 from hive.errors import TransportError
+from hive.transport.frames import PIECE_BYTES
 from hive.transport.stream_config import StreamConfig
 from tests.support.transport.stream_nodes import echo, served, tls_pair
 
@@ -52,5 +53,19 @@ def test_the_error_of_a_write_without_waiting_is_raised_by_the_next_flush():
         assert stream.has_unsent
         with pytest.raises(TransportError, match="broken"):
             await stream.flush()
+
+    run(scene, echo)
+
+
+def test_no_frame_is_written_into_the_middle_of_a_long_one():
+    async def scene(stream):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(stream.send, bytes(4 * PIECE_BYTES))
+            await trio.lowlevel.checkpoint()
+            await trio.lowlevel.checkpoint()
+            assert not stream.can_send_nowait
+        assert stream.can_send_nowait
+        assert len(await stream.receive()) == 4 * PIECE_BYTES
+        await stream.aclose()
 
     run(scene, echo)
