@@ -217,7 +217,7 @@ class Peer(Assembly):
             if component in due or (is_upkeep and component.has_upkeep):
                 timers.reschedule(component)
                 effects += component.ticked(now)
-        return effects
+        return effects + self.write_queue.flush_retries()
 
     def _owner_of(self, subject: object) -> Component:
         for cls in type(subject).__mro__:

@@ -419,7 +419,10 @@ class WriteQueue(Component):
         return writes
 
     def flush_retries(self) -> Effects:
-        """Retries the writes that a failed store left undone."""
+        """Stores the writes of `retry_later`, and those that a failed store left undone.
+
+        The peer calls it at the end of every tick.
+        """
         if not self._retries:
             return []
         owed, self._retries = tuple(self._retries), []
