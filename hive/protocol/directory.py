@@ -81,12 +81,10 @@ class Directories(Component):
         super().__init__(core)
         self._handshakes, self._metering = handshakes, metering
         sets = [each for each in core.access.rules.region_sets("") if core.own.region in each]
+        ports = wanted, orgs_sought, make_discovery, self.reschedule
         directories = [
-            Directory(core, config, handshakes, regions, seed, wanted, orgs_sought, make_discovery)
-            for regions in [(), *sets]
+            Directory(core, config, handshakes, regions, seed, *ports) for regions in [(), *sets]
         ]
-        for directory in directories:
-            directory.reschedule = self.reschedule
         self.by_tag = {each.scope.tag: each for each in directories}
         self.main = directories[0]
         """The global DHT."""
@@ -156,7 +154,9 @@ class Directory:
         wanted: Callable[[], Wanted],
         orgs_sought: Callable[[tuple[str, ...]], tuple[Inception, ...]],
         make_discovery: Callable[..., Discovery] = Discovery,
+        reschedule: Callable[[], None] = lambda: None,
     ) -> None:
+        """`reschedule` is called when `deadline` may have changed."""
         self._core = core
         self._handshakes = handshakes
         self.scope = scope = Scope(regions, core.contacts.regions.get)
@@ -173,8 +173,7 @@ class Directory:
         )
         self._kind = SCOPED_DISCOVERY if regions else DISCOVERY
         self._is_joined = False
-        self.reschedule: Callable[[], None] = lambda: None
-        """Called when `deadline` may have changed."""
+        self._reschedule = reschedule
 
     @property
     def deadline(self) -> MonotonicUs | None:
@@ -240,7 +239,7 @@ class Directory:
 
     def tell(self, event: DiscoveryEvent, now: Now) -> Effects:
         """Passes an event to discovery, and translates its effects."""
-        self.reschedule()
+        self._reschedule()
         was_joining = self.discovery.is_joining()
         outputs = self.discovery.handle(event, now)
         if self.discovery.is_joining() != was_joining:  # replication chooses neighbours by it
