@@ -303,6 +303,7 @@ class Links:
         self._config = config
         self._links: dict[PeerId, Link] = {}
         self._unflushed: dict[Link, None] = {}
+        self._is_holding = False
         self._dialling: dict[PeerId, None] = {}
         self._handshakes: dict[PeerId, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
@@ -576,19 +577,27 @@ class Links:
         origin_of: Callable[[bytes], bytes] = lambda payload: DIRECT,
     ) -> None:
         """Sends a frame to a peer, or drops it and counts the drop."""
-        self.queue(receiver, payload, origin_of)
-        self.flush()
+        self._queue(receiver, payload, origin_of)
+        if not self._is_holding:
+            self.flush()
+
+    def hold(self) -> None:
+        """Keeps the next frames in their outboxes, so that those for one peer share a write.
+
+        Call `flush` before the next checkpoint.
+        """
+        self._is_holding = True
 
     def flush(self) -> None:
-        """Starts to send the queued frames. Those for one peer share a write."""
+        """Starts to send the queued frames."""
+        self._is_holding = False
         unflushed, self._unflushed = self._unflushed, {}
         for link in unflushed:
             self._queued_bytes -= link.queued_bytes
             link.flush()
             self._queued_bytes += link.queued_bytes
 
-    def queue(self, receiver: PeerId, payload: bytes, origin_of: Callable[[bytes], bytes]) -> None:
-        """Like `send`, but the frame waits for `flush`."""
+    def _queue(self, receiver: PeerId, payload: bytes, origin_of: Callable[[bytes], bytes]) -> None:
         link = self._links.get(receiver)
         if link is None:
             self.drops["no_stream"] += 1
