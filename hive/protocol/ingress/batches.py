@@ -72,7 +72,7 @@ class IngressBatch:
     """The submissions in a batch of local runs. Empty for runs from peers."""
 
     receipt: Receipt | None = None
-    receipt_body: bytes = b""
+    receipt_body: bytes = field(init=False, default=b"")
     is_signing: bool = False
     signature: bytes = b""
 
@@ -173,8 +173,8 @@ class Committer:
         store = self.view.store
         was_held = not judgement.is_own and store.holds(run)
         was_void = was_held and store.state(run.ids[0]) is State.VOID
-        if not (judgement.is_own or was_held):
-            self.charge(judgement, run)
+        if not (judgement.is_own or was_held) and judgement.leaf is not None:
+            self.view.quotas.charge(judgement.leaf.org, run)
         elif was_void and state is State.LIVE and judgement.leaf is not None:
             self._charge_revived(run)
         # With the same receipt, it was only waiting for the proof that it is within a watermark.
@@ -225,15 +225,11 @@ class Committer:
         if (held := self.view.store.held(run.ids[0])) is not None:
             quotas.move(held)
 
-    def charge(self, judgement: Judgement, run: Run) -> None:
-        """Charges a run to the quota of its author's organisation."""
+    def charge(self, judgement: Judgement, *, is_back: bool = False) -> None:
+        """Charges a local run to its organisation's quota, or with `is_back` refunds it."""
         if judgement.leaf is not None:
-            self.view.quotas.charge(judgement.leaf.org, run)
-
-    def refund(self, judgement: Judgement) -> None:
-        """Undoes `charge` for a local run that will not be stored."""
-        if judgement.leaf is not None:
-            self.view.quotas.refund(judgement.leaf.org, judgement.run)
+            quotas, org = self.view.quotas, judgement.leaf.org
+            (quotas.refund if is_back else quotas.charge)(org, judgement.run)
 
     def store(self, token: Token, writes: Sequence[Write], runs: Sequence[Run]) -> list[Output]:
         """The output that stores a batch's writes. Marks them as submitted in `PendingStore`."""

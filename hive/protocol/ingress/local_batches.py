@@ -196,7 +196,7 @@ class LocalBatches:
             if isinstance(verdict, Passed | Voided):
                 verdict = self._ingress.conclude(judgement, now)
             if isinstance(verdict, Passed):
-                self._committer.charge(judgement, judgement.run)
+                self._committer.charge(judgement)
                 self._ingress.view.store.admit(judgement.run, State.LIVE)
                 submission.passed.append(judgement)
             elif isinstance(verdict, Parted):
@@ -272,7 +272,7 @@ class LocalBatches:
         """Removes runs that will not be stored from `PendingStore`, and refunds their quota."""
         self._ingress.view.store.withdraw([judgement.run for judgement in judgements])
         for judgement in judgements:
-            self._committer.refund(judgement)
+            self._committer.charge(judgement, is_back=True)
 
 
 def _stage(batch: IngressBatch) -> None:
