@@ -335,8 +335,9 @@ class TimeTree:
         self._is_scanned, self._dirty = True, {}
         self._checkpoints = {}
         slice.spend(_SCAN_COST)
+        span = Hlc(0), Hlc(HLC_MAX)
         found = yield from scan(
-            reader, self._namespace, Hlc(0), Hlc(HLC_MAX), LEAF, slice, self._checkpoints
+            reader, self._namespace, *span, LEAF, slice, self._checkpoints, CHECKPOINT_LINES
         )
         self._levels, self._children = ({}, {}, {}), ({}, {})
         for leaf, bucket in found.items():

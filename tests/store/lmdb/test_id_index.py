@@ -194,6 +194,7 @@ def test_a_damaged_buffer_is_rebuilt_from_the_log(store, deltas, tmp_path, posit
 
 def test_a_digest_reads_only_the_lines_from_the_earliest_change(store, deltas, monkeypatch):
     monkeypatch.setattr(digests, "PAGE", 64)
+    monkeypatch.setattr(digests, "CHECKPOINT_LINES", 32)
     write(store, deltas[512:])
     pages = []
     lines = store.lines
@@ -236,3 +237,17 @@ def test_a_reopened_store_hashes_only_what_changed(tmp_path, deltas, monkeypatch
     monkeypatch.setattr(LmdbStore, "_save_digests", Mock())  # as after a kill or a rollback
     forget = Forget(deltas[0].id, bytes(32), deltas[0].header.author, False, NAMES[0])
     assert hashed_after([PutForget(forget)]) == set(names)
+
+
+def test_steady_writes_rehash_only_the_end_of_their_leaf(store, deltas, monkeypatch):
+    write(store, deltas[512:])
+    store.replica_digest(NAMES)
+    pages, lines, last = [], store.lines, deltas[-1]
+    monkeypatch.setattr(store, "lines", lambda *given: pages.append(lines(*given)) or pages[-1])
+    for _ in range(8):
+        *_, last = added = chain_of(20, head=head_after(last))
+        store.apply(put(added))
+        expected = digests.replica_digest(store, NAMES)
+        pages.clear()
+        assert store.replica_digest(NAMES) == expected
+    assert sum(map(len, pages)) // LINE_BYTES <= 40
