@@ -5,8 +5,8 @@ digests of one id each. After a short burst, a namespace therefore gets one dige
 link. Each node draws the phase of its digests, so that some neighbour reports a broken tree soon. A
 graft shows that the tree needs repair, and allows another burst.
 
-A mesh has no relays that could fail, because each writer pushes to every member. Its digests only
-repair a lost push or a broken link, so their steady pace is slower.
+A write that was made in a mesh passes no relay, because its writer pushes it to every member.
+Digests of such writes only repair a lost push or a broken link, so their steady pace is slower.
 """
 
 from __future__ import annotations
@@ -106,11 +106,10 @@ class Announcer:
         """Counts one digest for each namespace with queued ids, up to the size of a burst."""
         spacings_us: dict[str, int] = {}
         for peer, link in self._sender.links.items():
-            spacing_us = (
-                MESH_DIGEST_SPACING_US if self._views.is_in_mesh(peer) else DIGEST_SPACING_US
-            )
-            for namespace in link.digests:
-                spacings_us[namespace] = min(spacing_us, spacings_us.get(namespace, spacing_us))
+            for namespace, hops in link.digests.items():
+                if not self._views.is_in_mesh(peer) or max(hops.values(), default=0) > 1:
+                    spacings_us[namespace] = DIGEST_SPACING_US
+                spacings_us.setdefault(namespace, MESH_DIGEST_SPACING_US)
         for namespace, spacing_us in spacings_us.items():
             from_us = min(
                 max(self._paced_until.get(namespace) or 0, now_us), now_us + self._burst_us
