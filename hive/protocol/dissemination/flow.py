@@ -26,8 +26,9 @@ WINDOW_BYTES_MIN: Final = 2 * MESSAGE_BYTES
 RATE_SAMPLE_US: Final = SECOND_US
 BATCH_BYTES: Final = MESSAGE_BYTES // 2
 """A batch of this size gains nothing by waiting, and its receiver answers with a `Credit`."""
-FRAME_BYTES_MIN: Final = 12 * 1_024
-"""Deltas are merged up to this size even for the slowest receiver."""
+FRAME_BYTES_MIN: Final = 8 * 1_024
+"""Deltas are merged up to this size even for the slowest receiver. It must handle two such frames
+within the shortest suspicion timeout, because its refutation can wait behind them."""
 BURST_SPACING_US: Final = 16 * MILLISECOND_US
 FRAME_RATE: Final = Rate.of(1, burst=6, per_us=BURST_SPACING_US)
 """Above this rate a link has at least `BURST_SPACING_US`, before either end has measured load."""
