@@ -34,12 +34,13 @@ PAYLOAD_COUNT_MIN: Final = 2
 """With fewer new payloads in a sample there is nothing to merge, as in a catch-up."""
 HIGH_DEMAND_PERCENT: Final = 80
 LOW_DEMAND_PERCENT: Final = 60
-HIGH_BUSY_PERCENT: Final = 85
-LOW_BUSY_PERCENT: Final = 55
+HIGH_BUSY_PERCENT: Final = 80
+LOW_BUSY_PERCENT: Final = 50
 """The spacing doubles above the first and halves below the second."""
 SAMPLE_DEMAND_PERCENT_MAX: Final = 200
 SATURATED_PERCENT: Final = 95
-"""A node that is this busy cannot measure how much more is waiting, and assumes the maximum."""
+"""A node that is this busy cannot measure how much more is waiting, and assumes the maximum.
+Its spacing doubles twice."""
 DEMAND_WEIGHT_DIVISOR: Final = 4
 """A sample moves the demand by this fraction of their difference, so one stall is not overload."""
 JOBS_PER_BATCH: Final = 2
@@ -102,11 +103,11 @@ class LoadMeter:
 
     def _adjust_spacing(self, sample_us: int, now_us: int) -> None:
         busy_percent = 100 * self._busy_us // sample_us
-        is_overloaded = (
-            busy_percent >= HIGH_BUSY_PERCENT and self._demand_percent >= HIGH_DEMAND_PERCENT
-        )
-        if is_overloaded and self.payload_count >= PAYLOAD_COUNT_MIN:
-            self.spacing_us = min(max(2 * self.spacing_us, SPACING_US_MIN), SPACING_US_MAX)
+        doublings = (busy_percent >= HIGH_BUSY_PERCENT) + (busy_percent >= SATURATED_PERCENT)
+        can_merge = self.payload_count >= PAYLOAD_COUNT_MIN
+        if doublings and can_merge and self._demand_percent >= HIGH_DEMAND_PERCENT:
+            from_us = max(self.spacing_us, SPACING_US_MIN // 2)
+            self.spacing_us = min(from_us << doublings, SPACING_US_MAX)
         is_busy = busy_percent >= LOW_BUSY_PERCENT and (self.payload_count > 0 or self.has_queued)
         if is_busy and self._demand_percent >= LOW_DEMAND_PERCENT:
             self._idle_since_us = now_us

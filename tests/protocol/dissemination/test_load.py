@@ -23,13 +23,13 @@ def test_a_node_that_keeps_up_with_single_writes_wants_no_spacing():
 
 
 def test_the_spacing_lasts_only_while_single_writes_would_overload_the_node():
-    saturated = (4, 100, 1)
+    saturated = (2, 100, 1)
     large_batches = (10, 60, 6)
-    small_batches = (12, 50, 1)
+    small_batches = (12, 55, 1)
     spacings = spacings_after(saturated, large_batches, small_batches)
     assert spacings == [SPACING_US_MAX, SPACING_US_MAX, 0]
 
 
 def test_batches_alone_do_not_lengthen_the_spacing_of_a_node_with_time_to_spare():
-    assert spacings_after((10, 80, 6)) == [0]
-    assert spacings_after((4, 100, 1), (6, 20, 6)) == [SPACING_US_MAX, 0]
+    assert spacings_after((10, 60, 6)) == [0]
+    assert spacings_after((2, 100, 1), (6, 20, 6)) == [SPACING_US_MAX, 0]
