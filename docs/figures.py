@@ -17,8 +17,8 @@ import jinja2
 RESULTS = Path(__file__).parents[1] / "simulations" / "results"
 
 INTRODUCTION = """\
-Each table below is filled from the [saved output](../../simulations/results/figures.toml) of the command above it, and describes this release unless it
-names another. `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
+Each table below is filled from the [saved output](../../simulations/results/figures.toml) of the command above it, and describes the commit that it
+names. `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
 To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
 A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
