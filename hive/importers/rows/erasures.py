@@ -75,6 +75,8 @@ class Erasures:
         for row, reason in self._by_any_record(change, added) if added else ():
             if row.content in contents:
                 reasons.setdefault(row.content, reason)
+        for row in self._edited_to_erased_text(change):
+            reasons.setdefault(row.content, Reason.SAME_TEXT)
         return reasons
 
     def _by_own_records(self, change: Change) -> Iterator[tuple[Row, Reason]]:
@@ -130,11 +132,9 @@ class Erasures:
                 if row.erasure_mark in self._by_text and not self._was_admitted(row, old):
                     yield row, Reason.SAME_TRIPLE
             return
-        related = {id for id in self._erased if self._is_related(change, self._all[id])}
-        current = _current(self._history.records(change.source.id))
-        own_texts = {record.last.erasure_mark for record in current}
-        for row in new:
-            if row.erasure_mark not in own_texts and self._has_erased_text(row, related):
+        related = self._related(change)
+        for row in self._with_new_text(change, new):
+            if self._has_erased_text(row, related):
                 yield row, Reason.SAME_TEXT
         # A returning paragraph has its own record, whatever was erased from an equal note.
         unknown = [
@@ -146,6 +146,25 @@ class Erasures:
             yield row, Reason.SAME_ID if row.has_id else Reason.SAME_TEXT
         yield from ((row, Reason.SIMILAR) for row in self._changed(change, related))
         yield from ((row, Reason.SAME_ITEM) for row in self._with_erased_items(change, new))
+
+    def _edited_to_erased_text(self, change: Change) -> Iterator[Row]:
+        """The rows of current records that now have the text of an erased one.
+
+        An erased id alone does not count here, because the source has a current record for it.
+        """
+        edited = self._with_new_text(change, [row for row, _ in change.plan.updated])
+        rows = [row for row in edited if row.erasure_mark in self._by_text]
+        related = self._related(change) if rows else set()
+        for row in rows:
+            ids = {erased.identity for _, erased in self._by_text[row.erasure_mark]}
+            if row.identity in ids or self._has_erased_text(row, related):
+                yield row
+
+    def _with_new_text(self, change: Change, rows: Sequence[Row]) -> list[Row]:
+        """The rows whose text no current record of their source has."""
+        current = _current(self._history.records(change.source.id))
+        texts = {record.last.erasure_mark for record in current}
+        return [row for row in rows if row.erasure_mark not in texts]
 
     @cached_property
     def _records(self) -> list[Record]:
@@ -203,6 +222,9 @@ class Erasures:
     @cached_property
     def _items(self) -> set[str]:
         return _erased_items(self._records) - _stated_items(self._still_stated)
+
+    def _related(self, change: Change) -> set[str]:
+        return {id for id in self._erased if self._is_related(change, self._all[id])}
 
     def _is_related(self, change: Change, other: Source) -> bool:
         """Whether an identity means the same record in both files."""

@@ -111,9 +111,9 @@ class Oracle:
             assert entries[place] in self.expired if reason == "expired" else self.erased
 
         others = (texts for name, texts in self.synced.items() if name != source)
-        ended = [
-            text for texts in others for text in texts.values() if before[text] and not after[text]
-        ]
+        # If a text was erased in the other source, only this source's copy of it was current.
+        kept = (text for texts in others for text in texts.values() if text not in self.erased)
+        ended = [text for text in kept if before[text] and not after[text]]
         assert ended == [], "another source has ended"
 
         if ends_missing:

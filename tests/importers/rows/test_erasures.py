@@ -117,3 +117,25 @@ def test_a_note_from_the_same_template_does_not_replace_a_deleted_one(space):
     Path("bo.md").unlink()
     space.load("cy.md", "# Cy\n\nCustomer\n\nPays on time\n\nLives in Kiel")
     assert len(space.texts()) == 6
+
+
+@pytest.mark.parametrize("id", [1, 7])
+def test_an_edit_does_not_bring_back_a_text_that_was_erased_in_another_source(space, id):
+    space.load("old/tickets.csv", f"id,text\n1,{SECRET}\n2,Use tabs\n")
+    space.load("tasks.csv", f"id,text\n{id},Call nobody\n8,Water the plants\n")
+    erase(space)
+    edited = f"id,text\n{id},{SECRET}\n8,Water the roses\n"
+    for _ in range(2):
+        report = space.load("tasks.csv", edited, "--sync", "--yes")
+        assert report["withheld"] == ["tasks.csv:2"]
+        assert space.texts() == ["Use tabs", "Water the roses"]
+    space.load("tasks.csv", None, "--sync", "--yes", "--again", "tasks.csv:2")
+    assert space.texts() == [SECRET, "Use tabs", "Water the roses"]
+
+
+def test_an_edit_may_give_a_row_the_erased_text_of_another_row_of_its_table(space):
+    space.load("tickets.csv", f"id,text\n1,{SECRET}\n2,Use tabs\n")
+    erase(space)
+    report = space.load("tickets.csv", f"id,text\n2,{SECRET}\n", "--sync", "--yes")
+    assert report["withheld"] == []
+    assert space.texts() == [SECRET]
