@@ -108,9 +108,10 @@ def test_reusing_a_file_name(space, name, first, second, options, expected):
 
 
 def test_an_agent_that_may_not_supersede_adds_and_is_told(space):
-    run(space.home, "agent", "issue", "adder", "--allow", "home=remember")
-    space.load("a.txt", "a", "-a", "adder")
-    (reason,) = space.load("a.txt", "b", "-a", "adder")["left_out"]
+    adder = f"adder-{Path(space.name).name}"  # spaces share a home
+    run(space.home, "agent", "issue", adder, "--allow", "home=remember")
+    space.load("a.txt", "a", "-a", adder)
+    (reason,) = space.load("a.txt", "b", "-a", adder)["left_out"]
     assert (space.texts(), "a.txt" in reason) == (["a", "b"], True)
 
 

@@ -185,10 +185,11 @@ def test_an_update_in_hive_stays_until_its_row_changes(space):
 
 
 def test_a_sync_without_the_right_to_end_writes_nothing(space):
-    run(space.home, "agent", "issue", "adder", "--allow", "home=remember")
-    space.load("a.csv", table("1,a"), "-a", "adder")
+    adder = f"adder-{Path(space.name).name}"  # spaces share a home
+    run(space.home, "agent", "issue", adder, "--allow", "home=remember")
+    space.load("a.csv", table("1,a"), "-a", adder)
     write("a.csv", table("1,b", "2,c"))
-    assert "right `supersede`" in space.fail("import", "a.csv", "--sync", "-a", "adder")
+    assert "right `supersede`" in space.fail("import", "a.csv", "--sync", "-a", adder)
     assert space.texts() == ["a"]
 
 
