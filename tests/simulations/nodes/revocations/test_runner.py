@@ -44,7 +44,7 @@ MUTANTS = {
     ),
     "keeps no sealed write of a backup": (
         ["acme-1 recover order=retire-restore-return lost=writer"],
-        "hive.api.admin.repair._is_wanted",
+        "hive.api.admin.repair.is_wanted",
         False,
         "P17",
     ),
