@@ -119,7 +119,7 @@ class HandOvers:
         else:
             await self._add(spare, post)
         session.is_calm = False
-        laggard = await self._fall_behind(step, post)
+        laggard = await self._fall_behind(step, post, issuer if joins_late else None)
         identity = session.note_lost(post)
         if is_absent:
             terms |= await self._take_away(post, step)
@@ -141,15 +141,16 @@ class HandOvers:
         if after:
             session.retired.append(spare)
 
-    async def _fall_behind(self, step: Step, post: str) -> str:
+    async def _fall_behind(self, step: Step, post: str, inviter: str | None) -> str:
         """With `amid`, the old node keeps a write that it cannot send, or another node misses one.
 
         Returns that other node, which is down. The retirement starts without waiting for either.
+        `inviter` stays up, because it has yet to invite the successor.
         """
         world = self._world
         if (fault := step.options.get("amid")) is None:
             return ""
-        others = [node for node in self._deployment.nodes if node != post]
+        others = [node for node in self._deployment.nodes if node not in (post, inviter)]
         laggard = others[-1] if others and fault == "crash" else ""
         self._session.note_fault("crash" if laggard else "partition")
         if laggard:

@@ -5,21 +5,18 @@ from __future__ import annotations
 
 import shutil
 from pathlib import Path
-from typing import Final
 
-from hive.node.concurrency.waiting import until
 from hive.node.inventory.restoring import stage_backup, swap_in_staged
 from hive.wire.ids import DeltaId
 
 from .. import homes
 from ..reference.model import Write
-from ..script import RESTRICTED, Step
+from ..script import FOUNDER, RESTRICTED, Step
 from ..session import Session
 from .clients import Answer, answer_of
 from .properties import logged_target
 from .reads import Reader
-
-CATCH_UP_S_MAX: Final = 120
+from .voters import ends_quorum, recover_quorum, voters_of
 
 
 class Backups:
@@ -76,7 +73,7 @@ class Backups:
         world, home = self._world, self._world.machines[node].home.path
         before = self._observer.model(node).seen_by(None)
         known = set(self._observer.writes.values())
-        voters = [voter.node.hex() for voter in world.node(node).governance.status().voters]
+        voters = voters_of(self._session, node)
         identity = self._session.note_lost(node)
         self._session.key_changes[node] += 1
         self._observer.expired_before_restore[node] = self._expired_and_removed(node)
@@ -98,22 +95,11 @@ class Backups:
         again = after.holdings.outbox & known - before.holdings.outbox - self.reverted
         returned = sorted(each.id for each in again if each.id not in sent)
         self._session.expect("P11", node, "erased queued writes after a restore", returned, [])
-        if voters == [identity]:
-            await self._recover_quorum(node)
+        if ends_quorum(self._session, identity, voters):
+            await recover_quorum(self._session, node if voters == [identity] else FOUNDER)
         owners = self._session.deployment.owners
         self._session.keys.doubt(write for write in known if owners(write.namespace) == [node])
         await Reader(self._session, node).check_listing()
-
-    async def _recover_quorum(self, node: str) -> None:
-        """`hive governance reset`, once the restored node has caught up."""
-        session = self._session
-        catch_up = self._world.node(node).networking.first_catch_up
-        has_caught_up = await until(lambda: not catch_up.is_pending(), 0.25, CATCH_UP_S_MAX)
-        session.expect("P9", node, "a restored node catches up", has_caught_up, True)
-        if self._world.node(node).governance.status().voters:  # the backup may predate the log
-            drafted = await session.call(node, "governance_draft", action="reset")
-            await session.call(node, "governance_apply", charter=drafted["charter"])
-            await self._world.snapshot(node)
 
     def _expired_and_removed(self, node: str) -> set[Write]:
         """The expired writes whose bodies the node has removed. A restore keeps these erased."""

@@ -18,6 +18,7 @@ from ..world import World
 from .backups import Backups
 from .reads import REMOTE_READER, Reader
 from .settling import ACTION_S_MAX, Settler
+from .voters import ends_quorum, recover_quorum, voters_of
 
 CHURN_VERBS: Final = ("join", "retire-node", "replace", "rotate")
 
@@ -104,12 +105,18 @@ class Churn:
         The other faults end before it is retired, so that the seal cuts off nothing.
         """
         world, before = self._world, self._observer.holdings(node)
-        self._lose(node)
+        voters = voters_of(self._session, node)
+        identity = self._lose(node)
         await world.crash(node)
         shutil.rmtree(world.machines[node].home.path)
         self._backups.discard(node)
         self._observer.expired_before_restore.pop(node, None)
         with world.without(node):
+            if ends_quorum(self._session, identity, voters):
+                world.heal()
+                for survivor in world.names:
+                    await world.restart(survivor)
+                await recover_quorum(self._session, FOUNDER)
             await self._settler.retire_lost_nodes()
             held = (self._observer.model(each).readable for each in world.running)
             self.destroyed |= (before.logged | before.outbox).difference(*held)
