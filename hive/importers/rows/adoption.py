@@ -66,6 +66,8 @@ class Adoption:
         self._claims: dict[bool, dict[str, str]] = {}
         self.adopted_ids: list[str] = []
         """They may still lack their storage receipts."""
+        self.has_unwritten_rows = False
+        """Whether an earlier import stopped in a batch, as it does if the batch needs approval."""
 
     def _claimed(self, has_links: bool) -> dict[str, str]:
         """The ids that any source has, with their last action."""
@@ -139,6 +141,7 @@ class Adoption:
                 for event in batch.events
             ]
             self._history.finish(batch.id, ids)
+            self.has_unwritten_rows |= None in ids
             for event, id in zip(batch.events, ids, strict=True):
                 self._claim(source, event, id)
 

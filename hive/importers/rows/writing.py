@@ -23,6 +23,7 @@ from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, chunks
 from hive.importers.rows.planning import Action, Event, Record, Row, State
+from hive.importers.rows.proposals import require_no_proposal
 from hive.importers.rows.renames import file_id
 from hive.importers.rows.sketches import event_for
 from hive.memory.deltas.bodies import REMOVED
@@ -158,6 +159,8 @@ class RowWriter:
             steps = list(islice(remaining, len(items)))
             arguments = {"items": [item.as_argument() for item in items], **self._unqueued}
             with self._batch(list(starmap(_storing, steps))) as ids:
+                if self._changes.adoption.has_unwritten_rows:
+                    require_no_proposal(self._client, self._place["namespace"], items)
                 written = self._client.call("remember_many", **arguments, **self._place)["ids"]
                 self.ids.update(zip((row.item for _, (row, _) in steps), written, strict=True))
                 self._report.imported += len(items)
