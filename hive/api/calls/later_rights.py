@@ -47,6 +47,8 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
         held = signed.record.capabilities
         full = [right for right in held if right.actions & _AGENT_ACTIONS == _AGENT_ACTIONS]
         model = next((right for right in full if covers_namespace(right.prefix, personal)), None)
+        if any(right.prefix == namespace for right in held):
+            _send_to_standbys(node, signed.record)  # a crash may have kept an earlier call from it
         if model is None or any(covers_namespace(right.prefix, namespace) for right in held):
             continue
         if len(held) >= CAPABILITY_COUNT_MAX:
@@ -66,11 +68,15 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
                 f"the record of {name} was refused: {outcome}", hint="see `hive doctor`"
             )
         extended.append(name)
-        # The first two carry the record at once, also to a standby of release 0.10.
-        for kind in (SharedKeyFiles, SharedAgents, SharedRights):
-            node.standbys.changed(kind.name, [wider.inception])
+        _send_to_standbys(node, wider)
     call.reload_agent()
     return extended
+
+
+def _send_to_standbys(node: Node, agent: AgentRecord) -> None:
+    # The first two carry the record at once, also to a standby of release 0.10.
+    for kind in (SharedKeyFiles, SharedAgents, SharedRights):
+        node.standbys.changed(kind.name, [agent.inception])
 
 
 async def _local_agents(node: Node, only: str) -> list[tuple[str, Signed[AgentRecord]]]:
