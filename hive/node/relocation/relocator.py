@@ -494,7 +494,8 @@ class Relocator:
             return
         is_at_home = layout.root_of(memory.namespace) == layout.home
         shown = ""
-        if not layout.root_of(memory.namespace):  # updated by another project, or before a restore
+        # It was updated by another project, before a restore, or on a machine that missed a change.
+        if not layout.reads(memory.namespace):
             shown = memory.best_left_behind(layout.reads)
             is_at_home = any(layout.root_of(name) == layout.home for name, _ in left_behind)
         for namespace, version in left_behind:

@@ -43,7 +43,8 @@ class Checks:
         for memory in own:
             found = [row for row in rows if row["text"] in memory.values]
             if found or is_private or not memory.may_be_left_behind:
-                self._check_memory(host.node, operation, memory, found)
+                may_be_older = memory.may_be_left_behind and not is_private
+                self._check_memory(host.node, operation, memory, found, may_be_older=may_be_older)
         values = {value for memory in own for value in memory.values}
         shared = set(model.possible_decisions(replica, host.project))
         if host.project in replica.unconfirmed:  # it reads what was shared at its backup
@@ -55,7 +56,15 @@ class Checks:
         unexpected = [row["text"] for row in others if row["text"] not in values]
         self._expect("L1", host.node, f"{operation} goes beyond the project", unexpected, [])
 
-    def _check_memory(self, node: str, operation: str, memory: Memory, rows: list[Row]) -> None:
+    def _check_memory(
+        self,
+        node: str,
+        operation: str,
+        memory: Memory,
+        rows: list[Row],
+        *,
+        may_be_older: bool = False,
+    ) -> None:
         replica = self._model.replicas[node]
         now_ms = self._world.now_ms
         texts = [row["text"] for row in rows]
@@ -66,7 +75,7 @@ class Checks:
             missing = possible[-1:] if replica.must_have(memory, now_ms) else []
             self._expect("P8", node, f"own memory is missing in {operation}", [], missing)
         else:
-            expected = texts[:1] if texts[0] in possible else possible[-1:]
+            expected = texts[:1] if may_be_older or texts[0] in possible else possible[-1:]
             self._expect("L1", node, f"newest value once in {operation}", texts, expected)
             self._check_fields(node, memory, rows[0])
             replica.see(memory, texts[0], rows[0]["id"])
