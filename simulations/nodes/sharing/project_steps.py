@@ -29,9 +29,7 @@ class ProjectSteps:
         if invitee == step.org or {invitee, step.org} & self._model.former_members or not is_issuer:
             return False
         await self._machines.connect(step.node, FOUNDER, f"{invitee}-1")
-        plan = await host.command("project_invite", name=invitee, dry_run=True)
-        namespace = plan["namespace"]
-        await self._consent(host, plan)
+        namespace = await self._consent(host, "project_invite", name=invitee)
         invite = await host.command("project_invite", name=invitee)
         self._model.audiences[namespace] |= {step.org, invitee}
         self._consent_to_arrivals(host, namespace)
@@ -86,8 +84,7 @@ class ProjectSteps:
         needs_peers = self._machines.is_recovering(step.node) or (is_foreign and others)
         if needs_peers or model.has_unsent_decisions(step.org):
             await self._machines.settle()
-        plan = await host.command("project_bind", namespace=namespace, dry_run=True)
-        await self._consent(host, plan)
+        await self._consent(host, "project_bind", namespace=namespace)
 
         async def bind() -> None:
             await host.command("project_bind", namespace=namespace)
@@ -99,16 +96,25 @@ class ProjectSteps:
             other.without_rights.add(host.project)
         return True
 
-    async def _consent(self, host: Host, plan: dict[str, Any]) -> None:
-        """The person agrees to a dry run's plan. A first one must count all that will move."""
-        namespace = plan["namespace"]
+    async def _consent(self, host: Host, operation: str, **arguments: Any) -> str:
+        """The person agrees to a dry run's plan, whose namespace this returns.
+
+        A first plan must count all that will move. It is made again if a delta arrived meanwhile.
+        """
+        store = self._session.world.node(host.node).store
+        last_row = store.last_row()
+        plan = await host.command(operation, dry_run=True, **arguments)
+        namespace: str = plan["namespace"]
         replica = self._model.replicas[host.node]
         if namespace not in self._model.decisions[replica.person, host.project]:
             own = (row for row in await host.read("list") if not row["foreign"])
+            if store.last_row() != last_row:
+                return await self._consent(host, operation, **arguments)
             moving = [row for row in own if row["namespace"] not in (namespace, replica.person)]
             announced = sum(plan["preview"]["relocated"].values())
             self._session.expect("P15", host.node, "memories in a preview", announced, len(moving))
         self._model.share(replica, host.project, namespace, self._machines.texts_at(host.node))
+        return namespace
 
     def _consent_to_arrivals(self, host: Host, namespace: str) -> None:
         """A command also takes along what has reached the machine since its dry run."""
