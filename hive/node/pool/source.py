@@ -26,6 +26,7 @@ from hive.protocol.pool.messages import (
     LastTakeover,
     PoolDeltas,
     RowPosition,
+    TableEntry,
     WantDeltas,
 )
 from hive.protocol.ports import Row
@@ -123,7 +124,7 @@ class Source:
         entries, sequence = self._table.changes_after(sequence) if has_all_rows else ((), sequence)
         is_complete = has_all_rows and len(entries) < BATCH_COUNT
         takeover_term = max(self._table.takeover_term, self._known_takeovers.get(peer, NO_TERM))
-        entries = without_outdated(entries, takeover_term)
+        entries = tuple(filter(self._may_keep, without_outdated(entries, takeover_term)))
         staged = filter(None, map(staged_in, entries))
         if not all(self._node.access.may_hold(peer, batch.namespace) for batch in staged):
             return None
@@ -187,6 +188,14 @@ class Source:
             if held.delta.header.namespace in kept
         ]
         return deltas, end, end >= last
+
+    def _may_keep(self, entry: TableEntry) -> bool:
+        """False for a staged batch that this node can no longer store, as in a retired namespace.
+
+        It is left out like that namespace's rows. Refusing the fetch would stop the pool.
+        """
+        batch = staged_in(entry)
+        return batch is None or self._node.access.may_hold(self._node.own.peer, batch.namespace)
 
     def _may_hold(self, peer: PeerId, deltas: Sequence[Delta]) -> bool:
         names = {delta.header.namespace for delta in deltas}
