@@ -86,5 +86,8 @@ WORKLOAD_SALTS: Final = 13
 EARLY_FORGETS: Final = 14
 """The first version whose nodes exchange forgets ahead of their logs."""
 
-OWN: Final = Versions(4, 14)
+ORG_DIGESTS: Final = 15
+"""The first version in which all nodes of an organisation exchange digests of its decisions."""
+
+OWN: Final = Versions(4, 15)
 """The versions that this code speaks."""
