@@ -10,6 +10,7 @@
     file     what recognises a source's file after a rename (`renames.file_id`)
     folder   the hashed location of the imported folder that a table is in
     home     the default agent of this home or of a standby
+    machine  a machine that has imported a source's path, and whether it synced it (`missing`)
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
 
 Events without their ids are *unfinished*: the import was killed, and the store tells what happened.
@@ -44,6 +45,7 @@ from hive.store.import_log import (
     FOLDER,
     HOME_AGENT,
     IDS,
+    MACHINE,
     MARKS,
     RECHECK,
     SOURCE,
@@ -137,6 +139,8 @@ class History:
         self.columns: dict[str, list[str]] = {}
         self.file_ids: dict[str, str] = {}
         self.folders: dict[str, str] = {}
+        self.machines: dict[str, dict[str, bool]] = defaultdict(dict)
+        """By source: whether each machine that has imported it has also synced it."""
         self.fingerprints: dict[str, Fingerprint] = {}
         self.home_agents: set[str] = set()
         self.is_home_agent = False
@@ -216,7 +220,7 @@ class History:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self._marks.append(SharedLines(entry.id, agent, str(values[0])))
-        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER):
+        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, MACHINE):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
                 self._apply(entry, kind, values)
@@ -262,6 +266,9 @@ class History:
             self.file_ids[values[0]] = str(values[1])
         elif kind == FOLDER:
             self.folders[values[0]] = str(values[1])
+        elif kind == MACHINE:
+            source, machine, is_synced = values
+            self.machines[source][machine] = self.machines[source].get(machine) or bool(is_synced)
         elif kind == FINGERPRINT:
             self.fingerprints[values[0]] = Fingerprint(*values[1:])
         elif kind == HOME_AGENT:
@@ -401,6 +408,10 @@ class History:
     def note_folder(self, source: str, folder: str) -> None:
         if folder and self.folders.get(source) != folder:
             self._add(FOLDER, source, folder)
+
+    def note_machine(self, source: str, machine: str, *, is_synced: bool) -> None:
+        if self.machines[source].get(machine) not in (True, is_synced):
+            self._add(MACHINE, source, machine, is_synced)
 
     def note_fingerprint(self, source: str, fingerprint: Fingerprint) -> None:
         if self.fingerprints.get(source) != fingerprint:

@@ -62,6 +62,10 @@ def text_mark(text: str) -> str:
 def text_row(item: Item, name: str, identity: str = "") -> Row:
     """A source that is only a place in the file `name` is not content."""
     content = digest_of("" if item.source_name == name else item.source, _COMPARED(item))
+    if item.key is not None or item.expires_at_ms:  # only hive's own export has these
+        content = digest_of(content, item.key, item.expires_at_ms)
+    if not identity and item.key is not None:
+        identity = digest_of("key", item.key)
     if not identity and (import_id := item.import_id):
         identity = digest_of("import id", import_id)
     return Row(identity or content, content, text_mark(item.text), item)
@@ -70,9 +74,10 @@ def text_row(item: Item, name: str, identity: str = "") -> Row:
 def possible_contents(stored: Item) -> list[tuple[str, str]]:
     """Of the rows that it may come from, each with its file's name unless it has its own source.
 
-    An update or a re-issue adds the memory's date.
+    An update or a re-issue adds the memory's date. Most files state no key and no expiry.
     """
-    dated = dict.fromkeys((stored, without_cells(stored)))
+    plain = replace(stored, key=None, expires_at_ms=0)
+    dated = dict.fromkeys((stored, plain, without_cells(plain)))
     items = dict.fromkeys((*dated, *(replace(item, created_at_ms=0) for item in dated)))
     return [
         (text_row(item, name).content, name) for item in items for name in (stored.source_name, "")
