@@ -46,7 +46,7 @@ from hive.protocol.ingress.outcomes import Output, OwnConcluded
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.write_gate import Ticket, handed_over_meta
+from hive.protocol.state.write_gate import Ticket
 from hive.trust.records import chain_digest
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import (
@@ -321,7 +321,14 @@ class Authoring(Component):
     def _log_refusal(self, job: _Job, head: Head | None, now: Now) -> Refusal | None:
         if head is not None and _is_ahead(head.hlc, now):
             return log_ahead(head)
-        return Refusal(refusals.LOG_HANDED_OVER) if self._is_handed_over(job, head) else None
+        chain = chain_digest(job.author, self.core.own.inception, job.namespace)
+        if not self.core.holding.lacks_end(chain, head):
+            return None
+        access = self.core.access
+        if not access.is_holder(job.namespace):
+            return Refusal(refusals.NOT_A_HOLDER)
+        is_back = access.may_reside(self.core.own.peer, job.namespace)
+        return Refusal(refusals.LOG_HANDED_OVER if is_back else refusals.OUTSIDE_RESIDENCY)
 
     def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:
         """Checks the policy per request, because a refusal in ingress fails the whole batch."""
@@ -352,14 +359,6 @@ class Authoring(Component):
         self._parked[job.author, job.namespace] = job
         self.core.timers.reschedule_all()  # the policy service resumes it
         return []
-
-    def _is_handed_over(self, job: _Job, head: Head | None) -> bool:
-        """Whether other nodes have more of this log, so that continuing it here would fork it."""
-        if not self.core.policies.of(job.namespace).sets_residency:
-            return False
-        chain = chain_digest(job.author, self.core.own.inception, job.namespace)
-        erased = self.core.reader.meta(handed_over_meta(chain))
-        return int.from_bytes(erased or b"") > (head.sequence if head else 0)
 
     def _is_node(self, author: Inception) -> bool:
         return author == self.core.own.inception

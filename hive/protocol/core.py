@@ -23,6 +23,7 @@ from hive.protocol.state.contacts import Contacts
 from hive.protocol.state.formats import Formats
 from hive.protocol.state.freshness import Freshness
 from hive.protocol.state.hidden import HiddenDeltas
+from hive.protocol.state.holding import Holding
 from hive.protocol.state.pending import PendingStore
 from hive.protocol.state.quarantine import Quarantine
 from hive.protocol.state.stalls import Stalls
@@ -154,6 +155,11 @@ class Core:
     """Whether pushes of a peer, or with None of any, are queued; see `Peer.attach_inbox`."""
     is_restored: bool = False
     """Whether the store came from a backup."""
+
+    @property
+    def holding(self) -> Holding:
+        """The rules for losing and regaining a namespace."""
+        return Holding(self.own, self.access, self.reader)
 
     def update_region(self, node: Inception, org: Inception) -> None:
         """Sets a contact's region from its newest record, even if it presented an older one."""

@@ -397,8 +397,8 @@ LOG_HANDED_OVER = _reason(
     "log_handed_over",
     11,
     Fault.OURSELVES,
-    "This node erased the agent's log under an earlier policy and has not got it back yet.",
-    "Recall from the namespace so that it replicates here again, or write as another agent.",
+    "This node erased its log when it lost the namespace, and has not got it back yet.",
+    "Recall from the namespace so that it replicates here again, or use another node.",
 )
 OVER_QUOTA = _reason(
     "over_quota",

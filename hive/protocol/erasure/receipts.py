@@ -11,9 +11,8 @@ A node that answers that it neither replicates nor stores the namespace, because
 is not a holder and is not listed. It answers `not_stored` instead while it has a pass pending,
 cut-off entries or an old store.
 
-A node that a policy has excluded gets no more forgets: it hands the namespace over and erases it.
-It is asked only about deltas that it was once allowed, and signs once no trace of the namespace is
-left in its files.
+A node that has lost a namespace hands it over and erases it. It is asked only about deltas that it
+was once allowed, and signs once no trace of the namespace is left in its files.
 """
 
 from __future__ import annotations
@@ -157,12 +156,10 @@ class ErasureReceipts(Component):
         has_remnants: Callable[[], bool] = lambda: True,
         relay: Relay | None = None,
         of_handover: Callable[[str], Progress] = lambda namespace: Progress.PENDING,
-        must_leave: Callable[[str], bool] = lambda namespace: False,
     ) -> None:
         super().__init__(core)
         self._relay = relay
         self._of_handover = of_handover
-        self._must_leave = must_leave
         self.on_disk = on_disk
         self._requests, self._of_drafts = RequestTracker[RequestId](pins, DELAYS), of_drafts
         self._check_edits, self._wants, self._has_remnants = check_edits, wants, has_remnants
@@ -314,7 +311,8 @@ class ErasureReceipts(Component):
 
     def _answer(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
         core = self.core
-        if sender != core.own.peer and self._is_excluded_from(query.namespace):
+        is_lost = not core.policies.is_incomplete() and core.holding.is_lost(query.namespace)
+        if sender != core.own.peer and is_lost:
             return self._answer_as_former_holder(query, sender, now)
         if sender != core.own.peer and not core.access.may_hold(sender, query.namespace):
             return []
@@ -337,19 +335,13 @@ class ErasureReceipts(Component):
             self._check_edits(token, held)
         return []
 
-    def _is_excluded_from(self, namespace: str) -> bool:
-        policies = self.core.policies
-        if policies.is_incomplete() or policies.is_retired(namespace):
-            return False
-        return self._must_leave(namespace)
-
     def _answer_as_former_holder(self, query: ErasureQuery, sender: PeerId, now: Now) -> Effects:
         core = self.core
         is_holder = core.contacts.org_of(sender) in core.access.holders.of(query.namespace)
         if not (is_holder and core.access.may_reside(sender, query.namespace)):
             return []
         held = erasable(core.reader, DeltaId(query.target))
-        if held and held.delta.header.namespace != query.namespace:
+        if held and (held.delta.body or held.delta.header.namespace != query.namespace):
             progress = Progress.PENDING
         elif (progress := self._of_drafts(query.target)) is Progress.NOT_STORED:
             progress = self._of_handover(query.namespace)

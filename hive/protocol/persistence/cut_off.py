@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Container, Iterator, Sequence
 from dataclasses import replace
+from functools import cache
 from typing import Final
 
 from hive.errors import MalformedFrame
@@ -23,7 +24,6 @@ from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.life_cycle import version_of
 from hive.memory.reissue import drop_target, first_signed_ms, has_reissues, origins_of
-from hive.policy.regions import admits
 from hive.protocol.core import Core
 from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
 from hive.protocol.erasure.held_for_others import is_held_for_others
@@ -42,6 +42,7 @@ from hive.protocol.ports import (
     Write,
 )
 from hive.protocol.state.abandoned import is_abandoned
+from hive.protocol.state.handed_over import with_handed_over
 from hive.trust.identity.departures import departures
 from hive.trust.verification.state import TrustState
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
@@ -50,18 +51,6 @@ from hive.wire.ids import DeltaId, RecordId
 DROPPED_META: Final = "dropped/"
 PAGE_COUNT: Final = 512
 """Cut-off deltas, and reissues, that one step of the sweep looks at."""
-
-
-def must_leave(core: Core, namespace: str) -> bool:
-    """Whether a policy no longer lets this node hold a namespace."""
-    policy, own = core.policies.of(namespace), core.own
-    if core.policies.is_retired(namespace):
-        return True
-    if not policy or len(policy.epochs) > 1:
-        return False
-    if own.org in core.access.holders.of(namespace):
-        return not admits(policy.regions, own.region)
-    return policy.was_holder(own.org)
 
 
 def restored_reissues(core: Core, origin: DeltaId, like: Header | None = None) -> list[Held]:
@@ -146,19 +135,25 @@ class CutOffKeeper:
         self._to_check: dict[DeltaId, None] = {}
 
     def keeping(self, writes: tuple[Write, ...]) -> tuple[Write, ...]:
-        """Sets `keep_at_ms` on each `Truncate`, except in namespaces that this node must erase."""
-        return tuple(
-            [self._stamped(each) if isinstance(each, Truncate) else each for each in writes]
-        )
+        """Sets `keep_at_ms` on each `Truncate`, except for logs that this node must erase."""
+        reader = self._core.reader
+        handed_over = cache(lambda: {x.chain: x.sequence for x in with_handed_over(reader, ())})
 
-    def _stamped(self, cut: Truncate) -> Truncate:
-        head = self._core.reader.head(cut.chain)
-        if head is not None and self._must_erase(head):
-            return cut
-        return replace(cut, keep_at_ms=max(1, self._expiry.wall_us // MILLISECOND_US))
+        def stamped(cut: Truncate) -> Truncate:
+            head = reader.head(cut.chain)
+            if head is not None and self._must_erase(head):
+                return cut
+            is_lost = head is not None and self._core.holding.is_lost(head.namespace)
+            if head and is_lost and head.sequence <= handed_over().get(cut.chain, 0):
+                return cut
+            return replace(cut, keep_at_ms=max(1, self._expiry.wall_us // MILLISECOND_US))
+
+        return tuple([stamped(each) if isinstance(each, Truncate) else each for each in writes])
 
     def _must_erase(self, entry: Head | Header) -> bool:
-        return must_leave(self._core, entry.namespace) or is_held_for_others(self._core, entry)
+        core = self._core
+        is_excluded = core.holding.is_excluded_by_policy(entry.namespace)
+        return is_excluded or is_held_for_others(core, entry)
 
     @property
     def keep_ms(self) -> int:

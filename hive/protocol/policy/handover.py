@@ -1,9 +1,13 @@
-"""Hands over, then erases, the namespaces that a policy no longer lets this node hold.
+"""Hands over, then erases, the namespaces that this node has lost; see `state.holding`.
 
 Holders stop replicating with such a node, but it may have deltas that nobody else has. It offers
 its ids page by page to one holder and sends what that one lacks. It erases a namespace only after
-the holder has reported every page durable. Both must be in the same policy epoch, so that two nodes
-never each rely on the other's copy. A node of the same organisation is used if one qualifies.
+the holder has reported every page durable. A node of the same organisation is used if one
+qualifies.
+
+Two nodes never each rely on the other's copy. A node confirms only a namespace that it may hold
+itself, and both must be in the same policy epoch. A setting changes only with a restart, which
+discards all confirmations.
 """
 
 from __future__ import annotations
@@ -20,17 +24,14 @@ from hive.protocol.consensus.nodes.members import Member, Members
 from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
+from hive.protocol.limits.requests import Pins
 from hive.protocol.machine import Token
 from hive.protocol.messages import IDS_PER_CHECK, Deltas
-from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.persistence.write_queue import WriteQueue
-from hive.protocol.ports import PutMeta, Truncate
+from hive.protocol.ports import Truncate
 from hive.protocol.refusals import Refusal
-from hive.protocol.state.handed_over import unsaved_note
-from hive.protocol.state.namespace_scan import namespaces_under
-from hive.protocol.state.write_gate import handed_over_meta
 from hive.trust.capability import NAMESPACE_BYTES_MAX
-from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, peer_id
 from hive.wire.schema import Record, record
@@ -39,6 +40,9 @@ from hive.wire.version import EXTENSIONS
 PAGE_COUNT: Final = 128
 OFFER_COUNT_MAX: Final = 16
 """Namespaces offered in one round."""
+ROUND_US: Final = SECOND_US // 5
+REVIEW_US: Final = 5 * SECOND_US
+LINK_COUNT_MAX: Final = 32
 RETRY_US: Final = SECOND_US // 2
 OFFER_DELAYS: Final = Delays(RETRY_US, 4 * SECOND_US)
 STALL_US: Final = 15 * SECOND_US
@@ -96,16 +100,46 @@ class Handover(Component):
     """Offers the namespaces that this node must erase, and answers other nodes' offers."""
 
     version = EXTENSIONS
+    has_upkeep = True
     frames = (Offer, Missing)
 
     def __init__(
-        self, core: Core, members: Members, write_queue: WriteQueue, wants: Callable[[str], bool]
+        self,
+        core: Core,
+        members: Members,
+        write_queue: WriteQueue,
+        wants: Callable[[str], bool],
+        pins: Pins | None = None,
     ) -> None:
         super().__init__(core)
         self._roster = NodeRoster(core, members)
-        self._write_queue, self._wants = write_queue, wants
+        self._write_queue = write_queue
+        self._wants = wants
+        self._pins = pins
         self.transfers: dict[str, Transfer] = {}
         self._noting: Token | None = None
+        self._receivers: list[PeerId] = []
+        self._revision = core.policies.revision
+        self._review_at_us = 0
+        self._round_at_us = 0
+
+    @property
+    def deadline(self) -> MonotonicUs | None:
+        return MonotonicUs(self._round_at_us) if self._receivers else None
+
+    def ticked(self, now: Now) -> Effects:
+        policies, now_us = self.core.policies, now.monotonic_us
+        if now_us < self._round_at_us:
+            return []
+        self._round_at_us = now_us + ROUND_US
+        if policies.is_syncing():  # the policies may be outdated, so do not act on them
+            self.transfers.clear()
+            return []
+        if self._revision != policies.revision or now_us >= self._review_at_us:
+            self._revision = policies.revision
+            self._review_at_us = now_us + REVIEW_US
+            self.review(now)
+        return self.advance(now)
 
     def holders(self, namespace: str, now: Now) -> list[Member]:
         """The other live nodes that may hold a namespace, in ring order after this node."""
@@ -118,20 +152,10 @@ class Handover(Component):
         ]
         return sorted(found, key=lambda each: (each.node < own, each.node))
 
-    def _is_excluded(self, namespace: str) -> bool:
-        return must_leave(self.core, namespace) and not self.core.policies.is_retired(namespace)
-
     def review(self, now: Now) -> None:
         """Finds the namespaces that this node may no longer hold, and picks their receivers."""
         before, self.transfers = self.transfers, {}
-        core = self.core
-        doubtful = (
-            prefix
-            for prefix in core.policies.prefixes
-            if prefix not in core.policies.retired
-            if self._is_excluded(prefix) or core.own.org not in core.access.holders.of(prefix)
-        )
-        for name in filter(self._is_excluded, namespaces_under(core.reader, doubtful)):
+        for name in self.core.holding.lost_namespaces():
             epoch, known = self.core.policies.of(name).epochs[0], before.get(name)
             if known is None or known.epoch != epoch or known.holder is None:
                 known = Transfer(epoch, self._choose(name, None, now), now.monotonic_us)
@@ -140,6 +164,10 @@ class Handover(Component):
                 if holder != known.holder:
                     known = Transfer(epoch, holder, now.monotonic_us)
             self.transfers[name] = known
+        holders = (transfer.holder for transfer in self.transfers.values())
+        self._receivers = list(dict.fromkeys(map(peer_of, filter(None, holders))))
+        if self._pins:
+            self._pins.keep(self, self._receivers[:LINK_COUNT_MAX])
 
     def _choose(self, namespace: str, after: Member | None, now: Now) -> Member | None:
         found, owners = self.holders(namespace, now), self.core.access.holders.owners(namespace)
@@ -171,7 +199,8 @@ class Handover(Component):
         core = self.core
         is_holder = core.contacts.org_of(peer) in core.access.holders.of(namespace)
         is_current = core.policies.of(namespace).epochs == (transfer.epoch,)
-        return is_current and is_holder and core.access.may_reside(peer, namespace)
+        is_trusted = not core.access.is_withheld_from(peer)
+        return is_current and is_holder and is_trusted and core.access.may_reside(peer, namespace)
 
     def _step(self, namespace: str, transfer: Transfer, now: Now) -> Effects:
         transfer.offered_at_us = now.monotonic_us
@@ -198,17 +227,11 @@ class Handover(Component):
         return effects
 
     def _erase(self, heads: list[Head]) -> Effects:
-        """Stores the lengths of the logs, and erases the logs on a later call.
-
-        With the lengths, this node neither forks an erased log nor omits it from a seal.
-        """
+        """Stores the lengths of the logs, and erases the logs on a later call."""
         if self._noting is not None:  # two writes of the note would overwrite each other
             return []
         core = self.core
-        own = [each for each in heads if each.writer == core.own.inception]
-        notes = [PutMeta(handed_over_meta(each.chain), each.sequence.to_bytes(8)) for each in own]
-        unsaved = tuple(n for n in notes if (core.reader.meta(n.name) or b"") < n.value)
-        if unsaved := unsaved + unsaved_note(core.reader, heads):
+        if unsaved := core.holding.unsaved_ends(heads):
             self._noting = self.store_token()
             return [self._write_queue.store(self._noting, unsaved)]
         for head in heads:
@@ -254,7 +277,7 @@ class Handover(Component):
         policy, org = core.policies.of(name), core.contacts.org_of(sender)
         may_ask = org in core.access.holders.of(name) or policy.was_holder(org)
         keeps = core.access.may_hold(core.own.peer, name) and self._wants(name)
-        if not (policy and policy.epochs == (offer.epoch,) and may_ask and keeps):
+        if not (policy.epochs == (offer.epoch,) and may_ask and keeps):
             return []
         missing = tuple(
             position

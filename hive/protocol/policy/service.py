@@ -45,7 +45,7 @@ def last_reset(ledger: Ledger) -> Reset | None:
 
 
 class PolicyService(Component):
-    """Drives leases, activation, held writes and handover, on governance changes and a timer."""
+    """Drives leases, activation and held writes, on governance changes and a timer."""
 
     version = EXTENSIONS
 
@@ -65,7 +65,8 @@ class PolicyService(Component):
         self.leases = Leases(core, log, self._wake)
         self.activation = Activation(core, log, self.approvals, dispatcher.authoring.in_flight)
         wants = dispatcher.replication.disseminator.wants
-        self.handover = Handover(core, log.members, dispatcher.write_queue, wants)
+        pins = dispatcher.replication.pins
+        self.handover = Handover(core, log.members, dispatcher.write_queue, wants, pins)
         self.held_writes = HeldWrites(
             core,
             self.approvals,
@@ -106,20 +107,18 @@ class PolicyService(Component):
         if self._log.is_catching_up:  # its policies may be outdated, so do not act on them
             self._due_us = now.monotonic_us + BUSY_US
             self.core.access.gate.lease_until_us = 0
-            self.handover.transfers.clear()
             return [*dispatcher.authoring.resume(now), *self.held_writes.retry_fetches(now)]
         self.leases.advance(now)
         effects = self._review(now)
         effects += dispatcher.authoring.resume(now)
         effects += self.held_writes.advance(now)
-        effects += self.handover.advance(now)
         effects += self._continue_audit()
         for command in self._due_commands(now):
             self._propose(command, now)
         effects += self.watermarks.take_effects() if self.watermarks else ()
         fetched = [peer for _, peer, _ in self.held_writes.fetching.values()]
         dispatcher.replication.pins.keep(self, (*self._links, *fetched))
-        is_changing = self.activation.waiting_since_us or self.handover.transfers or self._audit
+        is_changing = self.activation.waiting_since_us or self._audit
         is_writing = dispatcher.authoring.has_parked or self.held_writes.held
         self._due_us = now.monotonic_us + (BUSY_US if is_changing or is_writing else IDLE_US)
         return effects
@@ -128,7 +127,6 @@ class PolicyService(Component):
         has_changed = self._revision != self.core.policies.revision
         if has_changed or now.monotonic_us >= self._review_at_us:
             self._review_at_us = now.monotonic_us + REVIEW_US
-            self.handover.review(now)
             self._links = list(dict.fromkeys(self._needed_peers(now)))[:LINK_COUNT_MAX]
         if not has_changed:
             return []
@@ -136,11 +134,10 @@ class PolicyService(Component):
         return self._dispatcher.dispatch(self._dispatcher.ingress.policy_changed(now), now)
 
     def _needed_peers(self, now: Now) -> Iterator[PeerId]:
-        """The peers to keep streams to: handover targets, and the next holders of each namespace
-        that a policy restricts to regions, because nodes elsewhere cannot relay it.
+        """The peers to keep streams to: the next holders of each namespace that a policy restricts
+        to regions, because nodes elsewhere cannot relay it.
         """
         core = self.core
-        yield from (peer_of(t.holder) for t in self.handover.transfers.values() if t.holder)
         for prefix in core.policies.prefixes:
             if prefix in core.policies.retired:  # resolving it would cache its policy for nothing
                 continue

@@ -34,7 +34,6 @@ from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.ingress.verdicts import Arrival
 from hive.protocol.machine import Token
-from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import PutCutOff, PutMeta, VoidDelta, Write, all_cut_offs
 from hive.protocol.refusals import Refusal
 from hive.protocol.seals.head_pages import HeadPages
@@ -211,7 +210,8 @@ class WatermarkReview(Component):
         count = 0
         for name in namespaces_under(core.reader, prefixes):
             # A node that must hand a namespace over needs the bodies, and the receiver checks them.
-            for head in () if must_leave(core, name) else core.reader.heads(name):
+            is_leaving = core.holding.is_excluded_by_policy(name)
+            for head in () if is_leaving else core.reader.heads(name):
                 for writes in self._scan(watermark, head):
                     if writes is None:
                         is_complete, unsettled[name] = False, None
@@ -272,7 +272,8 @@ class WatermarkReview(Component):
         """Reads each delta when it is needed, because it can be erased between two ticks."""
         reader = self.core.reader
         for name in tuple(reader.namespaces()):
-            for head in () if must_leave(self.core, name) else tuple(reader.heads(name)):
+            is_leaving = self.core.holding.is_excluded_by_policy(name)
+            for head in () if is_leaving else tuple(reader.heads(name)):
                 for sequence in range(1, head.sequence + 1):
                     yield from reader.chain_slice(head.chain, sequence, 1)
 

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field
 from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
 from hive.memory.deltas.delta import Delta, Kind, commitment_of
 from hive.memory.reissue import origins_of
-from hive.protocol.persistence.cut_off import must_leave
 from hive.protocol.ports import (
     DropBody,
     DropCutOff,
@@ -101,7 +100,8 @@ class KeptText:
         if not node.is_up:  # a stopped node's policies cannot be read
             return node.disk.store.meta("handed-over") is not None
         core = node.machine.core
-        return bool(core.access.rules.retention_ms(namespace)) or must_leave(core, namespace)
+        is_leaving = core.holding.is_lost(namespace) or core.policies.is_retired(namespace)
+        return is_leaving or bool(core.access.rules.retention_ms(namespace))
 
 
 def _ids_in(writes: Sequence[Write]) -> Iterator[DeltaId]:

@@ -72,8 +72,8 @@ def _residency_findings(node: Node) -> list[Finding]:
     return [
         Code.HELD_OUTSIDE_RESIDENCY.finding(
             cause="This store holds data that is restricted to other regions; recall excludes it.",
-            remedy="Under a policy it is handed over and erased: see `hive status`. Otherwise "
-            "run `hive policy propose --from-settings`, or replace this node.",
+            remedy="It is erased once a node in those regions has all of it: see `hive status`. "
+            "Start or upgrade such a node, or correct the rule.",
             detail=", ".join(outside[:8]),
         )
     ]

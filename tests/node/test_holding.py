@@ -1,0 +1,162 @@
+"""Each way in which a node loses a namespace and regains it."""
+
+from dataclasses import dataclass
+
+import pytest
+
+from hive.errors import HiveError
+from hive.node import config
+from simulations.nodes import operators
+
+pytestmark = pytest.mark.integration
+NAMES = ("acme-1", "bell-1")
+HOLDER = "acme-1"
+SPACE = "acme/clinic"
+RULE = (f"{SPACE}=local",)
+SHARED = 'audit_reads = true\nholders = ["bell"]\nreaders = ["bell"]'
+FORGOTTEN = "Ines Roth has a fever"
+KEPT = "The ward closes at nine"
+
+
+async def add_far_node(world):
+    await operators.enrol_node(world.machines[HOLDER], world.add("acme-2"), region="far")
+    await world.advance(10)
+
+
+async def set_policy(world, rules):
+    source = f'namespace = "{SPACE}"\n{rules}'
+    await world.call(HOLDER, "policy_propose", source=source, approve=True)
+    await world.advance(15)
+
+
+async def configure(world, node, **settings):
+    await world.stop(node)
+    home = world.machines[node].home
+    config.write(home.config_file, home.settings(**settings))
+    await world.restart(node)
+    await world.advance(15)
+
+
+async def write(world, node, text, namespace=SPACE, **more):
+    id = (await world.call(node, "remember", text=text, namespace=namespace, **more))["id"]
+    await world.advance(2)
+    return id
+
+
+async def texts(world, node, prefix=SPACE):
+    return {each["text"] for each in (await world.call(node, "list", prefix=prefix))["memories"]}
+
+
+async def is_on_disk(world, node, text):
+    await world.call(node, "compact")
+    return bool(world.files_containing(node, text))
+
+
+def own_heads(world, node, at=None):
+    writer = world.node(node).own.inception
+    heads = world.node(at or node).store.heads(SPACE)
+    return {head.chain: head.sequence for head in heads if head.writer == writer}
+
+
+@dataclass
+class ByPolicy:
+    node: str
+    without: str
+    again: str
+
+    async def lose(self, world):
+        await set_policy(world, self.without)
+
+    async def regain(self, world):
+        await set_policy(world, self.again)
+
+
+@dataclass
+class BySetting:
+    where: str
+    settings: dict
+    node: str = "acme-2"
+
+    async def lose(self, world):
+        await configure(world, self.where, **self.settings)
+
+    async def regain(self, world):
+        defaults = {name: type(value)() for name, value in self.settings.items()}
+        await configure(world, self.where, **defaults)
+
+
+ERASING = {
+    "regions": ByPolicy("acme-2", f'{SHARED}\nregions = ["local"]', SHARED),
+    "holders": ByPolicy("bell-1", "audit_reads = true", SHARED),
+    "own residency": BySetting("acme-2", {"residency": RULE}),
+}
+
+
+async def share_and_audit(world):
+    await add_far_node(world)
+    await set_policy(world, SHARED)
+
+
+@pytest.mark.parametrize("way", ERASING)
+def test_a_node_erases_a_lost_namespace_and_extends_no_log_before_it_is_back(in_world, way):
+    loss = ERASING[way]
+    node = loss.node
+
+    async def scenario(world):
+        await write(world, HOLDER, KEPT)
+        for _ in range(3):
+            assert (await world.call(node, "recall", text="ward", prefix=SPACE))["hits"]
+        await world.advance(2)
+        before = own_heads(world, node)
+        assert before
+        await loss.lose(world)
+        await world.advance(10)
+        assert SPACE not in world.node(node).store.namespaces()
+        assert not await is_on_disk(world, node, KEPT)
+        assert own_heads(world, node, at=HOLDER) == before
+
+        others = [name for name in world.running if name != node]
+        for name in others:
+            world.node(name).peer.replication.received_raw = lambda *args, **more: []
+        await loss.regain(world)
+        with pytest.raises(HiveError, match="has not got it back"):
+            await world.call(node, "recall", text="ward", prefix=SPACE)
+        assert not own_heads(world, node)
+
+        for name in others:
+            del world.node(name).peer.replication.received_raw
+        await world.advance(60)
+        assert (await world.call(node, "recall", text="ward", prefix=SPACE))["hits"]
+        await world.advance(5)
+        after = own_heads(world, node, at=HOLDER)
+        assert all(after[chain] > length for chain, length in before.items())
+        assert not any(world.node(name).store.forks() for name in world.running)
+
+    in_world(scenario, names=NAMES, setup=share_and_audit)
+
+
+def test_a_setting_never_erases_the_only_copy(in_world):
+    async def scenario(world):
+        world.partition("acme-2")
+        await write(world, "acme-2", KEPT)
+        await configure(world, "acme-2", residency=RULE)
+        await configure(world, HOLDER, residency=(f"{SPACE}=far",))
+        world.heal()
+        await world.advance(40)
+        assert await is_on_disk(world, "acme-2", KEPT)
+        (waiting,) = (await world.call("acme-2", "status"))["policy"]["handover"]
+        assert waiting["deltas_confirmed"] == 0
+
+        await configure(world, HOLDER, residency=RULE)
+        await world.advance(15)
+        assert await texts(world, HOLDER) == {KEPT}
+        assert not await is_on_disk(world, "acme-2", KEPT)
+        with pytest.raises(HiveError, match="outside_residency"):
+            await write(world, "acme-2", FORGOTTEN)
+
+        for node in (HOLDER, "acme-2"):
+            await configure(world, node, residency=())
+        await write(world, "acme-2", FORGOTTEN)
+        assert await texts(world, HOLDER) == {KEPT, FORGOTTEN}
+
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
