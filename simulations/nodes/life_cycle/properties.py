@@ -21,6 +21,7 @@ import trio
 from hive.client.client import Client
 from hive.errors import HiveError, NotFound, NotYetReplicated, QuorumNotMet, StateError
 from hive.importers.exporting import export_lines
+from hive.node.pool.service import PoolUnavailable
 
 from ..reference.model import REMOVED, Write
 from ..reference.ordered_keys import Key
@@ -221,9 +222,13 @@ async def check_denied_reads(session: Session, step: Step) -> str:
             caller.update(agent=None, bearer=token["token"])
         for operation, arguments in calls:
             await session.world.advance(0.002)  # so that each entry has its own time
-            since_ms, result = session.world.now_ms, {}
-            with suppress(HiveError):
+            since_ms = session.world.now_ms
+            try:
                 result = await session.call(node, operation, **caller, **arguments)
+            except PoolUnavailable:
+                raise  # an outage is no denial: the node has looked at no right and no memory
+            except HiveError:
+                result = {}
             leaked = sorted(each.decode() for each in markers_in(result))
             session.expect("L1", node, f"text in a denied {operation}", leaked, [])
             await check_denial(session, step, namespace, operation, since_ms)
