@@ -85,6 +85,7 @@ class _Pooled:
     heard_us: int
     forwarding: Retry
     check_at_us: int = 0
+    check_count: int = 0
 
 
 class VoterRole:
@@ -208,6 +209,17 @@ class VoterRole:
             self._storage.send(source, WantRecords(tuple(check.missing[:ID_COUNT_MAX])))
             return RETRY
         return verdict
+
+    def _next_source(self, pooled: _Pooled) -> PeerId:
+        """Whom the leader asks for missing records: the sender, then each neighbour, in turn.
+
+        The sender may lack them too. To count a vote, for example, a restarted leader needs the
+        records of the earlier approvers, which can be agents of a third organisation.
+        """
+        sources = pooled.sender, *self._host.core.connected
+        source = sources[pooled.check_count % len(sources)]
+        pooled.check_count += 1
+        return source
 
     def validate(self, command: Command, check: Validation) -> str:
         """Checks a command's age and signature, then asks its application."""
@@ -375,7 +387,7 @@ class VoterRole:
             if command_id in self._ledger.seen or self._ledger.outcome_of_copy(command):
                 self._pool.pop(command_id)
             elif now_us >= pooled.check_at_us and len(command.payload) <= room:
-                verdict = self._verdict(command, check, pooled.sender)
+                verdict = self._verdict(command, check, self._next_source(pooled))
                 if verdict == RETRY:
                     pooled.check_at_us = now_us + self._config.heartbeat_us // 2
                 elif verdict:

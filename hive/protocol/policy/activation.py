@@ -43,9 +43,11 @@ from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US
-from hive.protocol.policy.proposals import binding, newest_orgs
+from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.identity.departures import departures
+from hive.trust.links import org_of
+from hive.trust.records import OrgRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import Inception, RecordId
@@ -141,11 +143,24 @@ class Activation:
         ]
 
     def roster_orgs(self, check: Validation) -> dict[Inception, Chain]:
-        """The trust chain of each live organisation on the roster, from its last renewed node."""
-        entries = sorted(self._log.roster.agreed(), key=lambda each: each.member.not_after_ms)
-        records = {each.member.org: RecordId(each.member.record) for each in entries}
-        nodes = [check.trust.chain_of(id) for id in records.values() if check.record(id)]
-        return newest_orgs(check.chain(each.record_ids[1]) for each in nodes if each)
+        """The trust chain of each live organisation on the roster, from its last renewed node.
+
+        Nodes store each other's records only while a delta cites them. So after restarts, no voter
+        may have the record of a node that is down or was removed. A voter then uses its own newest
+        record of that organisation. It waits for the node's record only if it has none.
+        """
+        trust = check.trust
+        entries = sorted(self._log.roster.agreed(), key=lambda entry: entry.member.not_after_ms)
+        records = {entry.member.org: RecordId(entry.member.record) for entry in entries}
+        known = {org_of(signed) for signed in trust.records_of(OrgRecord)}
+        live = live_orgs(trust, check.at_ms)
+        org_records = []
+        for org, id in records.items():
+            if org in known and trust.recalled(id) is None:
+                org_records += [live[org].leaf] if org in live else []
+            elif check.record(id) and (node := trust.chain_of(id)):
+                org_records.append(node.record_ids[1])
+        return newest_orgs(map(check.chain, org_records))
 
 
 def _is_fenced(entry: RosterEntry, check: Validation) -> bool:
@@ -153,6 +168,9 @@ def _is_fenced(entry: RosterEntry, check: Validation) -> bool:
     member = entry.member
     if member.fenced_after_ms < check.at_ms:
         return True
-    if not entry.is_removed or member.not_after_ms >= check.at_ms:
-        check.record(member.record)  # a voter needs it to see a revocation of the node's issuer
+    # A voter needs the node's record to see a revocation of its issuer. A voter that sees the
+    # removal without the record must not wait for it, because every node may have dropped it.
+    can_cite = member.not_after_ms >= check.at_ms and check.trust.recalled(RecordId(member.record))
+    if can_cite or not entry.is_removed:
+        check.record(member.record)
     return entry.is_removed
