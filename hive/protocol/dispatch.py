@@ -40,7 +40,7 @@ from hive.protocol.reconciliation.events import ReconcileRequested, Replied
 from hive.protocol.refusals import Refusal
 from hive.protocol.replication import Replication
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
-from hive.wire.ids import Inception, PeerId, RecordId
+from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
 
 WANTED_COUNT_MAX: Final = 64
@@ -73,8 +73,11 @@ class Dispatcher(Component):
         self._imports: dict[RequestId, int] = {}
         """The envelope count of each import whose deltas are still in ingress."""
 
+    def recover(self, now: Now) -> None:
+        self.ingress.early.load(now)
+
     def _review_held_back(self, now: Now) -> Effects:
-        """Fetches the logs of organisations that have room again, and scans those of the rest."""
+        """Fetches the logs of organisations that have room again."""
         if now.monotonic_us < self._review_at_us:
             return []
         self._review_at_us = now.monotonic_us + SECOND_US
@@ -83,10 +86,6 @@ class Dispatcher(Component):
         for peer in self.ingress.held_back.release(self.core.reader.has, now.monotonic_us):
             reconciler.reconsider_all()
             effects += self.replication.reconcile(ReconcileRequested(peer), now)
-        for peer, header, first, last in self.ingress.held_back.due_scans(now.monotonic_us):
-            if peer in self.core.connected:
-                log = (Inception(header.author), Inception(header.writer), header.namespace)
-                effects.append(SendFrame(peer, reconciler.want_chain(*log, first, last)))
         return effects
 
     def cost(self, message: Record) -> Cost | None:
@@ -139,11 +138,14 @@ class Dispatcher(Component):
     def stored(self, token: Token, now: Now) -> Effects:
         self.replication.load_meter.ended(token, now.monotonic_us)
         self.ingress.stored(token)
+        if self.ingress.early.deadline is not None:
+            self.reschedule()
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         self.replication.load_meter.ended(token, now.monotonic_us)
         self.ingress.store_failed(token)
+        self.reschedule()
         return []
 
     def records_admitted(self, records: Sequence[RecordId], now: Now) -> Effects:

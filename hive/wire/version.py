@@ -89,5 +89,8 @@ EARLY_FORGETS: Final = 14
 ORG_DIGESTS: Final = 15
 """The first version in which all nodes of an organisation exchange digests of its decisions."""
 
+FORMER_HOLDERS: Final = 15
+"""The first version whose nodes send forgets to former holders."""
+
 OWN: Final = Versions(4, 15)
 """The versions that this code speaks."""

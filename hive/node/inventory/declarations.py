@@ -71,6 +71,15 @@ INVENTORY: Final = (
         meta=("withdrawal/*", "equivocation/*"),
     ),
     Item(
+        "Forgets that are not in their logs yet",
+        Scope.REPLICATED,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.REBUILT,
+        Erasure.NO_TEXT,
+        meta=("early-forgets/*",),
+    ),
+    Item(
         CUT_OFF_ENTRIES,
         Scope.OWN,
         Backup.COPIED,

@@ -90,6 +90,7 @@ class Code(Enum):
     ERASURE_FAILED = Row("erasure_failed", step=13)
     FIRST_CATCH_UP = Row("first_catch_up", step=0, alert="HiveNotReady")
     FOREIGN_DATA = Row("foreign_data", step=5, is_scraped=False)
+    FORGETS_MISSING = Row("forgets_missing", step=11)
     GOVERNANCE_FORKED = Row("governance_forked", step=5)
     GRAPH_INDEX_FAILING = Row("graph_index_failing")
     HELD_OUTSIDE_RESIDENCY = Row("held_outside_residency", step=5, is_scraped=False)

@@ -6,8 +6,13 @@ quota, a disk that fails, an interest that no longer covers the namespace, or a 
 those that decide whether its log can take it. It may still prove to be forked, cut off by a seal or
 void. It therefore erases nothing, and only hides its targets in `HiddenDeltas`.
 
-Each early forget is checked again regularly. It leaves the table when the stored log reaches its
-position, or when a check refuses it. Its targets are then either erased or readable again.
+Invariants:
+
+- An early forget leaves the table only when the stored log reaches its position, when a check
+  refuses it, or when it is evicted. Its targets are then either erased or readable again.
+- The table is saved (`saved_forgets.py`), and a start loads it before the first read.
+- An early forget is checked again only when an input of its checks changes: a trust record, the
+  quarantine, a policy or its log. Only one that waits for the policy is polled.
 
 A forget may cite a policy or an approval that this node does not know. It hides its targets only
 while the node has no lease, since the node may then be the one that is behind.
@@ -18,25 +23,38 @@ whose targets have not arrived have a table of their own, so they never evict on
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import field, replace
-from typing import Final
+from itertools import islice
+from typing import Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Delta, Header, Kind
 from hive.memory.deltas.log import State
-from hive.memory.deltas.run import Run
+from hive.memory.deltas.run import Run, decode_run_typed
+from hive.protocol import refusals
 from hive.protocol.ingress import checks
 from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.ingress.checks import Ingress
-from hive.protocol.ingress.verdicts import Judgement, Passed, Step, View, Waiting
+from hive.protocol.ingress.saved_forgets import ForgetSaver, SavedForget, saved_forgets
+from hive.protocol.ingress.verdicts import (
+    Arrival,
+    Judgement,
+    Step,
+    Verdict,
+    View,
+    Voided,
+    Waiting,
+)
+from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.machine import earliest
 from hive.protocol.ports import Forget, PutForget
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.hidden import HiddenDeltas
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
-from hive.wire.ids import DeltaId, Digest, PeerId
+from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 
 COUNT_MAX: Final = 8_192
 BYTES_MAX: Final = 32 * 1024 * 1024
@@ -47,6 +65,9 @@ EVICTED_COUNT_MAX: Final = 64
 REVIEW_US: Final = SECOND_US // 2
 REVIEWED_COUNT: Final = 128
 """Forgets that one review checks again."""
+_RESUBMISSIONS: Final = Delays(5 * SECOND_US, 600 * SECOND_US)
+
+_Check: TypeAlias = Callable[[Judgement, View], Verdict | None]
 
 _LOG_CHECKS: Final = (
     checks.is_new,
@@ -61,6 +82,14 @@ _POLICY_CHECKS: Final = (
     checks.policy_allows,
     checks.is_within_watermark,
 )
+_HOLDING_CHECKS: Final = (
+    checks.namespace_is_not_retired,
+    checks.region_is_admissible,
+    checks.organisation_may_hold,
+)
+"""They decide whether this node may keep a forget. It may while it still stores a target."""
+_ARRIVAL_CHECKS: Final = (checks.is_not_from_the_future,)
+"""They are not repeated, because a clock that is set back makes no forget invalid."""
 
 
 @dataclass(slots=True)
@@ -70,6 +99,7 @@ class _Entry:
     forgets: dict[DeltaId, Forget] = field(default_factory=dict)
     """By target. Empty while the policy does not allow the forget."""
     hidden: dict[DeltaId, None] = field(default_factory=dict)
+    resubmission: Retry = field(default_factory=lambda: Retry(_RESUBMISSIONS))
 
     @property
     def delta(self) -> Delta:
@@ -91,8 +121,13 @@ class EarlyForgets:
         on_added: Callable[[Header, PeerId | None], None] = lambda header, sender: None,
         on_hidden: Callable[[Sequence[Forget]], None] = lambda forgets: None,
     ) -> None:
-        others = (step for step in steps if step.run not in (*_LOG_CHECKS, *_POLICY_CHECKS))
-        self.checks = Ingress(view, tuple(x for x in others if x.number < checks.LAST_STEP))
+        unrelated = (*_LOG_CHECKS, *_POLICY_CHECKS)
+        first = [x for x in steps if x.run not in unrelated and x.number < checks.LAST_STEP]
+        unrepeated = (*_HOLDING_CHECKS, *_ARRIVAL_CHECKS)
+        self.checks = Ingress(view, tuple(first))
+        self._repeated_checks = [x.run for x in first if x.number >= 5 and x.run not in unrepeated]
+        self._holding_checks = [step.run for step in steps if step.run in _HOLDING_CHECKS]
+        self.saver = ForgetSaver(view.store.reader, self._as_saved)
         self._on_added = on_added
         self._on_hidden = on_hidden
         self._policy_checks = [step.run for step in steps if step.run in _POLICY_CHECKS]
@@ -102,23 +137,25 @@ class EarlyForgets:
         self._hiding: SharedMap[DeltaId, _Entry] = SharedMap(COUNT_MAX, BYTES_MAX)
         self._idle: SharedMap[DeltaId, _Entry] = SharedMap(COUNT_MAX, BYTES_MAX)
         self._by_log: dict[Digest, dict[DeltaId, _Entry]] = {}
-        self._evicted: BoundedMap[Digest, Judgement] = BoundedMap(EVICTED_COUNT_MAX)
+        self._evicted: BoundedMap[Digest, _Entry] = BoundedMap(EVICTED_COUNT_MAX)
         """The last evicted forget of each log, until the log reaches it."""
         self._storing: dict[DeltaId, Judgement] = {}
-        self._unreviewed: deque[DeltaId] = deque()
+        self._unreviewed: dict[DeltaId, None] = {}
         self._review_at_us = 0
+        self._reviewed_rules = self._rules_version()
+        self._reviewed_row = 0
+        self._has_new_rows = False
 
     def __contains__(self, id: DeltaId) -> bool:
         return id in self._hiding or id in self._idle
 
     @property
     def deadline(self) -> MonotonicUs | None:
-        is_needed = self._by_log or self._storing or len(self._evicted)
-        return MonotonicUs(self._review_at_us) if is_needed else None
+        return earliest(self._review_at_us if self._needs_review() else None, self.saver.deadline)
 
     def overflowed_namespaces(self) -> list[str]:
         """The namespaces in which an evicted forget has not been stored yet."""
-        return sorted({judgement.header.namespace for _, judgement in self._evicted.items()})
+        return sorted({entry.delta.header.namespace for _, entry in self._evicted.items()})
 
     def deltas(self, chain: Digest | None = None) -> list[Delta]:
         """The early forgets of one log, or of all."""
@@ -139,17 +176,22 @@ class EarlyForgets:
             return
         # The original may still be in the pipeline, which must not see the results of reviews.
         entry = _Entry(_copy_of(judgement), leaf.org)
-        if (forgets := self._judge(entry.judgement, now)) is None:
+        if (forgets := self._judge(entry, now)) is None:
             return
-        self._by_log.setdefault(run.chain, {})[run.ids[0]] = entry
-        self._apply(entry, forgets)
-        has_evicted = self._file(entry)
+        has_evicted = self._insert(entry, forgets)
+        self.saver.changed(run.ids[0])
         if not has_evicted:  # full tables would pass the same forgets back and forth
             self._on_added(run.first, judgement.arrival.sender)
 
+    def _insert(self, entry: _Entry, forgets: Sequence[Forget]) -> bool:
+        """Returns whether that evicted another entry."""
+        self._by_log.setdefault(entry.judgement.run.chain, {})[entry.delta.id] = entry
+        self._apply(entry, forgets)
+        return self._file(entry)
+
     def storing(self, judgement: Judgement) -> None:
         """Notes an admitted forget. It becomes an early one if its commit fails or is slow."""
-        if not self._storing and not self._by_log:
+        if not self._needs_review():
             self._review_at_us = judgement.now.monotonic_us + REVIEW_US
         self._storing[judgement.run.ids[0]] = judgement
 
@@ -157,6 +199,8 @@ class EarlyForgets:
         """Must be called after each commit."""
         for id in [id for id in self._storing if self._reader.has(id)]:
             del self._storing[id]
+        if self._by_log or len(self._evicted):
+            self._has_new_rows = self._reader.last_row() != self._reviewed_row
 
     def admitted(self, runs: Iterable[Run]) -> None:
         """Hides the deltas that arrive after their early forgets, before they are stored."""
@@ -169,23 +213,31 @@ class EarlyForgets:
                         self._on_hidden([forget])
                         self._file(entry)
 
-    def _judge(self, judgement: Judgement, now: Now) -> list[Forget] | None:
+    def _judge(self, entry: _Entry, now: Now) -> list[Forget] | None:
         """What a forget may hide now, or None if it is refused."""
         view = self._view
-        judgement.snapshot = ()  # makes `conclude` repeat steps 5–9
-        verdict = self.checks.conclude(judgement, now)
+        judgement = entry.judgement
+        judgement.now = now
+        verdict = self._first_objection(self._repeated_checks, judgement)
         if isinstance(verdict, Refusal):
             return None
         leaf, writer = judgement.leaf, judgement.writer
-        if not isinstance(verdict, Passed) or leaf is None or writer is None:
+        if leaf is None or writer is None:  # records that no stored delta cites can be dropped
+            return list(entry.forgets.values())
+        objection = verdict or self._first_objection(self._policy_checks, judgement)
+        if _is_undecided(objection):
+            self._unreviewed[entry.delta.id] = None
+        if verdict:
             return []
-        objection = next(filter(None, (run(judgement, view) for run in self._policy_checks)), None)
         may_be_behind = not view.access.gate.has_lease(judgement.header.namespace, now)
         if objection and not (isinstance(objection, Waiting) and may_be_behind):
             return []
         delta, at_ms = judgement.run.opening, judgement.admitted_at_ms
         writes = forgets_in(delta, leaf, writer.region, at_ms, view.access)
         return [write.forget for write in writes if isinstance(write, PutForget)]
+
+    def _first_objection(self, runs: Sequence[_Check], judgement: Judgement) -> Verdict | None:
+        return next(filter(None, (run(judgement, self._view) for run in runs)), None)
 
     def _apply(self, entry: _Entry, forgets: Sequence[Forget]) -> None:
         """Makes the entry hide the stored targets of these forgets, and nothing else."""
@@ -239,11 +291,23 @@ class EarlyForgets:
         return bool(evicted)
 
     def _note_evicted(self, entry: _Entry) -> None:
+        """Marks the entry's log as overflowed, unless the eviction reveals nothing."""
         header = entry.judgement.header
         known = self._evicted.get(header.chain)
-        is_last = known is None or known.header.sequence < header.sequence
-        if is_last and entry.forgets and not self._is_decided(entry.judgement):
-            self._evicted.put(header.chain, entry.judgement)
+        if known and known.delta.header.sequence >= header.sequence:
+            return
+        is_applied = all(self._view.store.state(id) is State.FORGOTTEN for id in entry.forgets)
+        if is_applied or self._is_decided(entry.judgement):
+            return
+        if known is None and len(self._evicted) == EVICTED_COUNT_MAX:
+            _, known = self._evicted.items()[0]
+        if known:
+            self._end_overflow(known)
+        self._evicted.put(header.chain, entry)
+
+    def _end_overflow(self, entry: _Entry) -> None:
+        self._evicted.pop(entry.judgement.header.chain)
+        self.saver.changed(entry.delta.id)
 
     def _remove(self, entry: _Entry) -> None:
         id, chain = entry.delta.id, entry.judgement.run.chain
@@ -253,36 +317,113 @@ class EarlyForgets:
         del self._by_log[chain][id]
         if not self._by_log[chain]:
             del self._by_log[chain]
+        self._unreviewed.pop(id, None)
+        self.saver.changed(id)
+
+    # Saving.
+
+    def _as_saved(self, id: DeltaId) -> SavedForget | None:
+        entry = self._entry(id) or next(
+            (evicted for _, evicted in self._evicted.items() if evicted.delta.id == id), None
+        )
+        if entry is None:
+            return None
+        forget = next(iter(entry.forgets.values()), None)
+        return SavedForget(
+            envelope=entry.judgement.arrival.untrusted,
+            sender=entry.judgement.arrival.sender or b"",
+            org=entry.org,
+            target_org=forget.org if forget else b"",
+            is_any=bool(forget and forget.is_any),
+            is_evicted=id not in self,
+        )
+
+    def load(self, now: Now) -> None:
+        """Hides what was hidden before the restart. The first review checks each forget again."""
+        for saved in saved_forgets(self._reader):
+            entry = _Entry(_judgement_of(saved, now), saved.org)
+            if saved.is_evicted:
+                self._evicted.put(entry.judgement.header.chain, entry)
+            else:
+                self._insert(entry, _forgets_of(saved, entry.delta))
+        self._reviewed_rules = ()
+
+    # Making room.
+
+    def due_for_erasure(
+        self, is_blocked: Callable[[Judgement], bool], now_us: int
+    ) -> list[Arrival]:
+        """The forgets in blocked logs that still hide a stored body, to pass through ingress again.
+
+        Ingress erases the targets of a forget whose organisation has exceeded its share.
+        """
+        arrivals = []
+        for log in list(self._by_log.values()):
+            if not is_blocked(next(iter(log.values())).judgement):
+                continue
+            for entry in log.values():
+                if entry.resubmission.is_due(now_us) and self._hides_a_body(entry):
+                    entry.resubmission.attempted(now_us)
+                    arrivals.append(entry.judgement.arrival)
+        return arrivals
+
+    def _hides_a_body(self, entry: _Entry) -> bool:
+        return any(copy.body for id in entry.hidden for copy in self._copies_of(id))
 
     # Reviewing.
 
+    def _rules_version(self) -> tuple[int, ...]:
+        view = self._view
+        return view.trust.version, view.quarantine.version, view.access.policies.revision
+
+    def _needs_review(self) -> bool:
+        if self._storing or self._unreviewed:
+            return True
+        has_entries = bool(self._by_log or len(self._evicted))
+        return has_entries and (self._has_new_rows or self._reviewed_rules != self._rules_version())
+
     def review(self, now: Now) -> None:
-        """Checks the next forgets again, and takes over those whose commit is overdue."""
-        if self.deadline is None or now.monotonic_us < self._review_at_us:
+        """Checks the forgets whose inputs have changed, and takes over overdue commits."""
+        if now.monotonic_us < self._review_at_us or not self._needs_review():
             return
         self._review_at_us = now.monotonic_us + REVIEW_US
         for id, judgement in list(self._storing.items()):
             if now.monotonic_us >= judgement.now.monotonic_us + REVIEW_US:
                 self.add(self._storing.pop(id), now)
-        for chain, judgement in self._evicted.items():
-            if self._is_decided(judgement) or self._judge(judgement, now) is None:
-                self._evicted.pop(chain)
-        if not self._unreviewed:
-            self._unreviewed.extend(id for log in self._by_log.values() for id in log)
-        for _ in range(min(REVIEWED_COUNT, len(self._unreviewed))):
-            if entry := self._entry(self._unreviewed.popleft()):
+        for _, entry in self._evicted.items():
+            if self._is_decided(entry.judgement) or self._judge(entry, now) is None:
+                self._end_overflow(entry)
+            self._unreviewed.pop(entry.delta.id, None)
+        self._remove_decided()
+        if self._reviewed_rules != self._rules_version():
+            self._reviewed_rules = self._rules_version()
+            self._unreviewed |= {id: None for log in self._by_log.values() for id in log}
+        for id in list(islice(self._unreviewed, REVIEWED_COUNT)):
+            self._unreviewed.pop(id, None)
+            if entry := self._entry(id):
                 self._review_one(entry, now)
 
+    def _remove_decided(self) -> None:
+        self._has_new_rows = False
+        if self._reviewed_row == self._reader.last_row():
+            return
+        self._reviewed_row = self._reader.last_row()
+        for chain, log in list(self._by_log.items()):
+            head = self._reader.head(chain)
+            reached = [x for x in log.values() if head and x.delta.header.sequence <= head.sequence]
+            for entry in reached:
+                if self._is_decided(entry.judgement):
+                    self._remove(entry)
+
     def _review_one(self, entry: _Entry, now: Now) -> None:
-        judgement = entry.judgement
-        forgets = None if self._is_decided(judgement) else self._judge(judgement, now)
-        if forgets is None:
+        forgets = self._judge(entry, now)
+        is_outside = self._first_objection(self._holding_checks, entry.judgement)
+        if forgets is None or (is_outside and not self._hides_a_body(entry)):
             self._remove(entry)
-        elif judgement.leaf is None or judgement.writer is None:
-            return  # a record that no stored delta cites can be dropped, which is no refusal
         elif {forget.target: forget for forget in forgets} != entry.forgets:
             self._apply(entry, forgets)
             self._file(entry)
+            self.saver.changed(entry.delta.id)
 
     def _is_decided(self, judgement: Judgement) -> bool:
         """Whether the stored log has reached this forget's position, and lacks no body there."""
@@ -292,6 +433,31 @@ class EarlyForgets:
             return False
         held = self._reader.delta(run.ids[0])
         return held is None or held.state is not State.LIVE or bool(held.delta.body)
+
+
+def _is_undecided(objection: Verdict | None) -> bool:
+    """Whether a lease or a proof can end this objection, although no rule has changed."""
+    is_beyond_cut = isinstance(objection, Voided) and objection.reason is refusals.BEYOND_POLICY_CUT
+    return is_beyond_cut or isinstance(objection, Waiting)
+
+
+def _judgement_of(saved: SavedForget, now: Now) -> Judgement:
+    """The signatures were verified before the forget was saved."""
+    arrival = Arrival(saved.envelope, PeerId(saved.sender), is_charged=True)
+    judgement = Judgement(arrival, now, is_signed=True, is_receipt_signed=True)
+    judgement.decoded(decode_run_typed(saved.envelope))
+    return judgement
+
+
+def _forgets_of(saved: SavedForget, delta: Delta) -> list[Forget]:
+    if not saved.target_org:
+        return []
+    author = Inception(delta.header.author)
+    namespace = delta.header.namespace
+    return [
+        Forget(DeltaId(target), delta.id, author, saved.is_any, namespace, saved.target_org)
+        for target in ForgetBody.from_body_untrusted(delta.body).targets
+    ]
 
 
 def _copy_of(judgement: Judgement) -> Judgement:

@@ -1,22 +1,18 @@
 """Tracks the organisations whose deltas this node refuses because they exceed a share.
 
-A log has no gaps, so one refused delta also blocks the forgets after it. This node therefore
-*scans* the rest of such a log: it requests and verifies the deltas without storing them, and
-ingress applies the forgets among them to the stored targets. The scan remembers its position, and
-continues whenever reconciliation brings the refused delta again.
+A log has no gaps, so one refused delta *blocks* its log. The forgets after it arrive as early
+forgets, and ingress erases their targets at once, because that makes room.
 
 When the refused delta fits, the organisation is released and reconciliation fetches its logs.
-Nothing here is saved: after a restart, the next refusal starts a new scan.
+Nothing here is saved: after a restart, the next refusal blocks the log again.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import field
 from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import Header
 from hive.memory.deltas.run import Run
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.quota import StorageQuotas, size_of_run
@@ -25,43 +21,11 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId
 
 LOG_COUNT_MAX: Final = 4_096
-"""Per organisation. An evicted log is scanned again after its next refusal."""
-SOURCE_COUNT_MAX: Final = 4
-SCAN_DELTA_COUNT: Final = 1_024
-"""Deltas in one request."""
-SCAN_COUNT_MAX: Final = 16
-"""Requests per organisation in one call of `due_scans`."""
-SCAN_PAUSE_US: Final = 5 * SECOND_US
-"""A scan waits this long for deltas that may still be in transit."""
+"""Per organisation. An evicted log is blocked again by its next refusal."""
 FETCH_INTERVAL_US: Final = 5 * SECOND_US
 """A fetch that was under way at a release still ends in a backoff, so the request is repeated."""
 REPORT_US: Final = 60 * SECOND_US
 """The longest time for which an organisation is still reported after its release."""
-
-
-class Scan(NamedTuple):
-    """A range to request from a peer, of the log that `header` belongs to."""
-
-    peer: PeerId
-    header: Header
-    first: int
-    last: int
-
-
-@dataclass(slots=True)
-class _Log:
-    refused: Header
-    scanned_sequence: int
-    """Every delta up to this position has been seen."""
-    scan_at_us: int
-    requested_sequence: int | None = None
-    """The end of the range that was requested last."""
-    sources: list[PeerId] = field(default_factory=list)
-    """The peers that may have later deltas. The last one is asked first."""
-
-    def add_source(self, peer: PeerId) -> None:
-        others = [source for source in self.sources if source != peer]
-        self.sources = [*others, peer][-SOURCE_COUNT_MAX:]
 
 
 class _Org(NamedTuple):
@@ -70,7 +34,8 @@ class _Org(NamedTuple):
     delta: DeltaId
     kinds: tuple[int, ...]
     size: int
-    logs: BoundedMap[Digest, _Log]
+    logs: BoundedMap[Digest, int]
+    """The position of each log's refused delta."""
 
 
 class _Tip(NamedTuple):
@@ -109,6 +74,9 @@ class HeldBack:
         self._over_limit: BoundedMap[Digest, _Tip] = BoundedMap(LOG_COUNT_MAX)
         """The latest delta of each log that a fixed limit refused."""
 
+    def __bool__(self) -> bool:
+        return bool(self._orgs)
+
     def resources(self) -> dict[Inception, Resource]:
         """The resource that is short, for each organisation that is held back. Thread-safe."""
         return {org: report.resource for org, report in self._reports.copy().items()}
@@ -122,7 +90,7 @@ class HeldBack:
         """The namespaces that lack deltas because of a fixed limit, such as a namespace's size."""
         return {tip.namespace for _, tip in self._over_limit.items() if not is_stored(tip.delta)}
 
-    def refused(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
+    def refused(self, org: Inception, run: Run, sender: PeerId) -> None:
         """Records a refusal by the quota check. Only a share holds the organisation back."""
         size = size_of_run(run)
         resource = self._quotas.short_resource(org, run.kinds, size)
@@ -136,48 +104,15 @@ class HeldBack:
         report.note(run)
         logs = self._orgs[org].logs if org in self._orgs else BoundedMap(LOG_COUNT_MAX)
         self._orgs[org] = _Org(run.ids[0], run.kinds, size, logs)
-        log = logs.get(run.chain) or _Log(run.first, run.last_sequence, now_us + SCAN_PAUSE_US)
-        log.refused = run.first
-        log.scanned_sequence = max(log.scanned_sequence, run.last_sequence)
-        log.add_source(sender)
-        logs.put(run.chain, log)
+        logs.put(run.chain, run.first.sequence)
 
     def is_blocked(self, org: Inception, chain: Digest, head_sequence: int) -> bool:
         """Whether the delta after the log's head was refused."""
-        log = self._orgs[org].logs.get(chain) if org in self._orgs else None
-        return log is not None and log.refused.sequence == head_sequence + 1
+        return org in self._orgs and self._orgs[org].logs.get(chain) == head_sequence + 1
 
-    def scanned(self, org: Inception, run: Run, sender: PeerId, now_us: int) -> None:
+    def note_later_run(self, org: Inception, run: Run) -> None:
         """Records a verified run of a blocked log."""
         self._reports[org].note(run)
-        log = self._orgs[org].logs.get(run.chain)
-        if log is None or run.last_sequence <= log.scanned_sequence:
-            return
-        log.add_source(sender)
-        if run.first.sequence > log.scanned_sequence + 1:
-            return
-        log.scanned_sequence = run.last_sequence
-        requested = log.requested_sequence
-        is_reply_complete = requested is not None and run.last_sequence >= requested
-        log.scan_at_us = now_us if is_reply_complete else now_us + SCAN_PAUSE_US
-
-    def due_scans(self, now_us: int) -> list[Scan]:
-        """The next requests. A namespace in which nothing could be forgotten needs none."""
-        scans = []
-        for org, held in self._orgs.items():
-            due = [
-                log
-                for _, log in held.logs.items()
-                if log.sources and log.scan_at_us <= now_us
-                if self._quotas.has_data(org, log.refused.namespace)
-            ]
-            due.sort(key=lambda log: log.scan_at_us)
-            for log in due[:SCAN_COUNT_MAX]:
-                log.requested_sequence = log.scanned_sequence + SCAN_DELTA_COUNT
-                log.scan_at_us = now_us + SCAN_PAUSE_US
-                first = log.scanned_sequence + 1
-                scans.append(Scan(log.sources.pop(), log.refused, first, log.requested_sequence))
-        return scans
 
     def release(self, is_stored: Callable[[DeltaId], bool], now_us: int) -> list[PeerId]:
         """Releases the organisations that have room again. Returns the peers to fetch from."""

@@ -185,11 +185,13 @@ class IngressPipeline:
         self._end_body_write(token)
         self._view.store.settle(token)
         self.early.stored()
+        self.early.saver.stored(token)
 
     def store_failed(self, token: Token) -> None:
         """Drops the deltas of a failed write, and their successors. Peers will resend them."""
         self._end_body_write(token)
         self._view.store.fail(token)
+        self.early.saver.failed(token)
 
     def _end_body_write(self, token: Token) -> None:
         if (id := self._body_writes.pop(token, None)) is not None:
@@ -209,7 +211,12 @@ class IngressPipeline:
         """Rechecks the deltas that waited for a time that has now come."""
         self._released += self.waiting.release_due(now.wall_us)
         self.early.review(now)
-        return [*self.missing.due(now.monotonic_us), *self._drain(now)]
+        if self.held_back:
+            self._released += self.early.due_for_erasure(self._is_blocked, now.monotonic_us)
+        outputs = [*self.missing.due(now.monotonic_us), *self._drain(now)]
+        if batch := self.early.saver.next_batch(self._next_token, now.monotonic_us):
+            outputs.append(StoreWrites(*batch))
+        return outputs
 
     # Step 10: verifying each signature once.
 
@@ -350,8 +357,10 @@ class IngressPipeline:
         """Refuses the next delta of a log for a quota, or a later run of a blocked log."""
         sender = judgement.arrival.sender
         if judgement.leaf is not None and sender is not None:
-            record = self.held_back.refused if is_next else self.held_back.scanned
-            record(judgement.leaf.org, judgement.run, sender, judgement.now.monotonic_us)
+            if is_next:
+                self.held_back.refused(judgement.leaf.org, judgement.run, sender)
+            else:
+                self.held_back.note_later_run(judgement.leaf.org, judgement.run)
         refused = DeltaRefused(refusal, sender, judgement.lone_id, judgement.run.count)
         return [*self._apply_refused_forget(judgement), refused, _not_taken(judgement.arrival)]
 

@@ -287,9 +287,6 @@ class StorageQuotas:
         has_grown = self.unobserved_bytes * _OBSERVE_DIVISOR > self.capacity_bytes
         return has_grown or org_count > self._org_count
 
-    def has_data(self, org: Inception, namespace: str) -> bool:
-        return namespace in self._counts.get(org, ())
-
     def totals(self) -> list[tuple[Inception, Count]]:
         """Each organisation's total usage, sorted by its inception."""
         return sorted(self._totals.items())

@@ -11,6 +11,7 @@ from hive.memory.proofs.fork import fork_proof
 from hive.protocol import events as ev
 from hive.protocol.erasure.forget_exchange import Forgets, LogRange, WantForgets
 from hive.protocol.ingress import early_forgets
+from hive.protocol.ingress.saved_forgets import saved_forgets
 from hive.protocol.messages import Deltas, Forks, Records, WantDeltas
 from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, revoked, tell
 from tests.support.protocol.peer_federation import EU, found
@@ -36,6 +37,9 @@ class Scene:
         writer = org.node(f"{org_name}-1", EU, AT_MS - HOUR_MS)
         self.tell(Records((agent.to_bytes(), writer.to_bytes())))
         return agent, pen(self.federation, agent, writer)
+
+    def restart(self):
+        self.world, self.node = observer(self.federation, store=self.node.store)
 
     def tell(self, *messages):
         tell(self.world, self.node, messages)
@@ -190,3 +194,81 @@ def test_a_flood_evicts_only_its_own_forgets_and_is_reported(monkeypatch):
     scene.store(*flood)
     scene.world.run(1)
     assert early.overflowed_namespaces() == []
+    assert saved_envelopes(scene) == [delta.to_bytes() for delta in early.deltas()]
+
+
+def saved_envelopes(scene):
+    return [saved.envelope for saved in saved_forgets(scene.node.store)]
+
+
+@pytest.mark.parametrize("is_target_stored", [True, False])
+def test_it_survives_a_restart_and_is_deleted_when_its_log_arrives(is_target_stored):
+    scene = Scene()
+    target = scene.log[0 if is_target_stored else 1]
+    forget = scene.forget(target)
+    scene.offer(forget)
+    scene.restart()
+    assert scene.is_hidden(target) == is_target_stored
+    scene.store(scene.log[1])
+    scene.world.run(2)
+    assert scene.is_hidden(target)
+
+    scene.store(scene.log[2], forget)
+    scene.world.run(1)
+    assert not scene.has_body(target)
+    assert not saved_envelopes(scene)
+
+
+def test_it_survives_a_restart_after_which_its_signers_record_is_unknown():
+    scene = Scene()
+    _, other = scene._writer("acme", "otto")
+    (before,) = log(other, "one", namespace=COMMONS)
+    scene.offer(scene.forget(scene.target, author=other, after=before))
+    scene.restart()
+    scene.world.run(2)
+    assert scene.node.peer.core.trust.chain_of(before.header.leaf) is None
+    assert scene.is_hidden(scene.target)
+
+
+def test_a_seal_undoes_it_after_a_restart_and_for_good():
+    scene = Scene()
+    scene.offer(scene.forget(scene.target))
+    scene.restart()
+    seal = revoked(scene.federation.orgs["acme"], scene.agent, scene.target)
+    scene.tell(Records((seal.to_bytes(),)))
+    scene.world.run(1)
+    assert not scene.is_hidden(scene.target)
+    scene.restart()
+    assert not scene.is_hidden(scene.target)
+
+
+def test_a_clock_that_is_set_back_does_not_undo_it():
+    scene = Scene()
+    scene.offer(scene.forget(scene.target))
+    scene.node.skew_us = (AT_MS - HOUR_MS // 2) * 1_000 - scene.world.now_us
+    scene.node.peer.core.trust.invalidate(())  # any change of the trust state causes a review
+    scene.world.run(2)
+    assert scene.is_hidden(scene.target)
+
+
+def test_the_overflow_warning_survives_a_restart(monkeypatch):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+    scene = Scene()
+    scene.store(scene.log[1])
+    first = scene.forget(scene.target)
+    scene.offer(first, scene.forget(scene.log[1], after=first))
+    scene.restart()
+    assert scene.node.peer.early_forgets.overflowed_namespaces() == [COMMONS]
+    assert scene.is_hidden(scene.log[1])
+
+
+def test_an_idle_node_does_not_check_it_again(monkeypatch):
+    scene = Scene()
+    scene.offer(scene.forget(scene.target))
+    scene.world.run(2)
+    judged = []
+    monkeypatch.setattr(scene.node.peer.early_forgets, "_judge", lambda *x: judged.append(x))
+    scene.world.run(120)
+    assert not judged
+    assert scene.node.peer.early_forgets.deadline is None
+    assert scene.is_hidden(scene.target)

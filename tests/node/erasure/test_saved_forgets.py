@@ -1,0 +1,56 @@
+"""A forget ahead of its log stays in force after a restart without contact."""
+
+import pytest
+
+from tests.node.erasure.test_early_forgets import (
+    is_served,
+    leaks,
+    lower_quota,
+    narrow_interest,
+    write_readings,
+    write_secrets,
+)
+from tests.node.storage.helpers import ACME, BELL, until
+
+pytestmark = pytest.mark.integration
+
+
+async def restart_alone(world):
+    await world.crash(ACME)
+    world.partition(ACME)
+    await world.restart(ACME)
+
+
+@pytest.mark.parametrize(
+    "obstacle", [lower_quota, pytest.param(narrow_interest, marks=pytest.mark.release)]
+)
+def test_no_read_shows_the_text_after_a_restart(in_world, obstacle):
+    @in_world
+    async def _(world):
+        kept, ids = await write_secrets(world)
+        await obstacle(world)
+        await write_readings(world, 1)
+        await world.call(BELL, "forget", ids=ids)
+        await world.advance(2)
+        assert not await is_served(world, ids[0])
+
+        await restart_alone(world)
+        assert not await leaks(world, ids)
+        assert await is_served(world, kept)
+
+
+def test_it_is_saved_once_a_full_disk_has_room(in_world):
+    @in_world
+    async def _(world):
+        _, ids = await write_secrets(world)
+        await lower_quota(world)
+        world.fill_disk(ACME)
+        await world.call(BELL, "forget", ids=ids[:1])
+        await until(world, lambda: world.node(ACME).retention.hidden_ids())
+        await world.advance(3)
+        world.partition(ACME)
+        world.repair_disk(ACME)
+        await world.advance(20)
+
+        await restart_alone(world)
+        assert not await is_served(world, ids[0])
