@@ -97,6 +97,7 @@ class TokenTable:
         self.on_revoked: Callable[[Sequence[str]], None] = lambda hashes: None
         """Gets the hashes of newly revoked tokens, before they are written."""
         self.removed_count = 0
+        self._earlier_revoked_count: int | None = None
         self._writing = trio.Lock()
 
     def close(self) -> None:
@@ -159,6 +160,12 @@ class TokenTable:
         while rows := self._file.query(f"SELECT sha256 FROM revoked {_NEXT_PAGE}", after):
             yield from (sha256 for (sha256,) in rows if sha256 not in unsaved)
             after = rows[-1][0]
+
+    def revoked_count(self) -> int:
+        if self._earlier_revoked_count is None:
+            saved = sum(count for (count,) in self._file.query("SELECT count(*) FROM revoked"))
+            self._earlier_revoked_count = saved + len(self._unsaved) - self.removed_count
+        return self._earlier_revoked_count + self.removed_count
 
     def is_revoked(self, sha256: str) -> bool:
         if sha256 in self._unsaved:

@@ -66,7 +66,7 @@ class MovedAgents:
             await self.repeat_revocations(agents)
             if agents and entry and not entry.is_removed:
                 has_writer = True
-                node.standbys.revocations.include(writer)
+                node.standbys.digests.include(writer)
                 try:
                     await self._repeat_token_revocations(writer, agents)
                 except HiveError as error:  # it is off, or runs release 0.9

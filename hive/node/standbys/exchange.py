@@ -13,6 +13,7 @@ from hive.node.concurrency.signal import Signal
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Channel, Session
+from hive.node.standbys.kind import Kind
 from hive.node.standbys.messages import Compare, Differences, Fetch, Rows
 from hive.node.standbys.remote import Remote
 from hive.node.standbys.replica import Replica
@@ -47,6 +48,10 @@ class Exchange(ABC):
         self._trust_changed = trio.Event()
         self.members_changed = Signal()
         """Notified when a member is new, renewed, revoked or linked again."""
+
+    def add(self, kind: Kind) -> None:
+        """Kinds are sent in the order in which they were added."""
+        self.replica.kinds[kind.name] = kind
 
     @abstractmethod
     def members(self) -> list[Chain]:
@@ -114,7 +119,7 @@ class Exchange(ABC):
     def _patience_s(self, remote: Remote) -> float:
         if not remote.failure:
             return WAIT_S_MAX
-        return RETRY_WAIT_S if self._facades.network.is_connected(_peer_of(remote.chain)) else 0
+        return RETRY_WAIT_S if self._facades.network.is_connected(peer_of(remote.chain)) else 0
 
     # For the node.
 
@@ -138,7 +143,7 @@ class Exchange(ABC):
 
     def links_opened(self, peers: Collection[PeerId]) -> None:
         for remote in self._remotes.values():
-            if _peer_of(remote.chain) in peers:
+            if peer_of(remote.chain) in peers:
                 remote.reconnect()
                 self.members_changed.notify()
             elif peers and remote.failure:  # the new peer may be a relay
@@ -171,8 +176,8 @@ class Exchange(ABC):
                 remote.reconnect()
 
     def _new_remote(self, chain: Chain) -> Remote:
-        routes = partial(self._routes_to, _peer_of(chain))
-        is_linked = partial(self._facades.network.is_connected, _peer_of(chain))
+        routes = partial(self._routes_to, peer_of(chain))
+        is_linked = partial(self._facades.network.is_connected, peer_of(chain))
         return Remote(chain, self.channel, self.replica, routes, is_linked, self._log)
 
     # Requests from other nodes.
@@ -191,5 +196,5 @@ class Exchange(ABC):
         return await self.replica.fetched(session, request)
 
 
-def _peer_of(chain: Chain) -> PeerId:
+def peer_of(chain: Chain) -> PeerId:
     return peer_id(chain.identity, chain.org)

@@ -1,13 +1,14 @@
-"""Keeps this node and one other standby in step.
+"""Keeps this node in step with one other member of an exchange.
 
 Two tasks share a session. One pushes this node's changes at once. The other pulls whatever differs:
-at the start, after a failure, when the peer shows a new checksum, and twice a minute. A revocation
+at the start, after a failure, when the peer shows a new checksum, and at an interval. A revocation
 therefore never waits behind a large pull.
 """
 
 from __future__ import annotations
 
 import math
+from collections import deque
 from collections.abc import Awaitable, Callable, Collection, Sequence
 from typing import Final
 
@@ -18,7 +19,7 @@ from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import DEADLINE_S, Channel, Session
-from hive.node.standbys.messages import ITEM_COUNT_MAX, Compare, Outcome
+from hive.node.standbys.messages import ITEM_COUNT_MAX, KIND_COUNT_MAX, Compare, Outcome
 from hive.node.standbys.replica import Replica
 from hive.node.standbys.rounds import Rounds
 from hive.trust.verification.chain import Chain
@@ -37,7 +38,7 @@ SETTLE_S: Final = 5
 
 
 class Remote:
-    """Another full standby. `routes` lists the ways to it, the one over a link first."""
+    """Another member. `routes` lists the ways to it, the one over a link first."""
 
     def __init__(
         self,
@@ -56,7 +57,7 @@ class Remote:
         self._log = log
         self._session: Session | None = None
         self._unsent: dict[str, dict[bytes, None]] = {}
-        self._last_comparison: Compare | None = None
+        self._last_comparisons: deque[Compare] = deque(maxlen=KIND_COUNT_MAX)
         self._returned_at_s = -math.inf
         self.pushes = Rounds()
         self.pulls = Rounds()
@@ -66,6 +67,7 @@ class Remote:
         self.is_answering = False
         """Whether the last attempt had a session. With a `failure`, the exchange was refused."""
         self.has_pulled = False
+        self.pull_interval_s = PULL_INTERVAL_S
         self._pulled_on: Session | None = None
         self._settling_round = 0
         self._settling_until_s = -math.inf
@@ -89,6 +91,7 @@ class Remote:
     def reconnect(self) -> None:
         """Call it when the peer may have become reachable, or reachable by a better route."""
         self._session = None
+        self._last_comparisons.clear()
         if self.failure:
             self.failure = ""
             self.expect_news()
@@ -98,12 +101,12 @@ class Remote:
         """Pulls in return. A difference that a pull did not remove causes no further one."""
         if self.failure:
             self.reconnect()
-        elif differs and request != self._last_comparison:
+        elif differs and request not in self._last_comparisons:
+            self._last_comparisons.append(request)
             now_s = trio.current_time()
             if self._returned_at_s <= now_s:
                 self._returned_at_s = max(now_s, self._returned_at_s + RETURN_GAP_S)
             self.pulls.schedule(self._returned_at_s)
-        self._last_comparison = request
 
     async def run(self) -> None:
         with self.scope:
@@ -115,11 +118,14 @@ class Remote:
         """True if the peer has stored the changes."""
         return await self._attempt(self._push)
 
+    def _has_unsent(self) -> bool:
+        return any(map(self._unsent.get, self._replica.kinds_for(self.chain)))
+
     async def _keep_pushing(self) -> None:
         is_stored = True
         while True:
             number = await self.pushes.next()
-            if any(self._unsent.values()):  # otherwise the last push has the answer
+            if self._has_unsent():  # otherwise the last push has the answer
                 is_stored = await self.push()
             self.pushes.finish(number, is_success=is_stored)
 
@@ -131,9 +137,9 @@ class Remote:
             self.pulls.finish(number, is_success=is_stored)
             if is_stored:
                 failures.reset()
-            pause_s = PULL_INTERVAL_S if is_stored else failures.next_pause_s(RETRIES)
+            pause_s = self.pull_interval_s if is_stored else failures.next_pause_s(RETRIES)
             self.pulls.schedule(trio.current_time() + pause_s)
-            if not self.failure and any(self._unsent.values()):
+            if not self.failure and self._has_unsent():
                 self.pushes.request()
 
     async def _attempt(self, exchange: Callable[[Session], Awaitable[bool]]) -> bool:
@@ -176,7 +182,7 @@ class Remote:
     async def _push(self, session: Session) -> bool:
         """Sends the keys that are unsent now. The peer's pulls retry what it fails to store."""
         is_stored = True
-        for kind in list(self._replica.kinds):
+        for kind in self._replica.kinds_for(session.peer):
             unsent = self._unsent.get(kind, {})
             keys = list(unsent)
             while keys:

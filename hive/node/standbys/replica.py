@@ -66,6 +66,10 @@ class Replica:
         """Raises `NotPermitted` unless this node may exchange these kinds with the peer."""
         self.require_standby(peer)
 
+    def kinds_for(self, peer: Chain) -> list[str]:
+        """The kinds that this node sends to the peer and asks it for."""
+        return list(self.kinds)
+
     def require_standby(self, peer: Chain) -> None:
         """Raises `NotPermitted` unless both this node and the peer are full standbys."""
         trust = self._facades.trust
@@ -94,9 +98,9 @@ class Replica:
         await index.update()
         return index, index.hidden(partial(self._may_exchange, peer))
 
-    async def _checksums(self, peer: Chain) -> dict[str, tuple[bytes, ...]]:
+    async def _checksums(self, peer: Chain, kinds: Iterable[str]) -> dict[str, tuple[bytes, ...]]:
         found = {}
-        for kind in self.kinds:
+        for kind in kinds:
             try:
                 index, hidden = await self._index(kind, peer)
                 found[kind] = index.checksums(hidden)
@@ -105,7 +109,8 @@ class Replica:
         return found
 
     async def differences(self, peer: Chain, request: Compare) -> Differences:
-        own = await self._checksums(peer)
+        asked = dict(request.checksums)
+        own = await self._checksums(peer, [kind for kind in self.kinds if kind in asked])
         return Differences(
             tuple(
                 (kind, own[kind])
@@ -153,13 +158,16 @@ class Replica:
 
     async def pull(self, peer: Chain, ask: Ask) -> bool:
         """Merges the peer's rows that differ from this node's. False if some were not stored."""
-        own = await self._checksums(peer)
+        await self._pull_kinds(peer, ask, self.kinds_for(peer))
+        return not self.errors
+
+    async def _pull_kinds(self, peer: Chain, ask: Ask, kinds: Iterable[str]) -> None:
+        own = await self._checksums(peer, kinds)
         request = Compare(tuple((kind, _total(checksums)) for kind, checksums in own.items()))
         differing = dict(Differences.from_body_untrusted(await ask(request)).kinds)
         for kind in own:
             if kind not in differing or await self._pull_kind(peer, ask, kind, differing[kind]):
                 self.errors.pop(kind, None)
-        return not self.errors
 
     async def _pull_kind(self, peer: Chain, ask: Ask, kind: str, theirs: Sequence[bytes]) -> bool:
         # Pulls from different peers start at different buckets, so that they share the work.

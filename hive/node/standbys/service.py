@@ -4,9 +4,9 @@ The state is a set of rows for each `Kind`, with a merge rule that needs no orde
 may change it. A change is pushed to the others at once, and anti-entropy delivers what they missed.
 Nothing is logged or queued on disk: each kind's own storage is the only copy.
 
-Revoked tokens also travel in a second exchange, `revocations`, which is open to more nodes.
+A second exchange, `digests`, is open to every node of the organisation.
 
-A node without a standby runs no exchange and builds no index.
+A node without another member in an exchange builds no index for it.
 """
 
 from __future__ import annotations
@@ -23,12 +23,13 @@ from hive.node.relay.relays import Relays
 from hive.node.relay.routes import Route
 from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Admit, Channel, Session
+from hive.node.standbys.digests import DigestExchange
 from hive.node.standbys.exchange import Exchange
-from hive.node.standbys.kind import Kind
 from hive.node.standbys.messages import Compare, Differences, Fetch, Outcome, Rows
 from hive.node.standbys.remote import connect, pull
 from hive.node.standbys.replica import Replica
-from hive.node.standbys.revoked_tokens import TOKENS_KIND, RevocationExchange, RevokedHashes
+from hive.node.standbys.revocation_state import RevocationState
+from hive.node.standbys.revoked_tokens import TOKENS_KIND, RevokedHashes
 from hive.trust.identity.standbys import has_standby_mark, marked_nodes
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import PeerId
@@ -54,17 +55,14 @@ class Standbys(Exchange):
         self._addresses = addresses
         self.kinds = self.replica.kinds
         self.errors = self.replica.errors
-        self.revocations = RevocationExchange(
-            facades, channel, tokens, self.members, self.routes_to, admit, log
+        self.digests = DigestExchange(
+            facades, channel, RevokedHashes(tokens), self.members, self.routes_to, admit, log
         )
+        self.revocations = RevocationState(facades, self.digests)
         tokens.on_revoked = self._tokens_revoked
         channel.handlers[Compare.LABEL] = self._answer_compare
         channel.handlers[Fetch.LABEL] = self._answer_fetch
         channel.handlers[Rows.LABEL] = self._answer_rows
-
-    def add(self, kind: Kind) -> None:
-        """Kinds are sent in the order in which they were added."""
-        self.kinds[kind.name] = kind
 
     @property
     def is_member(self) -> bool:
@@ -82,11 +80,14 @@ class Standbys(Exchange):
 
     def _tokens_revoked(self, hashes: Sequence[str]) -> None:
         keys = list(map(bytes.fromhex, hashes))
-        self.revocations.changed(RevokedHashes.name, keys)
+        self.digests.changed(RevokedHashes.name, keys)
         self.changed(TOKENS_KIND, keys)
 
     async def deliver_revoked_tokens(self, hashes: Sequence[str]) -> list[str]:
-        """Like `deliver`, in both exchanges: a standby of release 0.10 has only this one."""
+        """Like `deliver`, in both exchanges: a standby of release 0.10 has only this one.
+
+        It names only the unreached nodes that may hold the tokens.
+        """
         keys = list(map(bytes.fromhex, hashes))
         unreached: list[str] = []
 
@@ -95,13 +96,14 @@ class Standbys(Exchange):
 
         async with trio.open_nursery() as nursery:
             nursery.start_soon(deliver_as_state)
-            names = await self.revocations.deliver(RevokedHashes.name, keys)
+            names = await self.digests.deliver(RevokedHashes.name, keys)
         reached = {member.name for member in self.members()}.difference(unreached)
-        return [name for name in names if name not in reached]
+        holders = {member.name for member in self.digests.token_holders.values()}
+        return [name for name in names if name in holders and name not in reached]
 
     async def settled(self) -> None:
         await super().settled()
-        await self.revocations.settled()
+        await self.digests.settled()
 
     async def pull_from(self, routes: Sequence[str]) -> None:
         """Merges the state of the first standby that answers. This node need not be online."""
@@ -117,20 +119,20 @@ class Standbys(Exchange):
 
     async def run(self, *, task_status: trio.TaskStatus[None]) -> None:
         async with trio.open_nursery() as nursery:
-            await nursery.start(self.revocations.run)
+            await nursery.start(self.digests.run)
             await super().run(task_status=task_status)
 
     def trust_changed(self) -> None:
         super().trust_changed()
-        self.revocations.trust_changed()
+        self.digests.trust_changed()
 
     def links_opened(self, peers: Collection[PeerId]) -> None:
         super().links_opened(peers)
-        self.revocations.links_opened(peers)
+        self.digests.links_opened(peers)
 
     def resumed(self) -> None:
         super().resumed()
-        self.revocations.resumed()
+        self.digests.resumed()
 
     def routes_to(self, peer: PeerId) -> list[str]:
         """Over a link, through a relay, or by dialling, which works before the first handshake."""
@@ -148,7 +150,7 @@ class Standbys(Exchange):
             return b""
 
     def _exchange_of(self, *kinds: str) -> Exchange:
-        return self.revocations if kinds == (RevokedHashes.name,) else self
+        return self.digests if len(kinds) == 1 and kinds[0] in self.digests.replica.kinds else self
 
     async def _answer_compare(self, session: Session, untrusted: bytes) -> Differences:
         request = Compare.from_body_untrusted(untrusted)

@@ -64,8 +64,10 @@ def test_a_writer_cannot_revoke_the_tokens_of_other_agents(in_world):
     async def scenario(world):
         token = await issue(world, FIRST, "own")
         await interrupt_after_the_agents_moved(world, FIRST)
-        await world.node(WRITER).tokens.revoke([world.node(FIRST).tokens.all()[0]["sha256"]])
+        sha256 = world.node(FIRST).tokens.all()[0]["sha256"]
+        await world.node(WRITER).tokens.revoke([sha256[:12].ljust(64, "0")])  # the public id
         await world.advance(8)
+        assert not world.files_containing(WRITER, sha256)
         assert await works(world, FIRST, token)
 
     in_world(scenario, names=NAMES, setup=promote_second)

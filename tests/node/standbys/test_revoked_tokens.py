@@ -69,9 +69,6 @@ def test_a_standby_restored_across_an_issuer_rotation_gives_and_takes_revocation
         assert "hive doctor" in later["warnings"][0]
         findings = {found["code"]: found for found in health.findings(world.node(STANDBY))}
         assert "If this node or those were restored" in findings["issuer_rotated"]["remedy"]
-        world.node(STANDBY).tokens.refuse(["ab" * 32])
-        await world.advance(1)
-        assert not world.node(FIRST).tokens.is_revoked("ab" * 32)
 
 
 def test_a_read_that_waits_for_the_index_fails_if_its_token_is_revoked_meanwhile(monkeypatch):

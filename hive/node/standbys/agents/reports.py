@@ -62,6 +62,7 @@ class AgentReports:
         self._log = log
         self._rounds = Rounds()
         self._session: Session | None = None
+        self._session_record = facades.own.record
         self._unreported: list[bytes] = []
         self._repeat_at_s = -math.inf
         self._attempted_at_s = -math.inf
@@ -162,7 +163,10 @@ class AgentReports:
 
     async def _report_by(self, route: str, agents: Sequence[bytes]) -> bool:
         try:
-            self._session = self._session or await self._connect(route)
+            if self._session is None or self._session_record != self._facades.own.record:
+                # The handshake shows a rotated key, so that the issuer asks for the new records.
+                self._session_record = self._facades.own.record
+                self._session = await self._connect(route)
             for start in range(0, len(agents), AGENTS_PER_REPORT):
                 await self._report(self._session, agents[start : start + AGENTS_PER_REPORT])
         except HiveError as error:
@@ -180,6 +184,7 @@ class AgentReports:
             if issuer.record.org == self._facades.own.org
         ):
             raise NotPermitted(f"{session.peer.name} takes no reports")
+        self._standbys.digests.follow_issuer(session.peer.identity)
         return session
 
     async def _report(self, session: Session, agents: Sequence[bytes]) -> None:
