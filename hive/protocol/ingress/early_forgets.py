@@ -237,7 +237,8 @@ class EarlyForgets:
         return [write.forget for write in writes if isinstance(write, PutForget)]
 
     def _first_objection(self, runs: Sequence[_Check], judgement: Judgement) -> Verdict | None:
-        return next(filter(None, (run(judgement, self._view) for run in runs)), None)
+        verdicts = (run(judgement, self._view) for run in runs)
+        return next((verdict for verdict in verdicts if verdict is not None), None)
 
     def _apply(self, entry: _Entry, forgets: Sequence[Forget]) -> None:
         """Makes the entry hide the stored targets of these forgets, and nothing else."""
@@ -400,8 +401,8 @@ class EarlyForgets:
             self._unreviewed |= {id: None for log in self._by_log.values() for id in log}
         for id in list(islice(self._unreviewed, REVIEWED_COUNT)):
             self._unreviewed.pop(id, None)
-            if entry := self._entry(id):
-                self._review_one(entry, now)
+            if due := self._entry(id):
+                self._review_one(due, now)
 
     def _remove_decided(self) -> None:
         self._has_new_rows = False
