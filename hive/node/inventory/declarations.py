@@ -602,6 +602,7 @@ INVENTORY: Final = (
             "node.build",
             "node.log*",
             "staging.lock",
+            ".gitignore",
             "config.partial",
             "imports/*.new",
         ),

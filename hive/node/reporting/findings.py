@@ -96,6 +96,7 @@ class Code(Enum):
     HELD_OUTSIDE_RESIDENCY = Row("held_outside_residency", step=5, is_scraped=False)
     HTTP_CERTIFICATE_EXPIRING = Row("http_certificate_expiring")
     HTTP_CERTIFICATE_INVALID = Row("http_certificate_invalid")
+    HOME_IN_TILDE_FOLDER = Row("home_in_tilde_folder", is_scraped=False)
     INCONSISTENT = Row("inconsistent", step=13, is_scraped=False)
     INTEREST_EXCEEDED = Row("interest_exceeded", step=0, is_scraped=False)
     ISSUER_ENDING = Row("issuer_ending", step=6, alert="HiveIssuerExpiring")
