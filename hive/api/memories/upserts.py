@@ -43,11 +43,14 @@ from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
+from hive.memory.reissue import first_signed_ms
 from hive.policy.decisions import ALLOW
 from hive.trust.capability import SUPERSEDE
 from hive.trust.records import chain_digest
 from hive.wire.ids import DeltaId
 
+SIGNING_DELAY_S_MAX: Final = 30
+"""A `ttl_s` counts from the call, and the memory is signed a little later."""
 _UNWRITTEN: Final = DeltaId(b"")
 
 
@@ -266,6 +269,8 @@ class Batch:
                 f"the key {key[:ECHO_MAX]!r} already has a memory, {current.delta.id.hex()[:12]}",
                 hint="get it, or leave `if_absent` out to replace it",
             )
+        elif not _has_same_expiry(put, current):
+            self._call.warnings.append(f"the key {key[:ECHO_MAX]!r} keeps another expiry")
 
     async def _newest(self, key: str, current: Held | None) -> Held | None:
         """The value that a condition tests: the one that `get` returns, anywhere in a project."""
@@ -291,6 +296,10 @@ class Batch:
 
 
 def _has_same_expiry(put: Put, stored: Held) -> bool:
-    """A repeated `ttl_s` gives a later time, but is the same request."""
-    at_ms = expires_at_ms(stored.delta.header)
-    return bool(at_ms) if put.item.get("ttl_s") else at_ms == put.content.expires_at_ms
+    """A repeated `ttl_s` gives a later time, so it is compared with the stored lifetime."""
+    header = stored.delta.header
+    at_ms, ttl_s = expires_at_ms(header), put.item.get("ttl_s")
+    if not (at_ms and isinstance(ttl_s, int | float) and ttl_s):
+        return at_ms == put.content.expires_at_ms
+    lifetime_s = (at_ms - first_signed_ms(header)) / 1_000
+    return abs(lifetime_s - ttl_s) <= min(ttl_s / 10, SIGNING_DELAY_S_MAX)
