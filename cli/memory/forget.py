@@ -16,6 +16,7 @@ from ..common.session import Session
 from ..common.times import moment
 from .forget_calls import ForgetCalls
 from .forget_report import other_warnings, report
+from .forget_sources import paths_of, report_near_sources
 from .options import acting_agent, filter_options, given, queue_option
 
 UNCONFIRMED = {
@@ -65,6 +66,7 @@ def forget(
 
     Give IDS, --key or filters. Every version of each memory is forgotten. --scope-id without
     another filter also takes that scope's links and entities. Other filters take them with --links.
+    --source also takes the name, file or folder that was given to `hive import`.
     With --yes, a forget by filter runs until nothing matches. Other memories with the same text
     are named, with a command that erases them.
 
@@ -99,9 +101,9 @@ def forget(
     elif ids:
         done = call("forget", ids=list(ids), dry_run=dry_run)
     else:
-        done = call("forget_matching", dry_run=dry_run or not yes, **filters)
+        done = _forget_matching(call, filters, dry_run=dry_run or not yes)
         while yes and not dry_run and done["more"]:
-            rest = call("forget_matching", **filters)
+            rest = _forget_matching(call, filters)
             done = _joined(done, rest)
             if not _ids_in(rest):
                 break
@@ -111,6 +113,9 @@ def forget(
             session.confirm(f"Permanently forget {_described(done)}?")
             done = _forget_confirmed(call, done, filters)
     report(call, done)
+    is_empty = not (_ids_in(done) or any(map(done.get, ("skipped", "left", "withdrawn"))))
+    if is_empty and "source" in filters:
+        report_near_sources(session, filters["source"], agent, dry_run=dry_run)
     if done.get("more") and yes and not dry_run:
         raise StateError(
             "more memories match, but this command could not erase them",
@@ -118,10 +123,24 @@ def forget(
         )
 
 
+def _forget_matching(
+    call: ForgetCalls, filters: dict[str, Any], *, dry_run: bool = False
+) -> dict[str, Any]:
+    """Only this process knows the working folder, so it also asks for a source as a path."""
+    done = call("forget_matching", dry_run=dry_run, **filters)
+    for path in paths_of(filters["source"]) if "source" in filters else ():
+        found = call("forget_matching", dry_run=dry_run, **(filters | {"source": path}))
+        known = set(_ids_in(done))
+        found["targets"] = [target for target in found["targets"] if target["id"] not in known]
+        largest = {name: max(done[name], found[name]) for name in ("more", "skipped")}
+        done = _joined(done, found) | largest
+    return done
+
+
 def _joined(earlier: dict[str, Any], later: dict[str, Any]) -> dict[str, Any]:
-    """The results of two calls with one filter, as if a single call had done both."""
+    """The results of two calls, as if a single call had done both."""
     joined = earlier | later
-    for name in ("targets", "forgets", "pending_writes", "durability"):
+    for name in ("targets", "forgets", "pending_writes", "durability", "copies_denied"):
         if name in joined:
             joined[name] = [*earlier.get(name, ()), *later.get(name, ())]
     if "withdrawn" in joined:
@@ -144,10 +163,10 @@ def _forget_confirmed(
         leftovers = {name: plan[name] for name in ("left", "warnings") if name in plan}
         return plan | call("forget", ids=_ids_in(plan)) | leftovers
     # A forget by id would also erase the copies in other namespaces.
-    now = call("forget_matching", dry_run=True, **filters)
+    now = _forget_matching(call, filters, dry_run=True)
     if (_ids_in(now), now.get("withdrawn")) != (_ids_in(plan), plan["withdrawn"]):
         raise StateError("the matches have changed; nothing was erased", hint="repeat the command")
-    return call("forget_matching", **filters)
+    return _forget_matching(call, filters)
 
 
 def _ids_in(plan: dict[str, Any]) -> list[str]:

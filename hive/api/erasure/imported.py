@@ -1,6 +1,8 @@
 """Finds what a forget by source takes according to the import history.
 
-A link has no source field. A memory's names its file, and may be older than its source's name.
+The source can be a name, a file's name, or the absolute path of a file or folder. A memory's own
+`source` field does not suffice: it lacks the imported folder, a table's column can replace it, and
+a link has none.
 """
 
 from __future__ import annotations
@@ -9,6 +11,7 @@ import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
+from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,7 +22,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.memories.import_lookups import project_counterparts
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
-from hive.store.import_history import hash_name, named_location
+from hive.store.import_history import hash_name, hash_path, named_location
 from hive.store.import_log import EVENTS, IDS, SOURCE, ImportLog, entries_in, is_id
 from hive.wire.ids import DeltaId, RecordId
 
@@ -31,13 +34,18 @@ class _Claim(NamedTuple):
     agents: set[str]
     """Those that added the entries. The operator is the empty string."""
     is_named: bool
-    """It belongs to the source with the wanted name, not just to such a file or folder."""
+    """Its source has the wanted name or path. Otherwise only its file or folder has that name."""
+    is_of_file: bool = False
 
 
-class _History:
+class SourceHistory:
+    """Which deltas each source has, according to the import history of some namespaces."""
+
     def __init__(self, home: Path, namespaces: Sequence[str]) -> None:
         self._locations: dict[str, dict[str, list[str]]] = defaultdict(dict)
         """For each source, its hashed location according to each agent."""
+        self.paths: dict[str, set[tuple[str, str]]] = defaultdict(set)
+        """For each source, its hashed paths as typed and as resolved, each with its agent."""
         self._stored: dict[str, dict[str, list[tuple[str, str, list[str]]]]] = defaultdict(dict)
         """By source and row identity: each id, the agent that says so, and the hashed names."""
         batches = {}
@@ -49,6 +57,9 @@ class _History:
                 kind, *values = json.loads(entry.json_text)
                 if kind == SOURCE:
                     self._locations[values[0]][agent] = str(values[3]).split("/")
+                    own = {claim for claim in self.paths[values[0]] if claim[1] == agent}
+                    self.paths[values[0]] -= own
+                    self.paths[values[0]] |= {(str(path), agent) for path in values[3:5]}
                 elif kind == EVENTS:
                     batches[entry.id] = (agent, *values)
                 elif kind == IDS:
@@ -67,23 +78,31 @@ class _History:
     def claims(self, name: str) -> Iterator[_Claim]:
         roots = {hash_name(named_location(form)) for form in (name, name.rstrip("/:"))}
         wanted = hash_name(name.rstrip("/:"))
+        folder = hash_path(name.rstrip("/")) if name.startswith("/") else ""
         for source, locations in self._locations.items():
-            namers = [agent for agent, location in locations.items() if location[0] in roots]
+            namers = {agent for agent, location in locations.items() if location[0] in roots}
+            paths = self.paths[source] if folder else ()
+            namers.update(agent for path, agent in paths if f"{path}/".startswith(f"{folder}/"))
             depth = max(map(len, locations.values()))  # the source `crm/eu` is no folder of `crm`
             for stored in self._stored[source].values():
                 for id, agent, names in stored:
                     yield from (_Claim(id, {agent, namer}, True) for namer in namers)
                     if wanted in names[-depth:]:
-                        yield _Claim(id, {agent}, False)
+                        yield _Claim(id, {agent}, False, is_of_file=wanted == names[-1])
+
+    def newest_ids(self) -> Iterator[str]:
+        """One delta of each source."""
+        for rows in self._stored.values():
+            yield from islice((stored[-1][0] for stored in reversed(rows.values()) if stored), 1)
 
 
 async def imported_from(call: Call, namespaces: Sequence[str], source: str) -> list[Held]:
-    """The memories and links of a named source. If there is none, the links of such a file."""
+    """The entries of the sources with this name or path. If there are none, of such a file."""
     node = call.node
     wanted = set(namespaces)
 
     def read(names: Sequence[str]) -> list[_Claim]:
-        return list(_History(node.home.path, names).claims(source))
+        return list(SourceHistory(node.home.path, names).claims(source))
 
     def copies(claim: _Claim) -> list[Held]:
         """An agent can assign only its own entries to a source."""
@@ -96,7 +115,7 @@ async def imported_from(call: Call, namespaces: Sequence[str], source: str) -> l
             for held in map(call.get, (id, *node.store.reissues_of(id)))
             if held and held.delta.header.namespace in wanted
             if node.trust.org_of(RecordId(held.delta.header.leaf)) == node.own.org
-            if claim.is_named or held.delta.header.kind == Kind.LINK
+            if claim.is_named or claim.is_of_file or held.delta.header.kind == Kind.LINK
         ]
 
     with_history = await trio.to_thread.run_sync(ImportLog(node.home.path).namespaces)

@@ -1,0 +1,76 @@
+"""`hive forget --source` takes what the user gave to `hive import`."""
+
+import os
+import shutil
+from pathlib import Path
+
+import pytest
+
+from tests.support.importers.spaces import run, write
+
+
+@pytest.fixture
+def is_named():
+    return False
+
+
+@pytest.fixture
+def notes(space):
+    write("notes/team.md", "Ann is ill.\n\nDogs are welcome.")
+    Path("notes/hr").mkdir()
+    write("notes/hr/people.csv", "id,text,source\n1,Bob is away,phone\n2,Eve is new,")
+    write("notes-old/plan.md", "Kept.")
+    space.load("notes")
+    space.load("notes-old")
+    return space
+
+
+@pytest.mark.parametrize("source", ["notes", "./notes/", "{}/notes", "~/notes", "link"])
+def test_a_folder_is_forgotten_however_its_path_is_typed(notes, source, monkeypatch):
+    monkeypatch.setenv("HOME", os.getcwd())
+    Path("link").symlink_to("notes")
+    notes.client.remember("By hand.", source="notes", namespace=notes.name)
+    notes.said("forget", "--yes", "--source", source.format(os.getcwd()))
+    assert notes.texts() == ["By hand."] * (source != "notes") + ["Kept."]
+
+
+@pytest.mark.parametrize("source", ["hr/people.csv", "notes/hr/people.csv", "notes/hr"])
+def test_a_table_with_a_source_column_is_forgotten(notes, source):
+    plan = run(notes.home, "forget", "--dry-run", "-n", notes.name, "--source", source)
+    assert len(plan["targets"]) == 2
+    notes.said("forget", "--yes", "--source", source)
+    assert notes.texts() == ["Ann is ill.", "Dogs are welcome.", "Kept."]
+
+
+def test_a_deleted_folder_is_forgotten_with_its_ended_rows_and_a_repeat_succeeds(notes):
+    notes.load("notes/team.md", "Dogs are welcome.", "--sync")
+    shutil.rmtree("notes")
+    notes.said("forget", "--yes", "--source", "notes")
+    left = notes.client.memories(prefix=notes.name, include_superseded=True)
+    assert [memory["text"] for memory in left] == ["Kept."]
+    assert "No stored entry matches" in notes.said("forget", "--yes", "--source", "notes")
+
+
+def test_a_named_source_and_its_links_are_forgotten_by_path(space):
+    write("graph/a.csv", "subject,relation,object\nAnn,knows,Bob")
+    space.load_links("graph", None, "--source", "contacts")
+    space.said("forget", "--yes", "--links", "--source", "graph")
+    assert space.objects() == []
+
+
+@pytest.mark.parametrize("source", ["note", "Notes", "elsewhere/notes"])
+def test_a_near_source_is_named_and_nothing_is_erased(notes, source):
+    assert str(Path("notes").absolute()) in notes.fail("forget", "--yes", "--source", source)
+    assert len(notes.texts()) == 5
+
+
+def test_a_source_with_another_number_or_only_a_near_label_is_no_error(space):
+    space.load("day-17.md", "Rain.")
+    space.client.remember("A call.", source="customer-anna", namespace=space.name)
+    assert "Did you mean" not in space.said("forget", "--yes", "--source", "day-18.md")
+    assert "customer-anna?" in space.said("forget", "--yes", "--source", "customer-ann")
+
+
+def test_the_root_folder_is_no_source(notes):
+    notes.said("forget", "--yes", "--source", "/")
+    assert len(notes.texts()) == 5
