@@ -298,6 +298,7 @@ class Job:
             path=str(self.path.resolve()) if self.path.is_dir() else "",
             excluded=[*map(real_path, self._excluded), *map(typed_path, self._excluded)],
             has_only_links=has_only_links,
+            machine=f"{os.uname().nodename}:{self.session.home.resolve()}",
         )
         caller = with_patience(client, self.session.say)
         if self.namespace:

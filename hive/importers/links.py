@@ -116,6 +116,7 @@ class LinkFile:
         if conflicts:
             named = "; ".join(conflicts[:FAULTS_NAMED_MAX])
             self.notes.add(f"These state one link with different ends, and both are kept: {named}")
+        document.note_last_row(self._findings.last_row)
         document.origins = self._origins
         document.invalid_triples = self._invalid_triples
         return document

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
@@ -14,17 +14,20 @@ from typing import Any, Final
 from hive.errors import NotFound, NotPermitted
 from hive.graph.model import Fact, format_time
 from hive.importers.formats.tables import without_cells
-from hive.importers.model import Caller, Document, Item, Report
+from hive.importers.model import Caller, Document, Item, LastRow, Report
 from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, Source
 from hive.importers.rows.planning import Record, Row
 from hive.importers.rows.sketches import passage_of, row_passage
 from hive.importers.stored import current_item
+from hive.memory.deltas.metadata import parse_metadata
 
 EXAMPLE_COUNT: Final = 5
 EXAMPLE_LENGTH_MAX: Final = 160
 CONTEXT_LENGTH: Final = 30
+COMPARED_COUNT_MAX: Final = 50
+"""The cut row of a table without ids is among the first rows that would end."""
 
 
 class Preview:
@@ -99,7 +102,7 @@ class Preview:
         return known_count, sum(row.content in changed for row in change.rows) if changed else 0
 
     def missing_sources(self, namespace: str, *, sync: bool) -> list[dict[str, Any]]:
-        """Without `sync`, only those that a file of this import resembles."""
+        """Those that a file of this import resembles. A sync adds those that were synced."""
         similar = {id for change in self._changes.all for id in change.similar}
         missing = self._changes.missing.with_entries() if sync or similar else ()
         return [
@@ -111,7 +114,7 @@ class Preview:
                 "example": self._example_of(sources, records[0]),
             }
             for path, sources, records in missing
-            if sync or any(source.id in similar for source in sources)
+            if (sync and path.was_synced) or any(source.id in similar for source in sources)
         ]
 
     def _example_of(self, sources: Sequence[Source], record: Record) -> str:
@@ -130,6 +133,8 @@ class Preview:
             file = change.document
             if change.ended and file.name and not (file.items or file.links):
                 return f"{file.path} is empty, so its {len(change.ended):,} entries would end"
+            if file.last_row and self._is_cut_off(change, file.last_row):
+                return f"{file.path}:{file.last_row.line} ends in the middle of a row"
         kept = sum(len(change.plan.known) + len(change.plan.updated) for change in changes)
         ending = Counter(passage_of(old.last) for change in changes for old in change.ended)
         added = (row for change in self._changes.texts for row, _ in change.plan.added if ending)
@@ -141,6 +146,25 @@ class Preview:
         if not any(document.items or document.links for document in self._documents):
             return "the source is empty"
         return ""
+
+    def _is_cut_off(self, change: Change, last: LastRow) -> bool:
+        """Whether a sync would end or shorten rows because of a broken download.
+
+        A row that is cut in its last cell looks whole, but is the start of a stored one.
+        """
+        contents = change.contents_at([f"{change.document.name}:{last.line}"])
+        updated = [record for row, record in change.plan.updated if row.content in contents]
+        if last.is_cut or not change.ended:
+            return last.is_cut and bool(updated or change.ended)
+        rows = [row.value for row in change.new_rows if row.content in contents]
+        records = updated or change.ended[:COMPARED_COUNT_MAX] if rows else []
+        stored: Iterable[Item | Fact]
+        if change.source.kind.has_links:
+            stored = (link.fact for link in self._changes.adoption.links_of(records).values())
+        else:
+            ids = (self._history.current_id(record.last.id) for record in records)
+            stored = (current_item(self._client, id) for id in ids)
+        return any(_is_start_of(rows[-1], old) for old in stored)
 
     def examples(self) -> dict[str, list[str]]:
         """A few of what is to `add`, `update` and `end`, and of what is `outdated`."""
@@ -174,6 +198,20 @@ class Preview:
             return _shown(Item(self._client.call("get", id=id)["text"]))
         link = self._changes.adoption.links_of([record]).get(record)
         return _shown(link.fact) if link else id
+
+
+def _is_start_of(new: Item | Fact, old: Item | Fact) -> bool:
+    """Whether a row has lost something, and each of its values is the start of the stored one."""
+    values, stored = _written_values(new), _written_values(old)
+    return values != stored and all(stored.get(x, "").startswith(values[x]) for x in values)
+
+
+def _written_values(row: Item | Fact) -> dict[str, str]:
+    if isinstance(row, Fact):
+        return dict(zip(row._fields, row[:3], strict=False))
+    values = {"text": row.text, "title": row.title, "kind": row.kind, "tags": ",".join(row.tags)}
+    values |= parse_metadata(without_cells(row).metadata)
+    return {name: str(value) for name, value in values.items()}
 
 
 def _changed_fields(old: Item, new: Item) -> str:

@@ -12,7 +12,7 @@ class Scope:
     """`root` and `present` are values of `Document.location`. Without a root, nothing is gone.
 
     The root also covers `path`, which is the folder with its links resolved. Files
-    at the `excluded` paths count as gone.
+    at the `excluded` paths count as gone. `machine` identifies the file system that has the paths.
     """
 
     def __init__(
@@ -23,6 +23,7 @@ class Scope:
         path: str = "",
         excluded: Iterable[str] = (),
         has_only_links: bool = False,
+        machine: str = "",
     ) -> None:
         self._root = hash_path(root)
         self._path = hash_path(path)
@@ -30,6 +31,7 @@ class Scope:
         self._excluded = set(map(hash_path, excluded))
         self._finder = PathFinder()
         self.has_only_links = has_only_links
+        self.machine = machine
 
     def covers(self, hashed: str) -> bool:
         return _is_within(hashed, self._root) or _is_within(hashed, self._path)

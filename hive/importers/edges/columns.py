@@ -13,6 +13,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
+from hive.importers.model import LastRow
 
 REQUIRED: Final = ("subject", "relation", "object")
 DEFAULT_RELATION: Final = "related_to"
@@ -103,6 +104,7 @@ class Findings:
     def __init__(self) -> None:
         self.ignored_fields: set[str] = set()
         self.notes: set[str] = set()
+        self.last_row: LastRow | None = None
 
 
 @lru_cache(maxsize=256)

@@ -20,6 +20,7 @@ from hive.importers.edges.columns import (
 )
 from hive.importers.edges.headerless import infer_columns, parse_attributes, split_attributes
 from hive.importers.edges.nodes import Nodes, node_names, with_names
+from hive.importers.model import LastRow
 from hive.importers.text import lines_with_ends
 
 HEADER_LINE_MAX: Final = 20
@@ -48,7 +49,7 @@ def rows(name: str, text: str, findings: Findings) -> Iterator[Row]:
         attributes = (split_attributes(line, layout.delimiter)[1] for line in lines_with_ends(text))
         if len(layout.columns) == 2 and any(attributes):
             return _pair_rows(text, layout)
-    found = _rows(name, text, layout)
+    found = _rows(name, text, layout, findings)
     if {"_id", "_start", "_end"}.issubset(layout.columns):
         return _without_node_rows(found, findings)
     return found
@@ -143,7 +144,7 @@ def _pair_rows(text: str, layout: Layout) -> Iterator[Row]:
             yield Row(place, error)
 
 
-def _rows(name: str, text: str, layout: Layout) -> Iterator[Row]:
+def _rows(name: str, text: str, layout: Layout, findings: Findings) -> Iterator[Row]:
     offset, delimiter, header = layout
     lines = islice(lines_with_ends(text), offset, None)
     # These files are usually unquoted, so a stray quote must not swallow the lines after it.
@@ -152,17 +153,21 @@ def _rows(name: str, text: str, layout: Layout) -> Iterator[Row]:
     reader = csv.reader(
         lines, delimiter=delimiter, quoting=quoting, skipinitialspace=True, strict=True
     )
-    place = f"line {offset + 1}"
+    line = last_line = offset + 1
+    widths = [len(header)]
     try:
         for cells in reader:
             if is_unquoted:
                 cells = [_unquoted(cell) for cell in cells]
             is_comment = (len(cells) == 1 or not offset) and _COMMENT.match(delimiter.join(cells))
             if "".join(cells).strip() and cells != header and not is_comment:
-                yield _row(place, header, cells)
-            place = f"line {offset + reader.line_num + 1}"
+                yield _row(f"line {line}", header, cells)
+                widths.append(len(cells))
+                last_line = line
+            line = offset + reader.line_num + 1
     except csv.Error as error:
-        raise ConfigError(f"{name}, {place}: invalid CSV ({error})", hint=_QUOTE_HINT) from None
+        raise ConfigError(f"{name}, line {line}: invalid CSV ({error})", hint=_QUOTE_HINT) from None
+    findings.last_row = LastRow.of(last_line, widths, text)
 
 
 def _row(place: str, header: list[str], cells: list[str]) -> Row:

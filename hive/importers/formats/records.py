@@ -14,6 +14,7 @@ from hive.importers.values import is_missing, nested, number_of, tags_of, typed
 from hive.memory.deltas.attributes import ATTRIBUTES
 from hive.memory.deltas.bodies import PRIORITY_MAX
 from hive.memory.deltas.metadata import is_json_value
+from hive.node import clocks
 
 _PLAIN: Final = ("tags", "title", "kind", "priority", "metadata")
 _PROVENANCE: Final = ("id", "namespace", "author_name", "org_name")
@@ -52,6 +53,12 @@ def read(document: Document, record: Mapping[str, Any], place: str) -> None:
     for name, stored in ATTRIBUTES.items():  # hive's own output
         if type(others.get(name)) is type(stored.default):
             values[name] = others.pop(name)
+    if "key" in others:
+        values["key"] = typed(others.pop("key"), str, "key")
+    values["expires_at_ms"] = document.time_of(others.pop("expires_at", None), "expires_at")
+    if 0 < values["expires_at_ms"] <= clocks.read().wall_us // 1_000:
+        document.skip(place, "it has expired")
+        return
     document.left_out.update(f"field `{key}`" for key in others if key not in Origin._fields)
     first = len(document.items)
     add(document, values, {}, place)

@@ -16,7 +16,7 @@ from hive.errors import ConfigError
 from hive.importers.formats import records
 from hive.importers.formats.numbers import NumberColumn
 from hive.importers.formats.summary_rows import summary_warnings
-from hive.importers.model import Document, Item, UnknownFormat, located
+from hive.importers.model import Document, Item, LastRow, UnknownFormat, located
 from hive.importers.text import lines_with_ends
 from hive.importers.values import is_missing
 from hive.memory.deltas.metadata import METADATA_BYTES_MAX, encode_metadata, parse_metadata
@@ -51,10 +51,12 @@ def read(document: Document, text: str) -> None:
             if number > first and name in numbers:
                 numbers[name].observe(cell)
     NumberColumn.reconcile(numbers.values(), delimiter)
-    for number, cells in _rows(document.name, text, delimiter):
+    widths: list[int] = []
+    for number, cells in _rows(document.name, text, delimiter, widths):
         place = f"{document.name}:{number}"
         if number < first:
             document.left_out["row above the header"] += 1
+            widths.clear()
         elif number == units:
             document.skip(place, f"a row of units ({', '.join(filter(None, cells))[:80]})")
         elif cells != header:
@@ -69,6 +71,7 @@ def read(document: Document, text: str) -> None:
                     values["passages"] = ["\n".join(sorted(row.values()))]
                     others = {}
                 records.add_row(document, row, values, others | found, place)
+    document.note_last_row(LastRow.of(number, widths, text))
     document.warnings += summary_warnings(document.records, numbers)
 
 
@@ -160,8 +163,11 @@ def _header(name: str, text: str) -> tuple[str, _Row]:
     return max(candidates, key=lambda each: each[0])[1:]
 
 
-def _rows(name: str, text: str, delimiter: str) -> Iterator[_Row]:
-    """Non-empty rows with their line numbers, without trailing empty cells."""
+def _rows(name: str, text: str, delimiter: str, widths: list[int] | None = None) -> Iterator[_Row]:
+    """Non-empty rows with their line numbers, without trailing empty cells.
+
+    It appends each row's full number of cells to `widths`.
+    """
     reader = csv.reader(
         lines_with_ends(text), delimiter=delimiter, skipinitialspace=True, strict=True
     )
@@ -172,6 +178,8 @@ def _rows(name: str, text: str, delimiter: str) -> Iterator[_Row]:
             while cells and not cells[-1]:
                 cells.pop()
             if cells:
+                if widths is not None:
+                    widths.append(len(row))
                 yield number, cells
             number = reader.line_num + 1
     except csv.Error as error:

@@ -3,6 +3,8 @@
 An unmounted disk looks like a deleted folder, so only the user may end such a source. The history
 has no plain paths. Each missing path therefore gets a name, and a sync of nothing under that name
 ends its sources.
+
+A path means something only on the machine that imported it, so no other machine looks for it.
 """
 
 from __future__ import annotations
@@ -27,6 +29,7 @@ class MissingPath(NamedTuple):
     name: str
     folder: str
     """The nearest folder above it that still exists."""
+    was_synced: bool
 
 
 class MissingSources:
@@ -45,10 +48,25 @@ class MissingSources:
         for source in self._sources.unreached():
             if source.id in vanished or source.location.startswith(_PIPES):
                 continue
-            if not finder.may_exist(source.location):
+            machines = self._history.machines[source.id]  # empty if an earlier release imported it
+            was_synced = machines.get(self._machine_of(source))
+            is_elsewhere = machines and was_synced is None
+            if not (is_elsewhere or finder.may_exist(source.location)):
                 folder, hashed = finder.split_missing(source.location)
-                found[MissingPath(f"missing:{digest_of(hashed)[:12]}", folder)].append(source)
+                digest = digest_of(hashed, "synced") if was_synced else digest_of(hashed)
+                found[MissingPath(f"missing:{digest[:12]}", folder, bool(was_synced))].append(
+                    source
+                )
         return found
+
+    def note_import(self, source: Source, *, is_synced: bool) -> None:
+        """Records that this machine has the source's path."""
+        if source.author and self._scope.covers(source.location):
+            self._history.note_machine(source.id, self._machine_of(source), is_synced=is_synced)
+
+    def _machine_of(self, source: Source) -> str:
+        """It includes the path, because a standby can continue the source at another one."""
+        return digest_of(self._scope.machine, source.location)
 
     def given_up(self) -> Iterator[Source]:
         """The sources that the user has named in order to end them."""

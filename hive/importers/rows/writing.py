@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import groupby, islice, starmap
 from typing import Any, Final, cast
 
@@ -59,6 +59,7 @@ class RowWriter:
         self._edit_options = {"agent": place["agent"], **unqueued}
         self._sync = sync
         self._source_ids = [change.source.id for change in changes.all]
+        self._new_keys: set[str] = set()
         self.ids: dict[Item | Fact, str] = {}
         """Of the rows that were written."""
         self.left_out: Counter[str] = Counter()
@@ -66,6 +67,7 @@ class RowWriter:
     def run(self) -> None:
         for change in self._changes.all:
             self._changes.note_unwritten(change)
+            self._changes.missing.note_import(change.source, is_synced=self._sync)
         texts = self._changes.texts
         graphs = [change for change in self._changes.all if change.source.kind.has_links]
         self._add_texts(self._update_texts(texts))
@@ -157,7 +159,7 @@ class RowWriter:
         remaining = iter(added)
         for items in batches(self._to_store(change, row) for change, (row, _) in added):
             steps = list(islice(remaining, len(items)))
-            arguments = {"items": [item.as_argument() for item in items], **self._unqueued}
+            arguments = {"items": list(map(self._new_memory, items)), **self._unqueued}
             with self._batch(list(starmap(_storing, steps))) as ids:
                 if self._changes.adoption.has_unwritten_rows:
                     require_no_proposal(self._client, self._place["namespace"], items)
@@ -166,6 +168,23 @@ class RowWriter:
                 self._report.imported += len(items)
                 ids += written
             self._advance(len(items))
+
+    def _new_memory(self, item: Item) -> dict[str, Any]:
+        """An import replaces no value that it did not write, so a key that is in use stays out."""
+        if item.key is None:
+            return item.as_argument()
+        if item.key in self._new_keys or not self._is_free(item.key):
+            self.left_out["a key that is in use, or that this agent may not read"] += 1
+            return item.as_argument()
+        self._new_keys.add(item.key)
+        return item.as_argument() | {"key": item.key, "if_absent": True}
+
+    def _is_free(self, key: str) -> bool:
+        try:
+            self._client.call("get", key=key, **self._place)
+        except (NotFound, NotPermitted) as error:
+            return isinstance(error, NotFound)
+        return False
 
     def _refresh_texts(self, changes: Sequence[Change]) -> None:
         stale = [(change, step) for change in changes for step in change.stale]
@@ -189,15 +208,22 @@ class RowWriter:
         return self._edit("update", record, change.document.name, **fields)
 
     def _end_texts(self, changes: Sequence[Change]) -> None:
-        removal = _removal()
         ended = [(change, record) for change in changes for record in change.ended]
         for steps in chunks(ended, EDIT_BATCH_COUNT):
             with self._batch([(change, old.event(Action.ENDED)) for change, old in steps]) as ids:
                 for change, record in steps:
                     place = change.document.name or "a missing file"
-                    ids.append(self._edit("update", record, place, **removal))
+                    ids.append(self._edit("update", record, place, **self._ending(record)))
                     self._report.removed += bool(ids[-1])
                     self._advance(1)
+
+    def _ending(self, record: Record) -> dict[str, Any]:
+        """Under a key, `[removed]` would be an ordinary value. So its validity ends instead."""
+        if record.last.identity != record.last.content and "/" not in record.last.identity:
+            with suppress(NotFound, NotPermitted):  # the update reports it
+                if "key" in self._client.call("get", id=self._history.current_id(record.last.id)):
+                    return {"valid_from_ms": 0, "valid_until_ms": "now"}
+        return _removal()
 
     def _end_conflicts(self, change: Change) -> None:
         if not change.conflicts:

@@ -113,3 +113,24 @@ def test_a_pipe_is_no_missing_source(space):
         os.close(reading)
     assert space.load_links("l.csv", ["c,r,d"], *SYNC)["missing_sources"] == []
     assert space.load("a.md", "B", *SYNC)["missing_sources"] == []
+
+
+def test_a_file_that_was_never_synced_is_not_missing_and_does_not_end_with_a_synced_one(space):
+    space.load("downloads/once.csv", "id,text\n1,Ann runs the depot")
+    space.load("downloads/daily.csv", "id,text\n1,Fan", *SYNC)
+    space.load("downloads/daily.csv", "id,text\n1,Fan\n2,Pump")
+    shutil.rmtree("downloads")
+    report = space.load("office.md", "Dogs are welcome.", *SYNC)
+    assert [missing["count"] for missing in report["missing_sources"]] == [2]
+    space.end_missing(report)
+    assert space.texts() == ["Ann runs the depot", "Dogs are welcome."]
+    assert space.load("office.md", None, *SYNC)["missing_sources"] == []
+
+
+def test_a_folder_of_another_machine_is_not_missing(space, monkeypatch):
+    write("theirs/a.md", "One.\n\nTwo.\n\nThree.")
+    with monkeypatch.context() as elsewhere:
+        elsewhere.setattr(os, "uname", lambda: os.uname_result(("Linux", "standby", "", "", "")))
+        space.load("theirs", None, *SYNC)
+    shutil.rmtree("theirs")
+    assert space.load("b.md", "One.\n\nTwo.\n\nFour.", *SYNC)["missing_sources"] == []
