@@ -10,6 +10,8 @@ import click
 
 from hive.custody.folder import is_keyring
 from hive.errors import HiveError, StateError, StoreError
+from hive.node.git_ignore import hide_from_git
+from hive.node.ownership import require_owner
 
 from ..common.backups import BACKUP_FD
 from ..common.command import command, group
@@ -232,6 +234,8 @@ def recover(
     with rolled_back(directory or session.home / "keys"):
         keyring = _opened(session, directory, is_made=True)
         names = keyring.recover(file, secret, only)
+    if not directory:
+        hide_from_git(session.home)
     _record_backup(session, directory, keyring, names)
     rotations = {} if directory else _rotations_since(session, keyring, names)
     data = {"file": str(file), "recovered": list(names), "rotations_since": rotations}
@@ -277,6 +281,8 @@ def _opened(session: Session, directory: Path | None, *, is_made: bool = False) 
     if directory:
         warn_ignored("with --dir", "--home")
     where = directory or session.home / "keys"
+    if not directory:
+        require_owner(session.home)
     if is_made and not is_keyring(where):
         return make(session, where)
     return opened(session, where)

@@ -1,9 +1,9 @@
-"""Encrypted backups. Their plain files exist only inside the home, while one command runs."""
+"""Encrypted backups. Their plain files exist only beside the store, while one command runs."""
 
 from __future__ import annotations
 
 import fcntl
-import shutil
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -11,6 +11,7 @@ from typing import Final
 
 import click
 
+from hive import files
 from hive.errors import StateError, StoreError
 
 from .flags import warn_ignored
@@ -27,9 +28,21 @@ BACKUP_FD = click.option(
 
 @contextmanager
 def staging(home: Path) -> Iterator[Path]:
-    """An unused path in the home, removed afterwards. Also removes what a killed command left."""
-    path, lock_file = home / STAGING, home / "staging.lock"
+    """An unused path, removed afterwards. Also removes what a killed command left.
+
+    It is on the store's volume, which may be the only encrypted one, unless that is read-only.
+    """
+    from hive.store.lmdb.folder import left_stores
+    from hive.store.lmdb.store import beside_data
+
+    store, lock_file = home / "store", home / "staging.lock"
+    path = beside_data(store, STAGING)
+    if not os.access(path.parent, os.W_OK):
+        path = home / STAGING
+    is_new = not lock_file.exists()
     with lock_file.open("a") as lock:
+        if is_new:
+            files.inherit_owner(lock_file)
         try:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
@@ -37,13 +50,11 @@ def staging(home: Path) -> Iterator[Path]:
             raise StateError(
                 "another command is using an encrypted backup, or trying one", hint=hint
             ) from None
-        for stale in home.glob(f"{STAGING}*"):
-            shutil.rmtree(stale)
-        try:
+        for stale in left_stores(store, STAGING):
+            if os.access(stale.parent, os.W_OK):
+                files.remove(stale)
+        with files.staging(path):
             yield path
-        finally:
-            if path.exists():
-                shutil.rmtree(path)
 
 
 @contextmanager
@@ -61,7 +72,7 @@ def plain_backup(session: Session, backup: Path, descriptor: int | None) -> Iter
 
 @contextmanager
 def decrypted(session: Session, backup: Path, passphrase: bytes) -> Iterator[Path]:
-    """A temporary copy of an encrypted backup, inside the home."""
+    """A temporary, plain copy of an encrypted backup."""
     from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, decrypt
 
     with staging(session.home) as plain:
@@ -70,7 +81,7 @@ def decrypted(session: Session, backup: Path, passphrase: bytes) -> Iterator[Pat
             decrypt(backup / ENCRYPTED_FILE, plain, passphrase)
         except OSError as error:
             raise StoreError(
-                f"{backup} cannot be decrypted into {session.home}: {error.strerror}",
-                hint="the home needs room for two copies of the store; nothing was changed",
+                f"{backup} cannot be decrypted into {plain.parent}: {error.strerror}",
+                hint="that volume needs room for two copies of the store; nothing was changed",
             ) from None
         yield plain

@@ -13,10 +13,11 @@ from typing import Any, Final, TypeVar
 import click
 
 from hive.errors import ConfigError, HiveError, NotYetDurable, ResourceError, StoreError
+from hive.paths import NO_USER_FOLDER, read_path
 
 from .builds import RESTART_HINT, is_unknown_to_node
 from .flags import refuse_repeated, warn_ignored, warn_repeated
-from .inputs import NamedPath
+from .inputs import NamedPath, UserPath
 from .output import Failure
 from .session import Session
 from .usage_hints import HintingGroup, with_hint
@@ -34,7 +35,10 @@ class HiveCommand(click.Command):
     """Options for which using only the last of several values could destroy the wrong data."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """Parses the arguments, with a hint for an unknown option."""
+        """Parses the arguments, with a hint for an unknown option. Paths may start with `~/`."""
+        for param in self.params:
+            if type(param.type) is click.Path:
+                param.type = UserPath.like(param.type)
         try:
             if not ctx.resilient_parsing:
                 refuse_repeated(ctx, args, self.unrepeatable)
@@ -82,7 +86,7 @@ def command(
             is_taken = str(given.get("output")) == "-"
             if is_taken and is_json:
                 raise click.UsageError("--json and `--output -` cannot both write to stdout")
-            home = home or default_home()
+            home = home or _usual_home(is_needed=has_home)
             if has_home:
                 _require_text(home)
             elif "directory" not in given:
@@ -127,7 +131,17 @@ def default_home() -> Path:
     """`$HIVE_HOME`, else `~/.hive`; read when a command runs."""
     import os
 
-    return Path(os.environ.get("HIVE_HOME") or Path.home() / ".hive")
+    return read_path(os.environ.get("HIVE_HOME") or read_path("~") / ".hive")
+
+
+def _usual_home(*, is_needed: bool) -> Path:
+    """A command without `--home` must also run for a user who has no home folder."""
+    try:
+        return default_home()
+    except ConfigError:
+        if is_needed:
+            raise
+        return NO_USER_FOLDER
 
 
 def _require_text(home: Path) -> None:

@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from hive.errors import HiveError, ResourceError, StateError
+from hive.node.ownership import require_owner
 
 from .builds import detached_pid
 from .custody import pass_secrets
@@ -40,6 +41,7 @@ def start(
     from hive.node.home import Home
 
     Home(session.home).settings(bootstrap=bootstrap or None, http=http)
+    require_owner(session.home)
     secret = passphrase or session.passphrase(session.home / "keys")
     reading, writing = os.pipe()
     command = [sys.executable, "-P", "-m", "hive.cli", "up", "--home", str(session.home.absolute())]

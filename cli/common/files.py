@@ -4,12 +4,10 @@ from __future__ import annotations
 
 import os
 import sys
-from contextlib import suppress
 from pathlib import Path
 
-from hive import system
 from hive.errors import StateError, StoreError
-from hive.files import replace_file
+from hive.files import inherit_owner, replace_file
 
 
 def file_label(path: str | Path) -> str:
@@ -26,7 +24,6 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
         sys.stdout.buffer.write(content)
         sys.stdout.buffer.flush()
         return True
-    partial = path.with_name(f".{path.name}.partial")
     try:
         if path.exists():
             if path.read_bytes() == content:
@@ -35,13 +32,8 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
                 f"{path} already exists with different content",
                 hint="choose another file or move this one; existing files are never overwritten",
             )
-        partial.unlink(missing_ok=True)
-        descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode)
-        with os.fdopen(descriptor, "wb") as file:
-            file.write(content)
-            file.flush()
-            system.fsync(descriptor)
-        _name(partial, path)
+        partial = path.with_name(f".{path.name}.partial")
+        replace_file(path, content, temporary=partial, mode=mode, overwrites=False)
     except FileExistsError:
         raise StateError(
             f"{path} was just created by another process", hint="check the file before trying again"
@@ -52,33 +44,14 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
             hint="free space on the disk if it is full; otherwise check the directory and its "
             "permissions",
         ) from None
-    finally:
-        with suppress(OSError):  # a leftover partial file would keep the disk full
-            partial.unlink(missing_ok=True)
     return True
 
 
-def _name(partial: Path, path: Path) -> None:
-    """Gives the finished file its final name without overwriting; raises `FileExistsError`."""
-    try:
-        os.link(partial, path)
-    except PermissionError:  # FAT, common on USB sticks, has no hard links
-        os.close(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL))
-        try:
-            partial.replace(path)
-        except OSError:
-            path.unlink()  # the empty placeholder would block a retry
-            raise
-
-
 def replace_user_file(path: Path, content: bytes) -> None:
-    """Replaces a file atomically. It keeps its mode and owner, and a link to it stays a link."""
-    path = path.resolve()
-    status = path.stat() if path.exists() else None
-    replace_file(
-        path,
-        content,
-        temporary=path.with_name(f".{path.name}.{os.getpid()}.partial"),
-        mode=status.st_mode & 0o777 if status else 0o600,
-        owner=(status.st_uid, status.st_gid) if status else None,
-    )
+    """Replaces a file atomically. A new one is private, and belongs to the folder's owner."""
+    path = path.resolve()  # a link into a folder of dotfiles may precede its file
+    partial = path.with_name(f".{path.name}.{os.getpid()}.partial")
+    is_new = not path.exists()
+    replace_file(path, content, temporary=partial, mode=0o600 if is_new else None)
+    if is_new:
+        inherit_owner(path)

@@ -12,6 +12,7 @@ import click
 
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
+from hive.paths import read_path
 from hive.trust.capability import ACTIONS
 
 if TYPE_CHECKING:
@@ -175,7 +176,26 @@ class Cell(_Checked):
         return value
 
 
-class NamedPath(click.Path):
+class UserPath(click.Path):
+    """A path that may start with `~/`. `HiveCommand` uses it in place of any `click.Path`."""
+
+    @classmethod
+    def like(cls, plain: click.Path) -> UserPath:
+        """The type with the same checks."""
+        made = cls()
+        vars(made).update(vars(plain))
+        return made
+
+    def convert(self, value: Any, param: Any, ctx: Any) -> Any:
+        """Expands the path before it is checked."""
+        try:
+            expanded = read_path(value) if "~" in str(value) else value
+        except ConfigError as error:
+            self.fail(f"{error}; {error.hint}", param, ctx)
+        return super().convert(expanded, param, ctx)
+
+
+class NamedPath(UserPath):
     """A non-empty path, so that an unset shell variable does not select the current directory."""
 
     def convert(self, value: Any, param: Any, ctx: Any) -> Any:

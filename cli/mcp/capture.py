@@ -16,6 +16,7 @@ from hive.client.client import connect
 from hive.errors import ConfigError, HiveError, StateError
 from hive.node.hosts.capture_failures import Capture, clear_failure, failures, record_failure
 from hive.node.hosts.repositories import repository_of
+from hive.node.ownership import require_owner
 
 from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.session import Session
@@ -36,6 +37,7 @@ def start(session: Session, agent: str, folder: str, transcript: str) -> None:
     """Runs `capture` in the background. Its errors go to mcp/capture.log in the home."""
     if not (transcript and Path(transcript).is_file() and LocalNode(session).has_home):
         return  # a session without messages has no transcript
+    require_owner(session.home)
     command = [sys.executable, "-P", "-m", "hive.cli", "mcp", "hook", f"--agent={agent}"]
     command += [f"--home={session.home}", f"--project={folder}", f"--transcript={transcript}"]
     (session.home / "mcp").mkdir(mode=0o700, exist_ok=True)

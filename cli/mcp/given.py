@@ -32,6 +32,8 @@ from pathlib import Path
 from typing import Final
 
 from hive.node.layout import CONFIG_FILE
+from hive.node.ownership import other_owner
+from hive.paths import read_path, user_folder
 
 from ..common.session import Session
 from .event import Event
@@ -135,8 +137,10 @@ def _words(session: Session, agent: str, event: Event) -> Iterator[list[str]]:
         yield []
         return
     folder = session.home / "mcp" / "conversations"
-    if not _has_home(session):  # with --url
-        folder = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "hive/hooks")
+    if not _has_home(session) or other_owner(session.home) is not None:  # with --url, or as root
+        folder = (
+            read_path(os.environ.get("XDG_CACHE_HOME") or user_folder() / ".cache") / "hive/hooks"
+        )
     name = hashlib.sha256(json.dumps([agent, event.conversation]).encode()).hexdigest()[:32]
     try:
         folder.mkdir(mode=0o700, parents=True, exist_ok=True)

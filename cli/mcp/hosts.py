@@ -9,6 +9,8 @@ import sys
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
+from hive.paths import read_path, user_folder
+
 HOSTS: Final = {
     "claude-code": "Run this command",
     "claude-desktop": "Add this to claude_desktop_config.json",
@@ -132,7 +134,7 @@ def settings_paths(host: str) -> tuple[Path, Path]:
     """The files of the server and of the hooks."""
 
     def folder(variable: str, default: str = "") -> Path:
-        return Path(os.environ.get(variable) or Path.home() / default).absolute()
+        return read_path(os.environ.get(variable) or user_folder() / default).absolute()
 
     match host:
         case "claude-code":
@@ -151,4 +153,4 @@ def settings_paths(host: str) -> tuple[Path, Path]:
             present = [each for each in choices if each.exists()]
             own = [each for each in present if b'"hive"' in each.read_bytes()]
             return (own or present or choices[:1])[-1], base / "plugins/hive.js"
-    return Path.home() / ".cursor/mcp.json", Path.home() / ".cursor/hooks.json"
+    return user_folder() / ".cursor/mcp.json", user_folder() / ".cursor/hooks.json"

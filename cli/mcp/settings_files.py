@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 import difflib
+import errno
 import json
 import os
 import tomllib
@@ -11,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 from hive.errors import ConfigError, StoreError
+from hive.files import followed, inherit_owner
 from hive.node import toml_text
 
 from ..common.files import replace_user_file
@@ -102,10 +104,21 @@ class SettingsFile:
     def save(self, content: bytes | None) -> None:
         """Writes `after()` or `before` atomically."""
         if content is None:
+            self._delete()
+            return
+        for folder in reversed(self.path.parents):
+            if not followed(folder).exists():
+                folder.mkdir(mode=0o700, exist_ok=True)
+                inherit_owner(folder)
+        replace_user_file(self.path, content)
+
+    def _delete(self) -> None:
+        try:
             self.path.unlink(missing_ok=True)
-        else:
-            self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-            replace_user_file(self.path, content)
+        except OSError as error:
+            if error.errno != errno.EBUSY:  # a mount point can only be emptied
+                raise
+            replace_user_file(self.path, b"" if self.path.suffix in (".toml", ".js") else b"{}\n")
 
 
 def _value_at(value: Any, path: tuple[str, ...]) -> Any:

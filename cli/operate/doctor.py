@@ -2,11 +2,15 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from collections.abc import Mapping
+from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
+
+from hive.custody.folder import MARK
 
 from ..common import builds
 from ..common.command import command
@@ -30,6 +34,7 @@ def doctor(session: Session) -> None:
     found = session.call("doctor")
     if session.is_node_running() and builds.outdated(session.home):
         found["findings"].append(_restart_finding())
+    found["findings"] += map(_tilde_finding, _homes_in_tilde_folders(session.home))
     session.say(_summary(found))
     session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
     for advice in found.get("advice", ()):
@@ -61,6 +66,26 @@ def _restart_finding() -> Finding:
     return Code.RESTART_NEEDED.finding(
         cause="The node runs another release of hive than this command.",
         remedy="Restart it: `hive down`, then `hive up --detach`, or restart its service.",
+    )
+
+
+def _homes_in_tilde_folders(home: Path) -> list[Path]:
+    """This home if it is below a folder named `~`, and any in such a folder here."""
+    nearby = (file.parent.parent for file in Path("~").glob(f"*/keys/{MARK}"))
+    homes = dict.fromkeys(path.resolve() for path in (home, *nearby))
+    return [path for path in homes if "~" in path.parts]
+
+
+def _tilde_finding(home: Path) -> Finding:
+    from hive.node.reporting.findings import Code
+
+    quoted = shlex.quote(str(home))
+    return Code.HOME_IN_TILDE_FOLDER.finding(
+        cause="This home is in a folder named `~`: an earlier release did not expand its path.",
+        remedy=f"Stop it with `hive down --home {quoted}`, move it with `mv {quoted} NEW_PATH`, "
+        "and use that path. Remove the empty folder only with `rmdir`, because a shell reads `~` "
+        "as your own home folder. If git has committed the keys, rotate them.",
+        detail=str(home),
     )
 
 

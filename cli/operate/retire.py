@@ -6,12 +6,12 @@ import base64
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from functools import cache
-from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
 import click
 
 from hive.errors import ConfigError, StateError
+from hive.paths import read_path
 
 from ..common.backups import BACKUP_FD, decrypted
 from ..common.command import command
@@ -112,7 +112,7 @@ def _open_sources(
 
     secret = cache(lambda: session.secret(descriptor, "Backup passphrase"))
     urls = [source for source in sources if "://" in source]
-    paths = [Path(source).absolute() for source in sources if source not in urls]
+    paths = [read_path(source).absolute() for source in sources if source not in urls]
     if sum(path.is_dir() and is_encrypted(path) for path in paths) > 1:
         raise ConfigError("only one backup can be decrypted at a time", hint="give the newest")
     arguments: dict[str, Any] = {"sources": urls}

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple
 import click
 
 from hive.errors import ConfigError, MalformedFrame, StateError
+from hive.paths import read_path
 
 from ..common.command import HiveCommand, command
 from ..common.custody import CUSTODY
@@ -336,7 +337,7 @@ def _text_of(argument: str) -> str:
                 "copy the whole line again: it starts with hive:org:, hive:writer: or hive:standby:"
             )
             raise MalformedFrame("the invite is truncated or altered", hint=hint)
-    content = read_file_bounded(Path(argument), INVITE_BYTES_MAX)
+    content = read_file_bounded(read_path(argument), INVITE_BYTES_MAX)
     is_wide = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     return content.decode("utf-16" if is_wide else "utf-8-sig", "replace")
 

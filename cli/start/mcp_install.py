@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from hive.errors import HiveError, NotFound
+from hive.files import inherit_owner
 
 from ..common.command import command
 from ..common.new_node import upgrade_new_home
@@ -105,7 +106,9 @@ def _prepare(session: Session, setup: Setup) -> list[str]:
     with closing(LocalNode(session)) as node:
         is_new = not node.has_home
         node.ensure("", may_create=True)
-    (session.home / "mcp").mkdir(mode=0o700, exist_ok=True)  # hosts may now replace its node
+    if not (folder := session.home / "mcp").exists():  # with it, hosts may replace the node
+        folder.mkdir(mode=0o700, exist_ok=True)
+        inherit_owner(folder)
     if is_new:
         upgrade_new_home(session, None)
     with session.client() as client:

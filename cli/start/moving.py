@@ -25,6 +25,7 @@ from hive.moving.transfer import transfer
 from hive.node.config import NodeConfig
 from hive.node.home import first_settings, initialise
 from hive.node.hosts.aliases import alias_notice
+from hive.node.ownership import require_owner
 from hive.transport.addresses import format_address
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
@@ -55,6 +56,7 @@ class MoveOptions:
 
 def move_home(session: Session, invite: str, options: MoveOptions, join: Join) -> None:
     """Runs whatever remains of the move."""
+    require_owner(session.home)
     offer, switch = Offer.of(invite), Switch(session.home)
     if switch.is_committed or switch.old.settings().federation == offer.federation:
         _finish_again(session, switch, options)

@@ -22,6 +22,7 @@ from hive.client.positions import Positions
 from hive.client.requests import Token, credentials_for, is_url
 from hive.errors import HiveError
 from hive.node.layout import control_socket
+from hive.paths import read_path
 
 if TYPE_CHECKING:
     from types import AsyncGeneratorType
@@ -121,7 +122,7 @@ class AsyncClient(AsyncGraphMethods):
         if client.is_embedded:
             return _ThreadLink(client)
         client.close()
-        return SocketPool(control_socket(Path(self._home)), self._credentials)
+        return SocketPool(control_socket(read_path(self._home)), self._credentials)
 
     async def aclose(self) -> None:
         """Closes the connections; an embedded node first saves its state."""

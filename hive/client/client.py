@@ -24,6 +24,7 @@ from hive.client.requests import Credentials, Token, credentials_for, is_url
 from hive.errors import ConfigError, TransportError
 from hive.node.layout import CONFIG_FILE, absent, control_socket
 from hive.node.starting import require_no_socket, wait_for_start
+from hive.paths import read_path
 from hive.system import exists
 
 if TYPE_CHECKING:
@@ -263,7 +264,7 @@ def _link(
         from hive.client.http import HttpLink, http_options
 
         return HttpLink(http_options(str(home), token, patience_s, ca_file))
-    folder = Path(home)
+    folder = read_path(home)
     if not exists(folder / CONFIG_FILE):
         raise absent(folder / CONFIG_FILE)
     if remote := _running_node(folder, patience_s, credentials):

@@ -16,6 +16,7 @@ import anyio
 import httpx2
 
 from hive.api.errors import from_plain
+from hive.authorities import client_context
 from hive.client.event_stream import PageParser, stream_path
 from hive.client.faults import closed
 from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
@@ -191,7 +192,7 @@ def http_options(
         raise ConfigError("the URL must be http or https, without user or query", hint=hint)
     fixed = {} if callable(token) else {"Authorization": _bearer(token)}
     try:
-        verify = ssl.create_default_context(cafile=ca_file) if ca_file else None
+        verify = client_context(ca_file) if ca_file else None
     except OSError as error:
         raise ConfigError(f"{ca_file} cannot be loaded: {error}", hint="give a PEM file") from None
     if parsed.scheme == "http":  # unused, so skip the 80 ms of loading the system's authorities

@@ -53,6 +53,7 @@ from hive.custody.signer import (
     not_staged,
 )
 from hive.errors import StateError, StoreError
+from hive.paths import read_path
 from hive.trust.crypto.keys import ED25519, SEED_BYTES, PublicKey
 from hive.trust.crypto.secrets_at_rest import (
     INTERACTIVE,
@@ -393,6 +394,7 @@ def create_keyring(
     """Makes a new, empty keyring; an existing one is never replaced."""
     if cost is None:  # stretching adds nothing to the 256 random bits of an unlock file
         cost = RANDOM_PASSPHRASE if passphrase.custody_class == UNLOCK else INTERACTIVE
+    directory = read_path(directory)
     mark = directory / MARK
     if is_keyring(directory):
         raise StateError(

@@ -18,6 +18,7 @@ from hive.custody.keyfile import read_private, recovery_hint, write_private
 from hive.custody.signer import CorruptKeyFile, Entropy
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
+from hive.paths import read_path
 
 SEALED: Final = "file-sealed"
 UNLOCK: Final = "file-unlock"
@@ -83,6 +84,7 @@ def _from_credential(path: Path) -> Passphrase | None:
 
 def make_unlock_file(directory: Path, entropy: Entropy) -> Passphrase:
     """Draws a random passphrase and keeps it beside the keys; an existing one is read."""
+    directory = read_path(directory)
     path = directory / UNLOCK_FILE
     if not system.exists(path):
         write_private(path, entropy(_UNLOCK_BYTES).hex().encode() + b"\n")

@@ -15,13 +15,13 @@ from __future__ import annotations
 
 import base64
 import json
-import ssl
 import time
 from contextlib import suppress
 from typing import Any, Final
 
 import httpx2
 
+from hive.authorities import client_context
 from hive.custody.location import Location
 from hive.custody.signer import CustodyUnavailable, Lifetime, Throttled, WrongPin
 from hive.errors import ConfigError
@@ -60,7 +60,7 @@ class VaultConnection:
 
     def __init__(self, location: Location) -> None:
         try:
-            context = ssl.create_default_context(cafile=location.options.get("ca-file"))
+            context = client_context(location.options.get("ca-file"))
         except OSError as error:
             hint = "name a file of PEM certificates"
             raise ConfigError(f"ca-file cannot be used: {error.strerror}", hint=hint) from None

@@ -24,6 +24,7 @@ from hive.files import replace_file
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
 from hive.node.layout import absent as absent
+from hive.paths import read_path
 from hive.policy.rules import CapabilityRules
 from hive.search.models import (
     CUSTOM,
@@ -215,7 +216,7 @@ class NodeConfig:
 
     def model_folder(self, home: Path) -> Path | None:
         """`model_directory` as a path, if it is set."""
-        return home / Path(self.model_directory).expanduser() if self.model_directory else None
+        return read_path(self.model_directory, home) if self.model_directory else None
 
     def __post_init__(self) -> None:
         if self.network not in PRESETS:
@@ -496,7 +497,7 @@ def embedder_key(settings: NodeConfig, home: Path) -> str:
     hint = f"put only the key in {PREFIX}EMBEDDER_KEY, or in the file that embedder_key_file names"
     if not key and settings.embedder_key_file:
         try:
-            key = (home / Path(settings.embedder_key_file).expanduser()).read_text("utf-8-sig")
+            key = read_path(settings.embedder_key_file, home).read_text("utf-8-sig")
         except (OSError, ValueError, RuntimeError) as error:  # the name may be a misplaced key
             message = f"cannot read embedder_key_file ({type(error).__name__})"
             raise ConfigError(message, hint=hint) from None

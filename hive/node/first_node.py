@@ -34,6 +34,7 @@ from hive.node.home import (
     settle,
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
+from hive.paths import read_path
 from hive.protocol.consensus.upgrades import founding_writes
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions
@@ -72,6 +73,7 @@ def initialise_member(
     custody: str = "",
 ) -> Made:
     """Makes a home whose node holds the organisation's issuer key; verifies everything first."""
+    path, founder, federation_file = map(read_path, (path, founder, federation_file))
     require_agent_name(agent_name)
     place = NodePlace(region, zone, cell)
     require_place(place)

@@ -11,7 +11,7 @@ and path survive a reboot that renumbers the disk, if the file system reports bi
 
 from __future__ import annotations
 
-import shutil
+import os
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
@@ -26,15 +26,18 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
-from hive.files import rename_durably
+from hive.files import remove, rename_durably
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
 from hive.node.config import NodeConfig
+from hive.node.git_ignore import IGNORE_FILE, hide_from_git
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
+from hive.node.ownership import require_owner
 from hive.node.placement import CELL, ZONE, require_place
+from hive.paths import read_path
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
-from hive.store.lmdb.folder import remove_store
+from hive.store.lmdb.folder import left_stores, remove_store
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, fitting_config
 from hive.store.lock import StoreInUse
@@ -78,7 +81,8 @@ class Home:
     @property
     def replaced_stores(self) -> list[Path]:
         """Stores that a restore, a backup or a move left. Forgets and expiry do not erase them."""
-        found = (self.path.glob(f"store.{each}*") for each in ("before-", "restored", "staging"))
+        kinds = ("before-", "restored", "staging")
+        found = (left_stores(self.store, f"store.{kind}") for kind in kinds)
         unfinished = self.path.glob(f"{MOVE_FOLDER}/new/store")
         left = self.path.glob(self.revoked_writes.name)
         return sorted(path for paths in (*found, unfinished, left) for path in paths)
@@ -147,8 +151,15 @@ class Home:
         self.require_finished()
         return config.load(self.config_file, flags=flags)
 
+    def prepare(self) -> None:
+        """Precedes any write. Raises `StateError` if the home belongs to another user."""
+        require_owner(self.path)
+        with suppress(OSError):  # a home must also open on a full or read-only volume
+            hide_from_git(self.path)
+
     def open_keyring(self, passphrase: Passphrase | None) -> FileKeyring:
         """Opens the keyring with the passphrase, or else with the unlock file beside the keys."""
+        require_owner(self.path)
         require_keyring(self.keys)
         found = passphrase or from_unlock_file(self.keys)
         if found is None:
@@ -163,6 +174,7 @@ class Home:
     def open_store(self, settings: NodeConfig, may_be_read_only: bool = False) -> LmdbStore:
         """Opens and locks the store. `may_be_read_only` also accepts one that cannot be written."""
         self.require_finished()
+        self.prepare()
         bounds = fitting_config(settings.map_bytes_max)
         if may_be_read_only and is_read_only(self.store):
             return ReadOnlyStore(self.store, bounds)
@@ -270,6 +282,7 @@ def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
     require_vacant(path)
     try:
         path.mkdir(parents=True, exist_ok=True, mode=0o700)
+        home.prepare()
         home.keys.mkdir(exist_ok=True, mode=0o700)
     except OSError as error:
         raise StoreError(
@@ -283,7 +296,9 @@ def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
 def new_folder(path: Path, passphrase: Passphrase | None) -> Iterator[FileKeyring]:
     """`make_folder`, undone if the block fails or is interrupted before the home is complete."""
     home = Home(path)
-    contents = [each for each in (home.keys, home.store) if not each.exists()]
+    contents = [
+        each for each in (home.keys, home.store, path / IGNORE_FILE) if not os.path.lexists(each)
+    ]
     folders = [each for each in (path, *path.parents) if not each.exists()]
     keyring = make_folder(path, passphrase)
     try:
@@ -293,7 +308,8 @@ def new_folder(path: Path, passphrase: Passphrase | None) -> Iterator[FileKeyrin
     except BaseException:
         if not home.exists and not system.exists(home.first_settings):
             for each in contents:
-                shutil.rmtree(each, ignore_errors=True)
+                with suppress(OSError):  # the first error is the one to report
+                    remove(each)
             with suppress(OSError):  # a folder that is not empty stays
                 for each in folders:
                     each.rmdir()
@@ -396,7 +412,7 @@ def initialise(
     place = NodePlace(region, zone, cell)
     require_place(place)
     settings = first_settings(name, agent_name, listen, advertise, bootstrap)
-    path = Path(path)
+    path = read_path(path)
     require_ready(custody)
     with new_folder(path, passphrase) as keyring:
         plan = LaptopPlan(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -30,5 +31,5 @@ def remove_index(folder: Path) -> None:
             if path.is_dir():
                 shutil.rmtree(path.resolve())
             path.unlink(missing_ok=True)
-    if not folder.is_symlink() and not any(folder.iterdir()):
+    with suppress(OSError):  # it has other files, or is a link or a mount point
         folder.rmdir()

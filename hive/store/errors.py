@@ -13,6 +13,7 @@ import lmdb
 
 from hive.errors import DAMAGED_HINT as DAMAGED_HINT
 from hive.errors import StoreDamaged, StoreError
+from hive.files import DanglingLink
 
 
 class StoreFull(StoreError):
@@ -39,6 +40,7 @@ CLOSED_HINT: Final = (
     "check the ownership and permissions of the store's directory, and that its file system is not "
     "mounted read-only"
 )
+LINK_HINT: Final = "mount the volume that it points to, or correct the link"
 FAILED_HINT: Final = (
     "free space on the disk if it is full; otherwise check the system log for disk errors and, if "
     "they persist, copy the home to another disk and run `hive repair` there"
@@ -73,6 +75,11 @@ def fault_of(error: Exception, written: Path | None = None) -> StoreError:
     """
     if isinstance(error, lmdb.MapFullError):
         return full()
+    if isinstance(error, DanglingLink):
+        return StoreError(f"{error.filename}: {error.strerror}", hint=LINK_HINT)
+    if isinstance(error, OSError) and error.errno == errno.EBUSY:
+        problem = f"{error.filename2 or error.filename} is a mount point, and cannot be replaced"
+        return StoreError(problem, hint="mount its folder instead")
     is_cut_short = _is_one_of((errno.EIO,), error) and written is not None and has_no_room(written)
     if is_cut_short or _is_one_of(_DISK_FULL, error):
         return DiskFull("the disk is full", hint=DISK_HINT)

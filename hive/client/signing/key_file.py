@@ -18,6 +18,7 @@ from hive.errors import ConfigError, StateError, StoreError
 from hive.memory.deltas.log import Head
 from hive.node import clocks
 from hive.node.credentials.public_key import public_key_text
+from hive.paths import read_path
 from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key
 from hive.wire.ids import ZERO_DIGEST
 
@@ -50,7 +51,7 @@ class AgentKey:
 
     def __init__(self, path: Path | str) -> None:
         """Raises `ConfigError` if it is missing, and `StateError` if another client has it open."""
-        self.path = Path(path)
+        self.path = read_path(path)
         if not self.path.is_file():
             raise ConfigError(f"no key file {path}", hint="create one with `hive agent keygen`")
         with self._errors():

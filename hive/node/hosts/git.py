@@ -13,6 +13,7 @@ from typing import Final
 
 from hive.errors import StateError
 from hive.node.hosts.origins import SshHost
+from hive.paths import user_folder
 
 TIMEOUT_S: Final = 10
 _REFLOG_BYTES_MAX: Final = 1_024
@@ -76,7 +77,7 @@ def _ask_for_first_reflog_entry(git: Path) -> str:
 
 def ssh_host(alias: str) -> SshHost:
     """What ~/.ssh/config says about a host. If ssh cannot use that file, the alias stays."""
-    config = Path.home() / ".ssh" / "config"
+    config = user_folder() / ".ssh" / "config"
     # `Match exec` puts the name into a shell command.
     if not (os.path.isfile(config) and re.fullmatch(r"\w[\w.+-]*", alias)):
         return SshHost(alias)

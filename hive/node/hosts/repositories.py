@@ -29,6 +29,7 @@ from hive.node.hosts.origins import (
     parse_remote,
     released_origin,
 )
+from hive.paths import read_path, user_folder
 from hive.system import birth_time_ns
 
 NAME_LENGTH_MAX: Final = 56
@@ -88,13 +89,13 @@ def repository_of(folder: str) -> Repository | None:
     """
     if folder.startswith("${"):  # a host that did not expand its variable
         folder = "."
-    if not os.path.isdir(folder):
+    if not (folder and os.path.isdir(read_path(folder))):
         raise ConfigError(f"{folder} is not a directory", hint="--project takes a path, such as .")
-    start = Path(folder).resolve()
+    start = read_path(folder).resolve()
     for root in (start, *start.parents):
         if not os.path.exists(root / ".git"):
             continue
-        if root == Path.home().resolve():  # a repository of dotfiles is no project
+        if root == user_folder().resolve():  # a repository of dotfiles is no project
             return None
         if git := git_directory(root):
             return repository_at(git)

@@ -12,11 +12,9 @@ If none answers, nothing is changed.
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Sequence
 from dataclasses import replace
 from functools import partial
-from itertools import count
 from pathlib import Path
 from typing import Final
 
@@ -31,6 +29,7 @@ from hive.errors import (
     StoreDamaged,
     StoreError,
 )
+from hive.files import staging
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks, config
 from hive.node.home import AGENT_PREFIX, NODE, Home, first_settings
@@ -45,7 +44,7 @@ from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED, blaming_backup, opened_backup
 from hive.store.backups.salvage import salvage
 from hive.store.errors import fault_of
-from hive.store.lmdb.folder import move_store, remove_store
+from hive.store.lmdb.folder import replace_store, replacement_path
 from hive.store.lmdb.integrity import require_sound_pages
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.store import DATA_FILE, LmdbStore
@@ -99,7 +98,7 @@ class Rebuilder:
         complete_template(self._home, settings)
 
     def undo_interrupted_swap(self) -> None:
-        """Puts the store back if a rebuild or a restore ended between its two renames.
+        """Puts the store back if a rebuild or a restore of release 0.11 ended between two renames.
 
         Otherwise the next rebuild would start empty, without the writes that no peer has.
         """
@@ -132,39 +131,25 @@ class Rebuilder:
             return None
 
     def rebuild(self, discarded: Sequence[str] = ()) -> Rebuilt:
-        """Replaces the store, and keeps the old one beside it. A failure changes nothing."""
-        home, fresh = self._home, self._home.store.with_suffix(".restored")
+        """Replaces the store, and keeps the old one on its volume. A failure changes nothing."""
+        home = self._home
         lock = StoreLock(home.store) if home.store.is_dir() else None
-        old = None
         try:
-            shutil.rmtree(fresh, ignore_errors=True)
-            is_complete = lock is not None and salvage(home.store, fresh, discarded)
-            with LmdbStore(fresh) as store:
-                was_empty = is_complete and not store.last_row() and not any(store.records())
-                store.apply([PutMeta(RESTORED, encode((0, 0)))])
-                self._complete_records(store)
-            for index in (home.recall, home.graph):
-                remove_index(index)
-            old = self._move_aside(was_empty) if home.store.exists() else None
-            move_store(fresh, home.store)
+            with staging(replacement_path(home.store)) as fresh:
+                is_complete = lock is not None and salvage(home.store, fresh, discarded)
+                with LmdbStore(fresh) as store:
+                    was_empty = is_complete and not store.last_row() and not any(store.records())
+                    store.apply([PutMeta(RESTORED, encode((0, 0)))])
+                    self._complete_records(store)
+                for index in (home.recall, home.graph):
+                    remove_index(index)
+                old = replace_store(fresh, home.store, keeps_old=not was_empty)
             return Rebuilt(old, is_complete and not was_empty)
         except OSError as error:
             raise fault_of(error) from None
         finally:
-            if old is not None:
-                self.undo_interrupted_swap()
-            shutil.rmtree(fresh, ignore_errors=True)
             if lock is not None:
                 lock.release()
-
-    def _move_aside(self, is_empty: bool) -> Path | None:
-        store = self._home.store
-        has_data = not store.is_dir() or any(each.stat().st_size for each in store.glob(DATA_FILE))
-        if is_empty or not has_data:
-            remove_store(store)
-            return None
-        names = (store.with_name(f"store.before-{number}") for number in count(1))
-        return store.rename(next(name for name in names if not name.exists()))
 
     def _complete_records(self, store: LmdbStore, backup: Path | None = None) -> None:
         """Fetches the node's own trust chain, which it needs to connect, if that is damaged."""

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterable
 
 from hive.errors import StateError
+from hive.files import staging
 from hive.node import clocks
 from hive.node.home import Home
 from hive.node.index_files import remove_index
 from hive.protocol.ports import PutMeta, PutRecord
 from hive.store.backups.backup import RESTORED
-from hive.store.lmdb.folder import move_store, remove_store
+from hive.store.lmdb.folder import replace_store, replacement_path
 from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore
 from hive.trust.verdicts import Admitted
@@ -42,15 +42,12 @@ def reseed(home: Home, untrusted_records: Iterable[bytes]) -> None:
             verified.apply(writes[-1:])
     if not writes:
         raise StateError("the database has no records of this federation", hint=hint)
-    fresh = home.store.with_suffix(".restored")
-    if fresh.exists():
-        shutil.rmtree(fresh)
     remove_index(home.recall)
     remove_index(home.graph)
-    with LmdbStore(fresh) as store:
-        store.apply([*writes, PutMeta(RESTORED, encode((0, 0)))])
-    remove_store(home.store)
-    move_store(fresh, home.store)
+    with staging(replacement_path(home.store)) as fresh:
+        with LmdbStore(fresh) as store:
+            store.apply([*writes, PutMeta(RESTORED, encode((0, 0)))])
+        replace_store(fresh, home.store, keeps_old=False)
 
 
 def is_store_empty(home: Home) -> bool:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path, PurePath
 
+from hive.files import inherit_owner, replace_file
 from hive.node.inventory.declarations import INVENTORY
 from hive.node.inventory.items import Backup, Item, Move, Restore
 from hive.store.import_history import marks_file, with_hashed_names
@@ -47,9 +48,11 @@ def backing_up_files(home: Path, backup: Path) -> Iterator[None]:
         contents[history] = with_hashed_names(contents[history])
     yield
     for name, content in contents.items():
-        (backup / name).write_bytes(content)
+        replace_file(backup / name, content, mode=0o600)
+        inherit_owner(backup / name)
     for path in (path for each in _backed_up() if "*" in each for path in home.glob(each)):
-        shutil.copyfile(path, backup / path.name)
+        _copy(path, backup / path.name)
+        inherit_owner(backup / path.name)
 
 
 def restore_missing_files(backup: Path, home: Path) -> None:
@@ -57,4 +60,9 @@ def restore_missing_files(backup: Path, home: Path) -> None:
         for kept in backup.glob(pattern.name):
             if not (wanted := home / pattern.with_name(kept.name)).exists():
                 wanted.parent.mkdir(mode=0o700, exist_ok=True)
-                shutil.copyfile(kept, wanted)
+                _copy(kept, wanted)
+
+
+def _copy(source: Path, target: Path) -> None:
+    with source.open("rb") as file:
+        replace_file(target, iter(partial(file.read, 1 << 20), b""), mode=0o600)

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Callable
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Final
 
+from hive import files
 from hive.errors import HiveError, StateError
 from hive.node import config
 from hive.node.home import Home
@@ -29,11 +31,13 @@ from hive.store.backups.backup import (
     restore,
     verify_backup,
 )
-from hive.store.errors import OutOfMemory
+from hive.store.errors import DiskFull, OutOfMemory, fault_of
+from hive.store.lmdb.folder import previous_stores, replace_store, replacement_path
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig
+from hive.store.lock import StoreLock
 
-STAGED: Final = "store.restored"
-PREVIOUS: Final = "store.before"
+_STALE: Final = "store.restored*"
+"""What a killed restore leaves in a home that has no store."""
 
 
 def stage_backup(
@@ -44,15 +48,17 @@ def stage_backup(
     allow_damage: bool = False,
     compare: Callable[[LmdbStore | None, Path], None] = lambda newer, staged: None,
 ) -> Contents:
-    """Restores beside the store of the home at `path`, and carries over that store's forgets,
+    """Restores onto the volume of the home's store, and carries over that store's forgets,
     revocations, outbox and subject cases. `compare` gets both stores while they are open."""
     home = Home(path)
-    staged = path / STAGED
+    home.prepare()
+    staged = _staged(home)
     _require_restorable(home, backup)
     federation = (home.settings().federation or None) if home.exists else None
     with blaming_backup():
         verify_backup(backup, allow_damage=allow_damage)
-    shutil.rmtree(staged, ignore_errors=True)
+    for stale in (staged, *path.glob(_STALE)):
+        shutil.rmtree(stale, ignore_errors=True)
     newer = _newer(path / "store", backup, say)
     try:
         _announce_losses(newer, backup, say)
@@ -66,10 +72,20 @@ def stage_backup(
         )
         _keep_restrictions(home, newer, staged, say)
         compare(newer, staged)
+    except BaseException:
+        shutil.rmtree(staged, ignore_errors=True)
+        raise
     finally:
         if newer is not None:
             newer.close()
     return contents
+
+
+def _staged(home: Home) -> Path:
+    try:
+        return replacement_path(home.store)
+    except OSError as error:
+        raise fault_of(error) from None
 
 
 def _require_restorable(home: Home, backup: Path) -> None:
@@ -79,7 +95,11 @@ def _require_restorable(home: Home, backup: Path) -> None:
             hint="stop the service that runs `hive up --join` or `hive init --if-missing`, move "
             "the directory aside, and restore into an empty one",
         )
-    for deleted in (home.path / STAGED, *files_that_are(home.path, Restore.REBUILT)):
+    for deleted in (
+        _staged(home),
+        *home.path.glob(_STALE),
+        *files_that_are(home.path, Restore.REBUILT),
+    ):
         if backup.resolve().is_relative_to(deleted.resolve()):
             hint = "move the backup out of the home first"
             raise StateError(f"a restore deletes {deleted}, which has the backup", hint=hint)
@@ -131,20 +151,19 @@ def _keep_restrictions(
 
 def swap_in_staged(path: Path) -> Path | None:
     """Makes the staged store the home's store. Returns where the previous one is, if any."""
-    store, old = path / "store", _free_name(path / PREVIOUS)
-    for index in files_that_are(path, Restore.REBUILT):  # first: they refer to the old store's rows
-        remove_index(index)
-    if store.exists():
-        store.rename(old)
-    (path / STAGED).rename(store)  # keep the two renames adjacent: between them there is no store
-    return old if old.exists() else None
-
-
-def _free_name(path: Path) -> Path:
-    number = 1
-    while (found := path.with_name(f"{path.name}-{number}")).exists():
-        number += 1
-    return found
+    home = Home(path)
+    staged = _staged(home)
+    try:
+        with ExitStack() as stack:
+            stack.callback(files.remove, staged)
+            if home.store.is_dir():
+                lock = StoreLock(home.store)
+                stack.callback(lock.release, is_in_order=not lock.was_killed)
+            for index in files_that_are(path, Restore.REBUILT):  # they refer to the old rows
+                remove_index(index)
+            return replace_store(staged, home.store)
+    except OSError as error:
+        raise fault_of(error) from None
 
 
 def _newer(store: Path, backup: Path, say: Callable[[str], None]) -> LmdbStore | None:
@@ -152,14 +171,12 @@ def _newer(store: Path, backup: Path, say: Callable[[str], None]) -> LmdbStore |
 
     Skips the backup itself, which holds nothing newer and must not be modified.
     """
-    number = int(_free_name(store.with_name(PREVIOUS)).name.rpartition("-")[2])
-    aside = [store.with_name(f"{PREVIOUS}-{each}") for each in range(number - 1, 0, -1)]
-    for place in filter(Path.exists, (store, *aside)):
-        if place.samefile(backup):
+    for place in (store, *previous_stores(store).values()):
+        if not (place / DATA_FILE).exists() or place.samefile(backup):
             continue
         try:
             found = LmdbStore(place)
-        except (StateError, OutOfMemory):  # intact, so its forgets must be carried over
+        except (StateError, OutOfMemory, DiskFull):  # intact, so its forgets must be carried over
             raise
         except HiveError as error:
             say(f"{place} cannot be opened ({error}); nothing is carried over from it.")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, cast
 
 from hive.node import clocks
 from hive.node.config import NodeConfig, cache_folder, embedder_key
+from hive.paths import read_path
 from hive.search import models
 from hive.trust.capability import covers_namespace
 
@@ -117,4 +118,4 @@ def require_models(settings: NodeConfig, home: Path) -> None:
 
 
 def _own_folder(settings: NodeConfig, home: Path) -> Path:
-    return home / Path(settings.embedder_model).expanduser()
+    return read_path(settings.embedder_model, home)

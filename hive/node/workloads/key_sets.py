@@ -8,9 +8,7 @@ unknown key waits for the source, and the pause between attempts bounds what suc
 from __future__ import annotations
 
 import json
-import ssl
 from collections.abc import Callable
-from functools import partial
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -18,10 +16,12 @@ import httpx2
 import jwt
 import trio
 
+from hive.authorities import client_context
 from hive.errors import ResourceError
 from hive.node import clocks
 from hive.node.reporting.logs import Log
 from hive.node.workloads.rules import Rule, is_protected_url
+from hive.paths import read_path
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
 
@@ -135,11 +135,10 @@ class KeySet:
     async def _document(self) -> bytes:
         rule = self._rule
         if rule.keys and "://" not in rule.keys:
-            return await trio.to_thread.run_sync(_read_file, self._home / rule.keys)
+            return await trio.to_thread.run_sync(_read_file, read_path(rule.keys, self._home))
         url = rule.keys or rule.issuer.rstrip("/") + "/.well-known/openid-configuration"
         is_plain = url.startswith("http:")
-        ca_file = self._home / rule.ca_file if rule.ca_file else None
-        context = await trio.to_thread.run_sync(partial(ssl.create_default_context, cafile=ca_file))
+        context = await trio.to_thread.run_sync(client_context, rule.ca_file, self._home)
         # A proxy from the environment could replace the keys of a plain HTTP response.
         async with httpx2.AsyncClient(
             verify=context, trust_env=not is_plain, timeout=FETCH_S

@@ -13,7 +13,6 @@ import socket
 import ssl
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from pathlib import Path
 from typing import Any, Final, cast
 
 import trio
@@ -27,6 +26,7 @@ from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
 from hive.node.node import Node
+from hive.paths import read_path
 from hive.server.control import BACKLOG_COUNT, LAST_ANSWERS_S
 from hive.server.hangup import drop_unreachable_clients
 from hive.server.http.app import open_app
@@ -173,8 +173,8 @@ def _tls_context(node: Node, valid_at_ms: int | None = None) -> ssl.SSLContext |
     home = node.home.path
     if not (settings.http_cert_file or settings.http_key_file):
         return None
-    certificate = home / Path(settings.http_cert_file).expanduser()
-    key = home / Path(settings.http_key_file or certificate).expanduser()
+    certificate = read_path(settings.http_cert_file, home)
+    key = read_path(settings.http_key_file or settings.http_cert_file, home)
     context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
     try:
         context.load_cert_chain(certificate, key, password="")  # never prompt

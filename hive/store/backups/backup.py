@@ -19,8 +19,8 @@ from typing import Final
 
 import lmdb
 
+from hive import files
 from hive.errors import StateError, StoreDamaged, StoreError
-from hive.files import rename_durably, sync_directory, sync_file
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import State
 from hive.memory.reissue import is_copy_of
@@ -52,7 +52,14 @@ from hive.store.lmdb.id_index import entry_counts
 from hive.store.lmdb.integrity import mark_directory, require_sound_file, require_sound_pages
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import load_counters
-from hive.store.lmdb.store import DATA_FILE, LmdbStore, LmdbStoreConfig, open_environment
+from hive.store.lmdb.store import (
+    DATA_FILE,
+    REWRITE_PREFIX,
+    LmdbStore,
+    LmdbStoreConfig,
+    beside_data,
+    open_environment,
+)
 from hive.store.lock import LOCK_FILE, StoreLock
 from hive.wire.codec import Fields, Integer, encode
 from hive.wire.ids import DeltaId, Digest
@@ -90,20 +97,16 @@ def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) 
     Raises `StateError` where the directory holds something and `StoreError` where the copy
     cannot be written or does not verify; nothing is left behind then.
     """
-    partial = _staging_path(destination, _BACKUP_SUFFIX)
     try:
-        partial.mkdir(parents=True, mode=0o700)
-        store.copy_to(partial)
-        contents = verify_backup(partial, allow_damage=allow_damage)
-        mark_directory(partial)
-        _publish(partial, destination)
+        with _new_directory(destination) as partial:
+            store.copy_to(partial)
+            contents = verify_backup(partial, allow_damage=allow_damage)
+            mark_directory(partial)
     except DamagedEntries as error:
         hint = "run `hive repair`; if no intact copy exists, repeat this with `--allow-damage`"
         raise DamagedEntries(str(error), hint=hint) from None
     except OSError as error:
         raise fault_of(error) from None
-    finally:
-        shutil.rmtree(partial, ignore_errors=True)
     return contents
 
 
@@ -111,18 +114,14 @@ def encrypt_backup(
     plain: Path, destination: Path, passphrase: bytes, entropy: Callable[[int], bytes]
 ) -> None:
     """Writes an encrypted copy of a backup into a new directory; a failure leaves nothing there."""
-    partial = _staging_path(destination, _BACKUP_SUFFIX)
     try:
-        partial.mkdir(parents=True, mode=0o700)
-        encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
-        _publish(partial, destination)
+        with _new_directory(destination) as partial:
+            encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
     except OSError as error:
         raise StoreError(
             f"{destination} cannot be written: {error.strerror}",
             hint="free space there or choose another directory; the store is unchanged",
         ) from None
-    finally:
-        shutil.rmtree(partial, ignore_errors=True)
 
 
 def compact(
@@ -135,27 +134,22 @@ def compact(
     is one atomic rename. Close the store afterwards: later writes would go to the old file.
     """
     data = store.directory / DATA_FILE
-    partial = store.directory.with_name(store.directory.name + ".compact")
-    shutil.rmtree(partial, ignore_errors=True)
     try:
-        partial.mkdir(mode=0o700)
-        store.copy_to(partial)
-        if without:
+        files.remove(Path(f"{store.directory}.compact"))  # a killed run of release 0.11
+        with files.staging(beside_data(store.directory, f"{REWRITE_PREFIX}compact")) as partial:
+            partial.mkdir(mode=0o700)
+            store.copy_to(partial)
+            if without:
+                with LmdbStore(partial, store.config) as copy:
+                    drop_logs(copy, without)
+            _sweep(partial, store.config, without)
+            verify_backup(partial)
             with LmdbStore(partial, store.config) as copy:
-                drop_logs(copy, without)
-        _sweep(partial, store.config, without)
-        (partial / DATA_FILE).chmod(0o600)
-        verify_backup(partial)
-        with LmdbStore(partial, store.config) as copy:
-            copy.apply(settle(partial / DATA_FILE))
-        before, after = data.stat().st_size, (partial / DATA_FILE).stat().st_size
-        sync_file(partial / DATA_FILE)
-        (partial / DATA_FILE).replace(data)
-        sync_directory(store.directory)
+                copy.apply(settle(partial / DATA_FILE))
+            before, after = data.stat().st_size, (partial / DATA_FILE).stat().st_size
+            files.replace(partial / DATA_FILE, data)
     except (lmdb.Error, OSError) as error:
         raise fault_of(error) from None
-    finally:
-        shutil.rmtree(partial, ignore_errors=True)
     return before, after
 
 
@@ -175,8 +169,7 @@ def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -
             copy_entries(txn, tables, again, config.map_bytes)
     finally:
         env.close()
-    (again / DATA_FILE).replace(copy / DATA_FILE)
-    again.rmdir()
+    files.replace(again, copy)
 
 
 @contextmanager
@@ -232,25 +225,22 @@ def restore(
     retired since comes back. Raises `StateError` if the directory is not empty, or if the backup is
     not of `federation`, an id in hex. `carry` chooses what is carried over instead.
     """
-    partial = _staging_path(directory)
     try:
-        partial.mkdir(parents=True, mode=0o700)
-        with _locked_if_store(backup), blaming_backup():
-            contents = verify_backup(backup, allow_damage=allow_damage)
-            shutil.copyfile(backup / DATA_FILE, partial / DATA_FILE)
-        with LmdbStore(partial, config or _config_for_size(contents.file_bytes)) as restored:
-            if federation is not None:
-                _require_federation(federation, restored, backup)
-            carry = carry or _carried_over
-            for writes in _batched(carry(newer, restored) if newer else iter(())):
-                restored.apply(writes)
-            mark = encode((contents.last_row, contents.newest_hlc))
-            restored.apply([PutMeta(RESTORED, mark), *invalidate_marks(restored)])
-        _publish(partial, directory)
+        with _new_directory(directory) as partial:
+            with _locked_if_store(backup), blaming_backup():
+                contents = verify_backup(backup, allow_damage=allow_damage)
+                (partial / DATA_FILE).touch(0o600)
+                shutil.copyfile(backup / DATA_FILE, partial / DATA_FILE)
+            with LmdbStore(partial, config or _config_for_size(contents.file_bytes)) as restored:
+                if federation is not None:
+                    _require_federation(federation, restored, backup)
+                carry = carry or _carried_over
+                for writes in _batched(carry(newer, restored) if newer else iter(())):
+                    restored.apply(writes)
+                mark = encode((contents.last_row, contents.newest_hlc))
+                restored.apply([PutMeta(RESTORED, mark), *invalidate_marks(restored)])
     except OSError as error:
         raise fault_of(error) from None
-    finally:
-        shutil.rmtree(partial, ignore_errors=True)
     return contents
 
 
@@ -385,24 +375,20 @@ def _batched(writes: Iterator[Write]) -> Iterator[list[Write]]:
 
 
 def require_empty(directory: Path) -> None:
-    """Raises `StateError` unless the directory is absent or empty."""
-    if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
+    """Raises `StateError` unless the directory is absent, empty or a newly formatted volume."""
+    ignored = {files.staging_path(directory, _BACKUP_SUFFIX).name, "lost+found"}
+    if directory.exists() and (not directory.is_dir() or set(os.listdir(directory)) - ignored):
         raise StateError(
             f"{directory} is not empty",
             hint="choose a new directory; existing files are never overwritten",
         )
 
 
-def _staging_path(directory: Path, suffix: str = ".partial") -> Path:
-    """Checks that `directory` is absent or empty, and returns a cleared staging path beside it."""
+@contextmanager
+def _new_directory(directory: Path) -> Iterator[Path]:
+    """A folder to fill. If the block succeeds, its files are moved to the empty `directory`."""
     require_empty(directory)
-    partial = directory.with_name(directory.name + suffix)
-    shutil.rmtree(partial, ignore_errors=True)
-    return partial
-
-
-def _publish(partial: Path, directory: Path) -> None:
-    """Syncs the staging directory and renames it into place."""
-    for path in (*sorted(partial.iterdir()), partial):
-        sync_file(path)
-    rename_durably(partial, directory)
+    with files.staging(files.staging_path(directory, _BACKUP_SUFFIX)) as partial:
+        partial.mkdir(parents=True, mode=0o700)
+        yield partial
+        files.replace(partial, directory, overwrites=False)

@@ -22,7 +22,7 @@ from typing import Any, Final, NamedTuple
 
 import lmdb
 
-from hive import system
+from hive import files, system
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
@@ -128,7 +128,8 @@ class LmdbStore(LmdbReader):
         self.config = config or LmdbStoreConfig()
         self.directory = directory
         try:
-            directory.mkdir(parents=True, exist_ok=True, mode=0o700)
+            files.followed(directory).mkdir(parents=True, exist_ok=True, mode=0o700)
+            files.followed(directory / DATA_FILE)
         except OSError as error:
             raise fault_of(error) from None
         self._lock = StoreLock(directory)
@@ -187,7 +188,7 @@ class LmdbStore(LmdbReader):
     def volume_space(self) -> VolumeSpace:
         """The store's volume counts as unlimited if the file system does not report its space."""
         with suppress(OSError):
-            volume = shutil.disk_usage(self.directory)
+            volume = shutil.disk_usage(self.directory / DATA_FILE)
             if volume.total:
                 return VolumeSpace(volume.total, volume.free)
         return VolumeSpace(sys.maxsize, sys.maxsize)
@@ -239,16 +240,17 @@ class LmdbStore(LmdbReader):
 
     def replace_file(self, folder: Path, file: OpenFile) -> None:
         """Switches to the synced, open copy in `folder`. Needs `commit_lock`; raises `OSError`."""
-        directory = os.open(self.directory, os.O_RDONLY)
+        directory = os.open(folder.parent, os.O_RDONLY)
         try:
-            (folder / DATA_FILE).replace(self.directory / DATA_FILE)
+            files.replace(folder / DATA_FILE, self.directory / DATA_FILE, syncs_directory=False)
             self._replaced.add(self._file.env)
             self._file, self.journal = file, None
             had_failed = self._has_disk_failed
             self._has_disk_failed = True  # no writes unless the rename is durable
             system.fsync(directory)
             self._has_disk_failed = had_failed
-            (folder / LMDB_LOCK_FILE).replace(self.directory / LMDB_LOCK_FILE)
+            if folder.parent.samefile(self.directory):  # not the other volume of a linked data file
+                (folder / LMDB_LOCK_FILE).replace(self.directory / LMDB_LOCK_FILE)
         finally:
             os.close(directory)
 
@@ -361,10 +363,24 @@ class LmdbStore(LmdbReader):
         return False
 
 
+def beside_data(directory: Path, name: str) -> Path:
+    """A path on the volume of a store's data file, which may be a link into a shared folder."""
+    data = directory / DATA_FILE
+    if not data.is_symlink():
+        return directory / name
+    return Path(f"{os.path.realpath(data)}.{name}")
+
+
+def find_beside_data(directory: Path, prefix: str) -> list[Path]:
+    """The existing paths of `beside_data` whose names have this prefix."""
+    start = beside_data(directory, prefix)
+    return [path for path in start.parent.glob("*") if path.name.startswith(start.name)]
+
+
 def _remove_abandoned_rewrites(directory: Path) -> None:
     """Deletes the files of interrupted rewrites, which would keep text that is forgotten later."""
     try:
-        for folder in directory.glob(f"{REWRITE_PREFIX}*"):
+        for folder in find_beside_data(directory, REWRITE_PREFIX):
             shutil.rmtree(folder)
     except OSError as error:
         raise fault_of(error) from None

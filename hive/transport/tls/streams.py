@@ -16,6 +16,7 @@ the structure of the traffic.
 
 from __future__ import annotations
 
+import os
 import resource
 import socket
 import ssl
@@ -149,7 +150,7 @@ class TlsStreams:
             with trio.fail_after(deadline_s):
                 return await trio.open_tcp_stream(*address, local_address=source)
         except (OSError, trio.TooSlowError) as error:
-            raise TransportError(f"nothing is listening at {format_address(address)}") from error
+            raise TransportError(_not_connected(format_address(address), error)) from error
 
     async def _connect(
         self, address: Address, context: Callable[[], ssl.SSLContext], source: str | None = None
@@ -338,6 +339,19 @@ async def _closed_on_failure(stream: trio.abc.AsyncResource) -> AsyncIterator[No
     finally:
         if not is_good:
             await trio.aclose_forcefully(stream)
+
+
+def _not_connected(place: str, error: BaseException) -> str:
+    """Why `connect` failed. trio reports the attempts for a name's addresses as a group."""
+    if isinstance(attempts := error.__cause__, BaseExceptionGroup):
+        refused = (x for x in attempts.exceptions if isinstance(x, ConnectionRefusedError))
+        error = next(refused, attempts.exceptions[0])
+    if isinstance(error, ConnectionRefusedError):
+        return f"nothing is listening at {place}"
+    if isinstance(error, trio.TooSlowError):
+        return f"{place} did not answer: its machine is down, or a firewall drops the packets"
+    code = getattr(error, "errno", None) or 0  # negative if a name is unknown
+    return f"cannot connect to {place}: {os.strerror(code) if code > 0 else error}"
 
 
 def _cause(error: BaseException) -> str:

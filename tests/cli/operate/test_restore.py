@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import shutil
 from pathlib import Path
 
 import pytest
@@ -7,7 +8,7 @@ import pytest
 from hive.moving.switch import Switch
 from hive.node.home import Home, initialise
 from hive.node.identity.reseed import is_store_empty
-from hive.store.lmdb.folder import move_store, remove_store
+from hive.store.lmdb.folder import replace_store
 from tests.support.cli.shell import Laptop
 
 
@@ -122,8 +123,8 @@ def test_a_rebuilt_store_moves_in_beside_a_backup(laptop):
     rebuilt = home.store.rename(home.path / "store.restored")
     assert is_store_empty(home)
     backup = add_backup(home.store)
-    remove_store(home.store)
-    move_store(rebuilt, home.store)
+    assert replace_store(rebuilt, home.store, keeps_old=False) is None
+    shutil.rmtree(rebuilt)
     assert backup.exists()
     assert not is_store_empty(home)
     assert home.replaced_stores == []

@@ -42,7 +42,13 @@ from hive.store.lmdb.schema import (
     meta_key,
     number_key,
 )
-from hive.store.lmdb.store import DATA_FILE, REWRITE_PREFIX, LmdbStore, open_environment
+from hive.store.lmdb.store import (
+    DATA_FILE,
+    REWRITE_PREFIX,
+    LmdbStore,
+    beside_data,
+    open_environment,
+)
 from hive.store.lmdb.transaction import WriteTransaction
 
 SCRUBBED_META: Final = "scrubbed"
@@ -100,7 +106,8 @@ def rewrite(
     try:
         _require_space(store)
         with ExitStack() as cleanup:
-            folder = Path(tempfile.mkdtemp(prefix=REWRITE_PREFIX, dir=store.directory))
+            start = beside_data(store.directory, REWRITE_PREFIX)
+            folder = Path(tempfile.mkdtemp(prefix=start.name, dir=start.parent))
             cleanup.callback(shutil.rmtree, folder)
             journal = Journal()
             cleanup.callback(journal.close)
