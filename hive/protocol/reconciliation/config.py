@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Iterable, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Sequence
 from dataclasses import field
 
 from hive.errors import ConfigError
@@ -210,6 +210,8 @@ class ReconcilerPorts:
     """Extra frames to send to a peer along with the forgotten deltas served to it."""
     as_shown: Callable[[Held], Held] = lambda held: held
     """A stored delta as it may be served; see `HiddenDeltas.as_shown`."""
+    hidden: Callable[[], Container[bytes]] = tuple
+    """The ids that early forgets hide; see `Offers`."""
     gives_way: Callable[[], bool] = lambda: False
     """Whether long comparisons should slow down for the node's other work."""
     load_in: Callable[[str | None], Load] = lambda namespace: Load.QUIET

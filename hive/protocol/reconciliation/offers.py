@@ -4,11 +4,14 @@ An offer belongs to one session and namespace and is ordered by (hlc, id), so lo
 order. If a peer pulled a delta but did not accept it, that delta and its log are left out for
 `fruitless_us`, doubling each time, so that they do not delay other logs. At the limit of offers,
 the oldest offer to the organisation that has the most is evicted.
+
+Hidden deltas are not offered. They differ from the peer's forgotten ones in every comparison, until
+this node stores the forget. A peer that lacks their headers gets those with the rest of their log.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from dataclasses import field
 
 from hive.lazy_dataclass import dataclass
@@ -37,7 +40,13 @@ class _Sent:
 class Offers:
     """The bounded offers to all peers."""
 
-    def __init__(self, config: ReconciliationConfig, org_of: Callable[[PeerId], bytes]) -> None:
+    def __init__(
+        self,
+        config: ReconciliationConfig,
+        org_of: Callable[[PeerId], bytes],
+        hidden: Callable[[], Container[bytes]] = tuple,
+    ) -> None:
+        self._hidden = hidden
         self._config = config
         self._org_of = org_of
         self._offers: SharedMap[_Key, _Offer] = SharedMap(config.shelves_max, 1)
@@ -52,6 +61,8 @@ class Offers:
         offer = self._offers.get(key) or _Offer()
         self._offers.put(self._org_of(peer), key, offer)
         room = self._config.shelf_ids_max * DIGEST_BYTES - len(offer.ids)
+        if hidden := self._hidden():
+            ids = b"".join([id for id in _each(ids) if id not in hidden])
         if given := self._sent.get(peer):
             ids = _without_refused(ids, given, offer, now_us)
         self.dropped_count += max(0, len(ids) - room) // DIGEST_BYTES

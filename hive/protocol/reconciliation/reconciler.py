@@ -130,7 +130,7 @@ class Reconciler:
         self._server = Server(
             config, self._replica, ports.owner_of or (lambda header: b""), ports.as_shown
         )
-        self._offers = Offers(config, self._org_of)
+        self._offers = Offers(config, self._org_of, ports.hidden)
         self._dialogue = Dialogue(config, self._replica, self._fetcher, self._offers, self._org_of)
         self._peers: dict[PeerId, int] = {}
         self._due: dict[PeerId, MonotonicUs] = {}

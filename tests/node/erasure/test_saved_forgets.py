@@ -3,6 +3,7 @@
 import pytest
 
 from tests.node.erasure.test_early_forgets import (
+    SHARED,
     is_served,
     leaks,
     lower_quota,
@@ -54,3 +55,20 @@ def test_it_is_saved_once_a_full_disk_has_room(in_world):
 
         await restart_alone(world)
         assert not await is_served(world, ids[0])
+
+
+def test_an_idle_node_does_not_serve_its_hidden_memories_again_and_again(in_world, monkeypatch):
+    @in_world
+    async def _(world):
+        items = [{"text": f"Reading {number}"} for number in range(40)]
+        ids = (await world.call(BELL, "remember_many", namespace=SHARED, items=items))["ids"]
+        await lower_quota(world)
+        await world.call(BELL, "forget", ids=ids)
+        await until(world, lambda: len(world.node(ACME).retention.hidden_ids()) == len(ids))
+        await world.advance(5)
+
+        read = []
+        server = world.node(ACME).peer.replication.reconciler._server
+        monkeypatch.setattr(server, "_as_shown", lambda held: read.append(held.delta.id) or held)
+        await world.advance(60)
+        assert not {id.hex() for id in read} & set(ids)
