@@ -327,7 +327,7 @@ class Authoring(Component):
         access = self.core.access
         if not access.is_holder(job.namespace):
             return Refusal(refusals.NOT_A_HOLDER)
-        is_back = access.may_reside(self.core.own.peer, job.namespace)
+        is_back = access.is_resident(job.namespace)
         return Refusal(refusals.LOG_HANDED_OVER if is_back else refusals.OUTSIDE_RESIDENCY)
 
     def _policy_refusal(self, command: Author, leaf: Chain, now: Now) -> Refusal | None:

@@ -1,12 +1,16 @@
 """Each way in which a node loses a namespace and regains it."""
 
 from dataclasses import dataclass
+from types import SimpleNamespace
 
 import pytest
 
 from hive.errors import HiveError
 from hive.node import config
+from hive.protocol.policy.handover import Handover
 from simulations.nodes import operators
+from tests.node.test_residency import is_told, listened
+from tests.support.hosts.team import Clone
 
 pytestmark = pytest.mark.integration
 NAMES = ("acme-1", "bell-1")
@@ -92,6 +96,12 @@ ERASING = {
 }
 
 
+KEEPING = {
+    "peer's residency": BySetting(HOLDER, {"residency": RULE}),
+    "interest": BySetting("acme-2", {"interest": ("acme/other",), "strict_interest": True}),
+}
+
+
 async def share_and_audit(world):
     await add_far_node(world)
     await set_policy(world, SHARED)
@@ -158,5 +168,117 @@ def test_a_setting_never_erases_the_only_copy(in_world):
             await configure(world, node, residency=())
         await write(world, "acme-2", FORGOTTEN)
         assert await texts(world, HOLDER) == {KEPT, FORGOTTEN}
+
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+
+
+@pytest.mark.parametrize("way", [*ERASING, *KEEPING])
+def test_a_node_that_still_stores_the_text_gets_its_forgets(in_world, way, monkeypatch):
+    loss = (ERASING | KEEPING)[way]
+    node = loss.node
+
+    async def scenario(world):
+        id = await write(world, HOLDER, FORGOTTEN)
+        await write(world, HOLDER, KEPT)
+        monkeypatch.setattr(Handover, "_answer", lambda *args: [])  # no handover can finish
+        await loss.lose(world)
+        await world.call(HOLDER, "forget", ids=[id])
+        await world.advance(8)
+        if way == "interest":  # its operator can still fetch the log, so the text is only hidden
+            assert world.node(node).retention.is_hidden(bytes.fromhex(id))
+        else:
+            assert not await is_on_disk(world, node, FORGOTTEN)
+        assert await is_on_disk(world, node, KEPT)
+
+        await loss.regain(world)
+        if way != "peer's residency":  # the forget has signed that rule into the namespace
+            await world.advance(30)
+            assert await texts(world, node) == {KEPT}
+        assert not await is_on_disk(world, node, FORGOTTEN)
+
+    in_world(scenario, names=NAMES, setup=share_and_audit)
+
+
+def test_a_former_holder_gets_missed_forgets_but_none_of_later_memories(in_world):
+    async def scenario(world):
+        earlier = await write(world, HOLDER, FORGOTTEN)
+        await world.stop("acme-2")
+        await configure(world, HOLDER, residency=RULE)
+        later = await write(world, HOLDER, KEPT)
+        for id in (later, earlier):
+            await world.call(HOLDER, "forget", ids=[id])
+        await world.stop(HOLDER)
+        await world.restart("acme-2")
+        heard = listened(SimpleNamespace(node=world.node("acme-2")))
+        await world.restart(HOLDER)
+        await world.advance(15)
+        assert not await texts(world, "acme-2")
+        assert not await is_on_disk(world, "acme-2", FORGOTTEN)
+        assert is_told(heard, bytes.fromhex(earlier))
+        assert not is_told(heard, bytes.fromhex(later)[:8])
+        await world.call(HOLDER, "compact")
+        status = await world.call(HOLDER, "forget_status", id=earlier)
+        assert status["certificate"]["is_complete"]
+
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+
+
+def test_an_outside_node_without_a_copy_does_not_fetch_the_forget(in_world):
+    async def scenario(world):
+        id = await write(world, HOLDER, FORGOTTEN)
+        await configure(world, HOLDER, residency=RULE)
+        await add_far_node(world)
+        heard = listened(SimpleNamespace(node=world.node("acme-2")))
+        await world.call(HOLDER, "forget", ids=[id])
+        await world.advance(5)
+        assert not is_told(heard, bytes.fromhex(id)[:8])
+
+    in_world(scenario, names=(HOLDER,), is_upgraded=False)
+
+
+def test_a_peers_rule_that_nothing_was_signed_under_can_be_taken_back(in_world):
+    async def scenario(world):
+        await write(world, "acme-2", KEPT)
+        await KEEPING["peer's residency"].lose(world)
+        await write(world, "acme-2", FORGOTTEN)
+        assert await texts(world, "acme-2") == {KEPT, FORGOTTEN}
+        await KEEPING["peer's residency"].regain(world)
+        await write(world, "acme-2", "Visits end at six")
+        assert len(await texts(world, HOLDER)) == 3
+
+    in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+
+
+def test_forgets_reach_a_node_that_stopped_sharing_and_it_can_resume(in_world):
+    async def scenario(world):
+        ann = Clone(world, HOLDER)
+        bob = await ann.add_colleague("bob")
+        shared = await ann.namespace()
+        id = await ann.store(FORGOTTEN)
+        await bob.store(KEPT)
+        await bob.gets(FORGOTTEN)
+        await bob.call("project_unshare")
+        await world.advance(5)
+        await ann.call("forget", ids=[id])
+        await world.advance(5)
+        assert not await bob.has_on_disk(FORGOTTEN)
+
+        await bob.call("project_bind", namespace=shared)
+        await bob.store("Visits end at six")
+        await ann.gets("Visits end at six")
+        assert not any(world.node(name).store.forks() for name in world.running)
+
+    in_world(scenario, names=(HOLDER,), is_upgraded=False)
+
+
+def test_a_former_holder_of_the_previous_protocol_gets_no_new_frame(in_world):
+    async def scenario(world):
+        id = await write(world, HOLDER, FORGOTTEN)
+        await configure(world, HOLDER, residency=RULE)
+        world.node(HOLDER).peer.core.contacts.get(world.node("acme-2").own.peer).version = 14
+        heard = listened(SimpleNamespace(node=world.node("acme-2")))
+        await world.call(HOLDER, "forget", ids=[id])
+        await world.advance(5)
+        assert not is_told(heard, b"forgets-owed")
 
     in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)

@@ -8,6 +8,10 @@
 3. The node answers with a page of forgets, and the neighbour verifies them and adds them to its
    `EarlyForgets`. It announces those too, so a node that is behind still passes forgets on.
 
+A *former holder* is a neighbour that may not hold the namespace now, but was allowed one of a
+forget's targets (`Holding.is_owed`). It gets its announcements in another frame, and requests the
+forgets only if it still stores the namespace.
+
 These frames overtake other queued frames, and none of them waits for a commit. A node requests one
 page at a time from each neighbour, and repeats a request until the reply has covered its ranges.
 """
@@ -16,6 +20,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import field, replace
+from functools import cache
 from itertools import islice
 from typing import Annotated, Final
 
@@ -24,7 +29,7 @@ from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, Header, Kind, commi
 from hive.memory.deltas.run import Run
 from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
-from hive.protocol.erasure.forget_index import ForgetIndex
+from hive.protocol.erasure.forget_index import ForgetIndex, IndexedLog, targets_of
 from hive.protocol.events import RefusedNews, SendFrame
 from hive.protocol.ingress.batches import IngressBatch
 from hive.protocol.ingress.early_forgets import EarlyForgets
@@ -40,7 +45,7 @@ from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId, RecordId
 from hive.wire.schema import Many, Part, Record, part, record
-from hive.wire.version import EARLY_FORGETS
+from hive.wire.version import EARLY_FORGETS, FORMER_HOLDERS
 
 RANGE_COUNT_MAX: Final = 256
 PAGE_COUNT_MAX: Final = 32
@@ -87,6 +92,14 @@ class ForgetsHeld(Record):
     ranges: _Ranges
 
 
+@record("forgets-owed", 1, bytes_max=128 * 1_024)
+@dataclass(frozen=True, slots=True)
+class ForgetsOwed(Record):
+    """Like `ForgetsHeld`, for logs that the sender will not replicate to the receiver."""
+
+    ranges: _Ranges
+
+
 @record("want-forgets", 1, bytes_max=128 * 1_024)
 @dataclass(frozen=True, slots=True)
 class WantForgets(Record):
@@ -104,14 +117,17 @@ class Forgets(Record):
     envelopes: Annotated[tuple[bytes, ...], Array(Octets(1, DELTA_BYTES_MAX), PAGE_COUNT_MAX)]
 
 
-LABELS: Final = (ForgetsHeld.LABEL, WantForgets.LABEL, Forgets.LABEL)
+LABELS: Final = (ForgetsHeld.LABEL, ForgetsOwed.LABEL, WantForgets.LABEL, Forgets.LABEL)
 
 
 @dataclass(slots=True)
 class _Link:
     announced_for: Hashable = None
     """The neighbour's rights and interest when everything was last announced to it."""
-    unannounced: dict[bytes, LogRange] = field(default_factory=dict)
+    unannounced: dict[bytes, tuple[LogRange, bool]] = field(default_factory=dict)
+    """By log: the range, and whether the neighbour gets it only as a former holder."""
+    withheld: set[str] = field(default_factory=set)
+    """The stored namespaces for which the neighbour treats this node as a former holder."""
     wanted: dict[bytes, LogRange] = field(default_factory=dict)
     request_at_us: int = 0
     is_awaiting_reply: bool = False
@@ -133,7 +149,7 @@ class ForgetExchange(Component):
     version = EARLY_FORGETS
     sees_all_stores = True
     has_upkeep = True
-    frames = (ForgetsHeld, WantForgets, Forgets)
+    frames = (ForgetsHeld, ForgetsOwed, WantForgets, Forgets)
 
     def __init__(
         self,
@@ -150,7 +166,7 @@ class ForgetExchange(Component):
         self._wants = wants
         self._index = ForgetIndex(core.reader)
         self._links: dict[PeerId, _Link] = {}
-        self._storing: dict[DeltaId, tuple[Header, PeerId | None]] = {}
+        self._storing: dict[DeltaId, tuple[Delta, PeerId | None]] = {}
         self._verifying: BoundedMap[Token, IngressBatch] = BoundedMap(VERIFYING_COUNT_MAX)
         self._build_at_us = 0
         self._review_at_us = 0
@@ -181,8 +197,9 @@ class ForgetExchange(Component):
         effects: Effects = []
         if self._links and not self._index.is_built and now_us >= self._build_at_us:
             self._build_at_us = now_us + BUILD_PAUSE_US
-            for header in self._index.build_slice():
-                self.note_new(header, None)
+            for log, first, last in self._index.build_slice():
+                for peer in self._links:
+                    self._queue_log(peer, log, first, last)
         if now_us >= self._review_at_us and self._index.logs:
             self._review_at_us = now_us + SECOND_US
             for peer in self._links:
@@ -210,7 +227,7 @@ class ForgetExchange(Component):
             return self._serve(message, sender)
         if isinstance(message, Forgets):
             return self._take_page(message, link, sender, now)
-        assert isinstance(message, ForgetsHeld)
+        assert isinstance(message, ForgetsHeld | ForgetsOwed)
         self._take_announcement(message, link, sender, now.monotonic_us)
         return []
 
@@ -220,24 +237,23 @@ class ForgetExchange(Component):
         """Takes the deltas that ingress has admitted. A forget is announced once it is durable."""
         for run in runs:
             if run.first.kind == Kind.FORGET and run.opening.body:
-                self._storing[run.ids[0]] = run.first, sender
+                self._storing[run.ids[0]] = run.opening, sender
 
     def stored(self, token: Token, now: Now) -> Effects:
         for id in [id for id in self._storing if self.core.reader.has(id)]:
-            header, sender = self._storing.pop(id)
-            self._index.add(header)
-            self.note_new(header, sender)
+            forget, sender = self._storing.pop(id)
+            self._index.add(forget.header)
+            self._index.add_targets(forget.header, targets_of(self.core.reader, forget))
+            self.note_new(forget, sender)
         return []
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         self._storing = {id: x for id, x in self._storing.items() if self.core.pending.has(id)}
         return []
 
-    def note_new(self, header: Header, sender: PeerId | None) -> None:
+    def note_new(self, forget: Delta, sender: PeerId | None) -> None:
         self.core.timers.reschedule_all()  # ingress has a timer for its early forgets
-        for peer in self._links:
-            if peer != sender:
-                self._queue(peer, header, header.sequence, header.sequence)
+        self._queue_forget([peer for peer in self._links if peer != sender], forget)
 
     def _review_link(self, peer: PeerId) -> None:
         """Announces everything to a new neighbour, or if it may now hold or want other logs."""
@@ -246,29 +262,43 @@ class ForgetExchange(Component):
         if key == link.announced_for:
             return
         link.announced_for = key
-        for header, sequences in self._index.logs.values():
-            self._queue(peer, header, sequences[0], sequences[-1])
-        for delta in self._early.deltas():
-            self._queue(peer, delta.header, delta.header.sequence, delta.header.sequence)
+        for log in self._index.logs.values():
+            self._queue_log(peer, log, log.sequences[0], log.sequences[-1])
+        for forget in self._early.deltas():
+            self._queue_forget([peer], forget)
+
+    def _queue_log(self, peer: PeerId, log: IndexedLog, first: int, last: int) -> None:
+        if self._may_get(peer, log.header, log.targets.values):
+            self._queue(peer, log.header, first, last)
+
+    def _queue_forget(self, peers: Iterable[PeerId], forget: Delta) -> None:
+        header = forget.header
+        targets = cache(lambda: targets_of(self.core.reader, forget))
+        for peer in peers:
+            if self._may_get(peer, header, targets):
+                self._queue(peer, header, header.sequence, header.sequence)
 
     def _queue(self, peer: PeerId, header: Header, first: int, last: int) -> None:
-        if not self._may_hold(peer, header):
-            return
         unannounced, chain = self._links[peer].unannounced, header.chain
+        queued, _ = unannounced.get(chain, (None, False))
         new = LogRange(header.namespace, chain, first, last)
-        unannounced[chain] = new.joined(unannounced.get(chain))
+        unannounced[chain] = new.joined(queued), not self._may_hold(peer, header)
         if self._announce_at_us is None:
             now_us = self.core.now.monotonic_us if self.core.now else 0
             self._announce_at_us = now_us + ANNOUNCE_US
 
     def _announce(self) -> Effects:
-        """Sends each neighbour one frame. If more is left, the next frame follows shortly."""
+        """Sends each neighbour one page. If more is left, the next page follows shortly."""
         effects: Effects = []
+        may_hold = self.core.access.may_hold
         for peer, link in self._links.items():
             chains = list(islice(link.unannounced, RANGE_COUNT_MAX))
-            ranges = [link.unannounced.pop(chain) for chain in chains]
-            if allowed := tuple(x for x in ranges if self.core.access.may_hold(peer, x.namespace)):
-                effects.append(_frame(peer, ForgetsHeld(allowed)))
+            page = [link.unannounced.pop(chain) for chain in chains]
+            held = [x for x, is_owed in page if not is_owed and may_hold(peer, x.namespace)]
+            if held:
+                effects.append(_frame(peer, ForgetsHeld(tuple(held))))
+            if owed := tuple(x for x, is_owed in page if is_owed):
+                effects.append(_frame(peer, ForgetsOwed(owed)))
         assert self._announce_at_us is not None
         has_more = any(link.unannounced for link in self._links.values())
         self._announce_at_us = self._announce_at_us + ANNOUNCE_US if has_more else None
@@ -276,6 +306,20 @@ class ForgetExchange(Component):
 
     def _may_hold(self, peer: PeerId, header: Header) -> bool:
         return self.core.access.may_hold(peer, header.namespace, header.residency)
+
+    def _may_get(
+        self, peer: PeerId, forget: Header, targets: Callable[[], Iterable[Header]]
+    ) -> bool:
+        """Whether a peer may get a forget, as a holder or as a former holder of a target."""
+        if self._may_hold(peer, forget):
+            return True
+        if not self.core.contacts.speaks(peer, FORMER_HOLDERS):
+            return False
+        holding = self.core.holding
+        return any(holding.is_owed(peer, target) for target in targets())
+
+    def _may_serve(self, peer: PeerId, forget: Delta) -> bool:
+        return self._may_get(peer, forget.header, lambda: targets_of(self.core.reader, forget))
 
     # Serving.
 
@@ -286,42 +330,52 @@ class ForgetExchange(Component):
             return []
         covered: list[LogRange] = []
         envelopes: list[bytes] = []
+        read_count = 0
         for wanted in want.ranges:
             for delta in self._forgets_in(wanted, peer):
-                envelopes.append(delta.to_bytes())
-                if len(envelopes) == PAGE_COUNT_MAX or sum(map(len, envelopes)) >= PAGE_BYTES:
+                read_count += 1
+                if self._may_serve(peer, delta):
+                    envelopes.append(delta.to_bytes())
+                if read_count == PAGE_COUNT_MAX or sum(map(len, envelopes)) >= PAGE_BYTES:
                     covered.append(replace(wanted, last=delta.header.sequence))
                     return [_frame(peer, Forgets(tuple(covered), tuple(envelopes)))]
             covered.append(wanted)
         return [_frame(peer, Forgets(tuple(covered), tuple(envelopes)))]
 
     def _forgets_in(self, wanted: LogRange, peer: PeerId) -> Iterator[Delta]:
-        """The stored forgets in a range, and then the early ones. None if the peer may not know."""
+        """The stored forgets in a range, and then the early ones. None if the peer may get none."""
         chain, position = Digest(wanted.chain), wanted.first
         log = self._index.logs.get(chain)
-        is_allowed = log is not None and self._may_hold(peer, log.header)
+        is_allowed = log is not None and self._may_get(peer, log.header, log.targets.values)
         while is_allowed and (page := self._index.sequences(chain, position, PAGE_COUNT_MAX)):
             for sequence in page:
                 if sequence > wanted.last:
                     return
                 for held in self.core.reader.chain_slice(chain, sequence, 1):
-                    delta = held.delta
-                    if _is_intact_forget(delta) and self._may_hold(peer, delta.header):
-                        yield delta
+                    if _is_intact_forget(held.delta):
+                        yield held.delta
             position = page[-1] + 1
         for delta in sorted(self._early.deltas(chain), key=lambda delta: delta.header.sequence):
             is_wanted = position <= delta.header.sequence <= wanted.last
-            if is_wanted and self._may_hold(peer, delta.header):
+            if is_wanted and self._may_serve(peer, delta):
                 yield delta
 
     # Requesting.
 
-    def _take_announcement(self, held: ForgetsHeld, link: _Link, peer: PeerId, now_us: int) -> None:
+    def _take_announcement(
+        self, held: ForgetsHeld | ForgetsOwed, link: _Link, peer: PeerId, now_us: int
+    ) -> None:
         check_count = 1 + len(held.ranges) // IDS_PER_CHECK
         is_paid = self.core.budgets.pay(peer, 0, check_count, MonotonicUs(now_us)) is None
         link.has_lost_announcement |= not is_paid
         was_idle = not link.wanted
-        for announced in filter(None, map(self._missing_part, held.ranges if is_paid else ())):
+        ranges = held.ranges if is_paid else ()
+        if isinstance(held, ForgetsOwed):
+            ranges = tuple(x for x in ranges if self.core.reader.heads(x.namespace, 1))
+            link.withheld.update(x.namespace for x in ranges)
+        else:
+            link.withheld.difference_update(x.namespace for x in ranges)
+        for announced in filter(None, map(self._missing_part, ranges)):
             known = link.wanted.get(announced.chain)
             if known is None and len(link.wanted) >= WANTED_COUNT_MAX:
                 link.has_lost_announcement = True
@@ -432,7 +486,10 @@ class ForgetExchange(Component):
             if isinstance(verdict, Refusal):
                 effects.append(self._refuse(verdict, judgement.arrival.sender, now))
             else:
-                self._early.add(judgement, now)
+                sender = judgement.arrival.sender
+                link = self._links.get(sender) if sender else None
+                is_withheld = link is not None and judgement.header.namespace in link.withheld
+                self._early.add(judgement, now, is_withheld=is_withheld)
         return effects
 
     def _refuse(self, refusal: Refusal, sender: PeerId | None, now: Now) -> RefusedNews:

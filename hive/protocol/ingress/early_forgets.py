@@ -6,6 +6,9 @@ quota, a disk that fails, an interest that no longer covers the namespace, or a 
 those that decide whether its log can take it. It may still prove to be forked, cut off by a seal or
 void. It therefore erases nothing, and only hides its targets in `HiddenDeltas`.
 
+A former holder can never get the log, so there a forget that passes all other checks erases its
+targets, as it has done on the holders. `due_outside` lists those forgets.
+
 Invariants:
 
 - An early forget leaves the table only when the stored log reaches its position, when a check
@@ -24,13 +27,15 @@ whose targets have not arrived have a table of their own, so they never evict on
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from dataclasses import field, replace
 from itertools import islice
 from typing import Final, TypeAlias
 
+from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import ForgetBody
-from hive.memory.deltas.delta import Delta, Header, Kind
+from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import State
 from hive.memory.deltas.run import Run, decode_run_typed
 from hive.protocol import refusals
@@ -99,6 +104,8 @@ class _Entry:
     forgets: dict[DeltaId, Forget] = field(default_factory=dict)
     """By target. Empty while the policy does not allow the forget."""
     hidden: dict[DeltaId, None] = field(default_factory=dict)
+    is_withheld: bool = False
+    """Whether the sender treats this node as a former holder."""
     resubmission: Retry = field(default_factory=lambda: Retry(_RESUBMISSIONS))
 
     @property
@@ -109,7 +116,7 @@ class _Entry:
 class EarlyForgets:
     """The table of early forgets. `checks` verifies a forget without regard to its log.
 
-    `on_added` gets each new forget's header and sender, and `on_hidden` the forgets that have just
+    `on_added` gets each new forget and its sender, and `on_hidden` the forgets that have just
     hidden a target.
     """
 
@@ -118,14 +125,15 @@ class EarlyForgets:
         view: View,
         steps: Sequence[Step],
         hidden: HiddenDeltas,
-        on_added: Callable[[Header, PeerId | None], None] = lambda header, sender: None,
+        on_added: Callable[[Delta, PeerId | None], None] = lambda forget, sender: None,
         on_hidden: Callable[[Sequence[Forget]], None] = lambda forgets: None,
     ) -> None:
-        unrelated = (*_LOG_CHECKS, *_POLICY_CHECKS)
+        unrelated = (*_LOG_CHECKS, *_POLICY_CHECKS, *_HOLDING_CHECKS)
         first = [x for x in steps if x.run not in unrelated and x.number < checks.LAST_STEP]
-        unrepeated = (*_HOLDING_CHECKS, *_ARRIVAL_CHECKS)
         self.checks = Ingress(view, tuple(first))
-        self._repeated_checks = [x.run for x in first if x.number >= 5 and x.run not in unrepeated]
+        self._repeated_checks = [
+            x.run for x in first if x.number >= 5 and x.run not in _ARRIVAL_CHECKS
+        ]
         self._holding_checks = [step.run for step in steps if step.run in _HOLDING_CHECKS]
         self.saver = ForgetSaver(view.store.reader, self._as_saved)
         self._on_added = on_added
@@ -141,6 +149,8 @@ class EarlyForgets:
         """The last evicted forget of each log, until the log reaches it."""
         self._storing: dict[DeltaId, Judgement] = {}
         self._unreviewed: dict[DeltaId, None] = {}
+        self._outside: dict[DeltaId, _Entry] = {}
+        """The forgets that hide a body in a namespace of which this node is a former holder."""
         self._review_at_us = 0
         self._reviewed_rules = self._rules_version()
         self._reviewed_row = 0
@@ -167,7 +177,7 @@ class EarlyForgets:
 
     # Adding.
 
-    def add(self, judgement: Judgement, now: Now) -> None:
+    def add(self, judgement: Judgement, now: Now, *, is_withheld: bool = False) -> None:
         """Takes a peer's delta whose signatures were checked. It ignores all but valid forgets."""
         run, leaf = judgement.run, judgement.leaf
         if run.first.kind != Kind.FORGET or leaf is None or judgement.is_own:
@@ -175,13 +185,18 @@ class EarlyForgets:
         if run.ids[0] in self or not run.opening.body or self._is_decided(judgement):
             return
         # The original may still be in the pipeline, which must not see the results of reviews.
-        entry = _Entry(_copy_of(judgement), leaf.org)
+        entry = _Entry(_copy_of(judgement), leaf.org, is_withheld=is_withheld)
         if (forgets := self._judge(entry, now)) is None:
             return
+        if self._is_outside(entry):
+            if not self._names_a_body(run.opening):
+                self._unreviewed.pop(run.ids[0], None)
+                return
+            self._outside[run.ids[0]] = entry
         has_evicted = self._insert(entry, forgets)
         self.saver.changed(run.ids[0])
         if not has_evicted:  # full tables would pass the same forgets back and forth
-            self._on_added(run.first, judgement.arrival.sender)
+            self._on_added(run.opening, judgement.arrival.sender)
 
     def _insert(self, entry: _Entry, forgets: Sequence[Forget]) -> bool:
         """Returns whether that evicted another entry."""
@@ -319,6 +334,7 @@ class EarlyForgets:
         if not self._by_log[chain]:
             del self._by_log[chain]
         self._unreviewed.pop(id, None)
+        self._outside.pop(id, None)
         self.saver.changed(id)
 
     # Saving.
@@ -349,7 +365,7 @@ class EarlyForgets:
                 self._insert(entry, _forgets_of(saved, entry.delta))
         self._reviewed_rules = ()
 
-    # Making room.
+    # Erasing ahead of the log.
 
     def due_for_erasure(
         self, is_blocked: Callable[[Judgement], bool], now_us: int
@@ -367,6 +383,33 @@ class EarlyForgets:
                     entry.resubmission.attempted(now_us)
                     arrivals.append(entry.judgement.arrival)
         return arrivals
+
+    def due_outside(self, now: Now) -> list[Judgement]:
+        """The forgets whose targets this node should erase now, as a former holder.
+
+        It needs a lease for that, because a policy that it lacks could void the forget.
+        """
+        due = []
+        for entry in [x for x in self._outside.values() if x.resubmission.is_due(now.monotonic_us)]:
+            if not self._view.access.gate.has_lease(entry.delta.header.namespace, now):
+                continue
+            entry.resubmission.attempted(now.monotonic_us)
+            self._review_one(entry, now)
+            if entry.delta.id in self._outside and self._hides_a_body(entry):
+                due.append(entry.judgement)
+        return due
+
+    def _is_outside(self, entry: _Entry) -> bool:
+        """Whether this node may not hold the forget, by its own rules or by the sender's."""
+        objection = self._first_objection(self._holding_checks, entry.judgement)
+        is_resident = self._view.access.is_resident(entry.delta.header.namespace)
+        return entry.is_withheld or objection is not None or not is_resident
+
+    def _names_a_body(self, forget: Delta) -> bool:
+        with suppress(MalformedFrame):
+            targets = ForgetBody.from_body_untrusted(forget.body).targets
+            return any(copy.body for id in targets for copy in self._copies_of(DeltaId(id)))
+        return False
 
     def _hides_a_body(self, entry: _Entry) -> bool:
         return any(copy.body for id in entry.hidden for copy in self._copies_of(id))
@@ -418,13 +461,20 @@ class EarlyForgets:
 
     def _review_one(self, entry: _Entry, now: Now) -> None:
         forgets = self._judge(entry, now)
-        is_outside = self._first_objection(self._holding_checks, entry.judgement)
-        if forgets is None or (is_outside and not self._hides_a_body(entry)):
-            self._remove(entry)
-        elif {forget.target: forget for forget in forgets} != entry.forgets:
+        if forgets is not None and {forget.target: forget for forget in forgets} != entry.forgets:
             self._apply(entry, forgets)
             self._file(entry)
             self.saver.changed(entry.delta.id)
+        if entry.delta.id not in self:  # filing has evicted it
+            return
+        is_outside = self._is_outside(entry)
+        is_pending = entry.delta.id in self._unreviewed or self._hides_a_body(entry)
+        if forgets is None or (is_outside and not is_pending):
+            self._remove(entry)
+        elif is_outside:
+            self._outside[entry.delta.id] = entry
+        else:
+            self._outside.pop(entry.delta.id, None)
 
     def _is_decided(self, judgement: Judgement) -> bool:
         """Whether the stored log has reached this forget's position, and lacks no body there."""

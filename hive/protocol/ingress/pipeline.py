@@ -214,6 +214,8 @@ class IngressPipeline:
         if self.held_back:
             self._released += self.early.due_for_erasure(self._is_blocked, now.monotonic_us)
         outputs = [*self.missing.due(now.monotonic_us), *self._drain(now)]
+        for judgement in self.early.due_outside(now):
+            outputs += self._apply_refused_forget(judgement)
         if batch := self.early.saver.next_batch(self._next_token, now.monotonic_us):
             outputs.append(StoreWrites(*batch))
         return outputs
@@ -365,7 +367,7 @@ class IngressPipeline:
         return [*self._apply_refused_forget(judgement), refused, _not_taken(judgement.arrival)]
 
     def _apply_refused_forget(self, judgement: Judgement) -> list[Output]:
-        """Erases the stored targets of a forget that a quota keeps out of its log.
+        """Erases the stored targets of a forget that a quota or a lost namespace keeps out.
 
         It stores at most one entry for each live delta, so it needs no quota. A revoked signer is
         excluded, because only the log can show that its seal covers the forget.

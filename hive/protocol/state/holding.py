@@ -62,7 +62,7 @@ class Holding:
             return False
         if not access.is_holder(namespace):
             return policy.was_holder(self._own.org)
-        return not admits(access.rules.declared_regions(namespace), self._own.region)
+        return not access.is_resident(namespace)
 
     def is_excluded_by_policy(self, namespace: str) -> bool:
         """Whether the owners have approved that this node erases a namespace.

@@ -272,3 +272,40 @@ def test_an_idle_node_does_not_check_it_again(monkeypatch):
     assert not judged
     assert scene.node.peer.early_forgets.deadline is None
     assert scene.is_hidden(scene.target)
+
+
+ELSEWHERE = ("ap-south",)
+
+
+def test_outside_its_regions_a_forget_erases_its_target_and_is_then_dropped():
+    scene = Scene()
+    scene.offer(scene.forget(scene.target, residency=ELSEWHERE))
+    scene.world.run(8)
+    assert not scene.has_body(scene.target)
+    assert not scene.node.peer.early_forgets.deltas()
+    assert not list(saved_forgets(scene.node.store))
+
+
+def test_outside_its_regions_a_forget_without_a_stored_target_is_not_kept():
+    scene = Scene()
+    scene.offer(scene.forget(scene.log[1], residency=ELSEWHERE))
+    assert not scene.node.peer.early_forgets.deltas()
+
+
+@pytest.mark.parametrize("flaw", ["signer", "policy"])
+def test_outside_its_regions_a_forget_without_authority_erases_nothing(flaw):
+    scene = Scene()
+    changes = {"author": scene.cora} if flaw == "signer" else {"epochs": (7,), "lease": 3}
+    scene.offer(scene.forget(scene.target, residency=ELSEWHERE, **changes))
+    scene.world.run(8)
+    assert scene.has_body(scene.target)
+    assert not scene.is_hidden(scene.target)
+
+
+def test_outside_its_regions_a_forget_only_hides_while_the_node_may_lack_a_policy():
+    scene = Scene()
+    scene.node.peer.core.access.gate.is_behind = lambda now: True
+    scene.offer(scene.forget(scene.target, residency=ELSEWHERE))
+    scene.world.run(8)
+    assert scene.is_hidden(scene.target)
+    assert scene.has_body(scene.target)

@@ -1,5 +1,7 @@
 from hive.node.facades.diagnostics.policy import handovers
+from hive.policy.rules import CapabilityRules
 from hive.protocol.commands import AdmitRecords
+from hive.protocol.state.access_policy import AccessPolicy
 from simulations.peers.world.federation import START_US
 from tests.protocol.policy.helpers import EU, code, revoke
 from tests.support.policy.policy_world import holds
@@ -68,3 +70,29 @@ def test_a_handover_keeps_nothing_and_erases_what_a_seal_cut_off(world):
     assert world.us.store.cut_off(handed_over[0]) is None
     world.until(lambda: not world.us.store.cut_offs(1), 120)
     assert world.eu.store.cut_off(cut[0]).delta.body
+
+
+def test_a_handover_for_a_setting_keeps_only_what_a_seal_cut_off(world):
+    cut = world.write(world.us, "acme/x").ids
+    handed_over = world.write(world.eu, "acme/x").ids
+    world.until(lambda: holds(world.eu, cut) and holds(world.us, handed_over))
+    agent = world.us.peer.core.trust.signed(world.us.store.delta(cut[0]).delta.header.leaf)
+    at_ms = world.now(world.eu).wall_us - START_US
+    world.ask(world.eu, AdmitRecords((world.federation.orgs["acme"].revocation(agent, at_ms),)))
+    world.until(lambda: world.us.store.cut_off(cut[0]))
+    world.stop(world.us)
+    law = CapabilityRules({"acme/x": ("eu-west",)})
+    us = world.start("acme-us", "us-east", store=world.us.store, boot=2, is_recovered=True, law=law)
+    world.until(lambda: not us.store.namespaces())
+    world.run(120)
+    assert us.store.cut_off(handed_over[0]) is None
+    assert us.store.cut_off(cut[0]).delta.body
+
+
+def test_a_restored_node_hands_nothing_to_a_peer_that_may_have_been_revoked(world, monkeypatch):
+    ids = world.write(world.us, "acme/x").ids
+    access = world.us.peer.core.access
+    monkeypatch.setattr(AccessPolicy, "is_withheld_from", lambda self, peer: self is access)
+    world.enact("acme/x", EU)
+    world.run(10)
+    assert holds(world.us, ids)
