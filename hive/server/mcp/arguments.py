@@ -13,6 +13,9 @@ What a host sends, and what it means in every profile:
   in a forget, is an error: ignoring it would reach more than was meant.
 - `"5"`, `5.0`, `"true"`, `"[\"a\"]"`, `"{\"n\": 1}"`: The number, flag, list or object that the
   argument needs. Text arguments stay text, as does `scope_id`.
+- One value for a list: A list of it. Commas separate tags, kinds and ids, but not names.
+- A list of one id, or a whole number for text: That id or text. A choice may be in any case.
+- `"yesterday"`, `"2 hours ago"` or `"7d"` for a time or a duration: See `times`.
 - `wait_for_previous` (Gemini CLI): Ignored.
 - `budget_tokens`: A memory above the whole budget comes as an excerpt, where the operation would
   leave it out.
@@ -26,33 +29,58 @@ import re
 from typing import Any, Final
 
 from hive.api.calls.schema import Schema
+from hive.server.mcp.times import TIME_ARGUMENTS, duration_s, time_from_words
 
 HOST_ARGUMENTS: Final = frozenset({"wait_for_previous"})
 """Gemini CLI adds this scheduling flag to every tool, and forwards it."""
 _TIMESTAMP: Final = re.compile(r"\d{9,15}(\.0*)?")
 """Shorter digit strings are ISO 8601, such as 2026 and 20260517."""
+_SEPARATED_LISTS: Final = frozenset(
+    {"tags", "kinds", "labels", "actions", "parents", "must_see", "ids"}
+)
 
 
-def conformed(schema: Schema, value: Any) -> Any:
-    """The value in the type that the schema asks for, if it has exactly one such reading."""
+def conformed(schema: Schema, value: Any, name: str = "") -> Any:
+    """The value of an argument in the type of its schema, if it has exactly one such reading."""
     options = _options(schema)
-    if isinstance(value, str) and options:
+    is_id = "pattern" in options.get("string", ())
+    if isinstance(value, list) and len(value) == 1 and is_id:
+        value = value[0]
+    if isinstance(value, str) and (meant := _from_words(options, value, name)) is not None:
+        value = meant
+    elif isinstance(value, str) and options:
         is_timestamp = "integer" in options and _TIMESTAMP.fullmatch(value)
         if "string" not in options or is_timestamp:
             value = _decoded(value)
     if isinstance(value, float) and value.is_integer() and "integer" in options:
         return int(value)
-    if type(value) is int and "pattern" in options.get("string", ()):  # an id without letters
+    if type(value) is int and "string" in options and not {"integer", "array"} & options.keys():
         return str(value)
+    if type(value) in (dict, int) and options.keys() - {"null"} == {"array"}:
+        value = [value]
     if isinstance(value, list) and "array" in options:
         return [conformed(options["array"].get("items", {}), each) for each in value]
     if isinstance(value, dict) and (fields := options.get("object", {}).get("properties")):
         return {
-            name: conformed(fields.get(name, {}), each)
-            for name, each in value.items()
-            if name not in fields or not is_absent(fields[name], each)
+            field: conformed(fields.get(field, {}), each, field)
+            for field, each in value.items()
+            if field not in fields or not is_absent(fields[field], each)
         }
     return value
+
+
+def _from_words(options: dict[str, Schema], text: str, name: str) -> Any:
+    """The list, choice, time or duration that plain text stands for; None if there is none."""
+    if "array" in options and "string" not in options:
+        if text.lstrip().startswith(("[", "{")) or text == "null":
+            return None
+        parts = text.split(",") if name in _SEPARATED_LISTS else [text]
+        return [part.strip() for part in parts if part.strip()]
+    if text.strip().lower() in options.get("string", {}).get("enum", ()):
+        return text.strip().lower()
+    if (argument := name.removesuffix("_ms")) in TIME_ARGUMENTS:
+        return time_from_words(argument, text)
+    return duration_s(text) if name.endswith("_s") else None
 
 
 def is_absent(schema: Schema, value: Any) -> bool:

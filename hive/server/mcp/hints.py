@@ -17,6 +17,8 @@ _PHRASES: Final = {
     "`hive claim NAME --end`": "memory_claim_end",
     "`hive claim --list`": "memory_claim_list",
     "`hive log` for ids": "memory_list for ids",
+    "give all 64 digits and reach `federation`": "give the long id that a recall with reach "
+    "`federation` shows",
     "`hive agent issue`": "memory_capabilities",
     "capability: memory_capabilities": "capability",
 }
@@ -34,6 +36,8 @@ _TOOLS: Final = {
 _COMMAND: Final = re.compile(r"`hive ((?:kg |policy )?[a-z-]+)[^`]*`")
 _FLAG: Final = re.compile(r"`?(?<![\w-])--([a-z][a-z-]*)`?")
 _TOOL: Final = re.compile(r"\bmemory_[a-z_]+")
+_REFUSAL: Final = re.compile(r"refused at step \d+: (\w+)")
+_CODE: Final = re.compile(r" \(([a-z]+(?:_[a-z]+)+)\)")
 _CLAUSE_END: Final = re.compile(r"(?<=[.;:]) ")
 
 
@@ -42,6 +46,7 @@ def for_model(hint: str, tools: Collection[str], names: Mapping[str, str]) -> st
 
     A clause is dropped if it needs a command that none of the `tools` replaces.
     """
+    hint = without_codes(hint)
     if hint.startswith(FOR_THE_USER):
         return hint
     for old, new in _PHRASES.items():
@@ -54,6 +59,19 @@ def for_model(hint: str, tools: Collection[str], names: Mapping[str, str]) -> st
     if len(kept) == len(clauses):
         return hint
     return " ".join(kept).rstrip(".;:") or "ask the user or the node's operator"
+
+
+def without_codes(text: str) -> str:
+    """The text with the cause of a refusal in place of its ingress step and its code."""
+    if not (_REFUSAL.search(text) or _CODE.search(text)):
+        return text
+    from hive.protocol.refusals import REASONS
+
+    def cause(refusal: re.Match[str]) -> str:
+        reason = REASONS.get(refusal[1])
+        return reason.cause.removesuffix(".") if reason else refusal[0]
+
+    return _REFUSAL.sub(cause, _CODE.sub(lambda code: code[0] * (code[1] not in REASONS), text))
 
 
 def _tool_of(command: str) -> str:
