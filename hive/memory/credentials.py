@@ -74,6 +74,34 @@ _KEY_LINE: Final = rb"[A-Za-z0-9+/]{40,}"
 _WORD: Final = rb"(?:[A-Z]?[a-z]*+|[A-Z]++|\d{1,4}+)"
 _WORDS: Final = rb"%b(?:[_-]%b){2,}" % (_WORD, _WORD)
 
+PASSWORD: Final = "a password"
+"""It has no published format, so a match is only a guess, and no write is refused for it."""
+_PASSWORD_HINTS: Final = (b"://", b"pass", b"pwd", b"authorization")
+_VALUE: Final = rb"([^\x00-\x20\x7f-\xff\"'`;&\\]{4,128})"
+_PASSWORDS: Final = (
+    rb"://[^\s:/?#]{0,128}:([^\x00-\x20/?#\"]{1,256})@[\w\[]",  # postgres://ann:hunter2@db
+    rb"(?:passw(?:or)?d|_pass|(?<![a-z])pwd)=[\"']?" + _VALUE,  # Server=db;Password=hunter2
+    # Prose and code say "password: required", so these values must have a digit.
+    rb"pass(?:w(?:or)?d|phrase)[\"']?(?: ?[:=] ?| is:? )[\"'`]?(?=\S{0,64}\d)(?=\S{6})" + _VALUE,
+    rb"authorization[\"']?: ?[\"']?(?:basic|bearer) (?=[\w+/=.-]{16})" + _VALUE,
+)
+_NO_PASSWORD: Final = (
+    rb"[$<{%\[(/~]|[*x.]{3}|[\w.]+[(\[]|(?:(?:your|my|the|db|user)[_-]?)*"
+    rb"(?:pass(?:w(?:or)?d)?|pwd?|secret|token|redacted|none|null|true|false)(?:[_-]?here)?\W*$"
+)
+"""The start of a variable, a placeholder, a path or a call."""
+
+
+def secret_in(data: bytes) -> str:
+    """Like `credential_in`, and also finds a `PASSWORD` in a URL or after its name."""
+    if kind := credential_in(data):
+        return kind
+    text = data.lower()
+    if not any(hint in text for hint in _PASSWORD_HINTS):
+        return ""
+    values = (found[1] for pattern in _PASSWORDS for found in re.finditer(pattern, text))
+    return "" if all(re.match(_NO_PASSWORD, value) for value in values) else PASSWORD
+
 
 def credential_in(data: bytes) -> str:
     """The kind of a credential in the data, such as "a GitHub token"; empty if there is none."""

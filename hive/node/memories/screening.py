@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Final
 
 from hive.errors import NotPermitted
+from hive.memory.credentials import PASSWORD
 from hive.trust.capability import covers_namespace
 
 if TYPE_CHECKING:
@@ -27,7 +28,7 @@ def credential_warning(namespace: str, findings: Sequence[str], *, refuses: bool
     listed = ", ".join(findings[:NAMED_COUNT_MAX])
     if len(findings) > NAMED_COUNT_MAX:
         listed += f" and {len(findings) - NAMED_COUNT_MAX:,} more"
-    if refuses:
+    if refuses and not all(finding.startswith(PASSWORD) for finding in findings):
         raise NotPermitted(
             f"{namespace} refuses credentials: found what looks like {listed}",
             hint="remove the credential and try again; the rule is `refuse_credentials` in the "
