@@ -16,6 +16,7 @@ import click
 
 from hive.errors import ConfigError, StateError
 from hive.node.layout import CONFIG_FILE
+from hive.node.ownership import require_owner
 
 from ..common.command import F
 from ..common.flags import refuse_flags, typed_flags
@@ -212,6 +213,7 @@ class Job:
             with connect(url, token=token, ca_file=os.environ.get("HIVE_CA_FILE")) as client:
                 yield client, Marks(None)
         else:
+            require_owner(self.session.home)
             with self.session.client() as client, Marks(marks_file(self.session.home)) as marks:
                 yield client, marks
 
