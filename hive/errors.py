@@ -207,6 +207,8 @@ class LineError(ConfigError):
     """A mistake in a text that the caller supplied. The message starts with the line's number."""
 
 
+NOT_CURRENT = "This answer may be outdated."
+"""The start of a warning, which goes on with the cause."""
 DAMAGED_HINT = (
     "run `hive repair`, which fetches what is damaged from peers; without peers, stop the node and "
     "run `hive restore BACKUP`"

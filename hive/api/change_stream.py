@@ -10,6 +10,7 @@ from typing import Any, Final
 import trio
 
 from hive.api.calls.call import Caller
+from hive.api.read_gate import currency_warnings
 from hive.api.service import Api
 from hive.api.watches.feed import Feed
 from hive.node.concurrency.turns import UNLIMITED, Patience
@@ -77,7 +78,8 @@ class ChangeStream:
                 await feed.await_pool(has_changes=False)
                 if number % HEARTBEATS_PER_CURSOR == 0:
                     self._cursor = await feed.cursor_of(waiter)
-                await self._send(send, {"changes": [], "cursor": self._cursor})
+                empty = {"changes": [], "cursor": self._cursor}
+                await self._send(send, {**empty, "warnings": currency_warnings(feed.call)})
 
     async def _send(self, send: SendPage, page: Mapping[str, Any]) -> None:
         await send(page)

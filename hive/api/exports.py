@@ -8,6 +8,7 @@ from typing import Final
 
 import trio
 
+from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map, to_base64
 from hive.errors import DAMAGED_HINT, ConfigError, StateError
 from hive.lazy_dataclass import dataclass
@@ -114,11 +115,12 @@ def _parsed(place: str) -> tuple[bytes, int]:
         ) from None
 
 
-async def export(node: Node, named: Sequence[Held], namespace: str | None, place: str) -> View:
+async def export(call: Call, named: Sequence[Held], namespace: str | None, place: str) -> View:
     """A bundle of the deltas named and of a part of a namespace, and where its next part begins.
 
     What takes time is done beside the event loop.
     """
+    node = call.node
     part = Part((), "", 0)
     if namespace is not None:
         read = partial(part_of, node.store, namespace, place)
@@ -136,10 +138,10 @@ async def export(node: Node, named: Sequence[Held], namespace: str | None, place
         raise StateError(
             "nothing to export", hint=f"specify ids, or a namespace that contains memories{holding}"
         )
-    as_of_now = node.retention.as_of_now
     forgets = await trio.to_thread.run_sync(forgets_of, node.store, named)
+    await node.graph.await_hidden_edits()
     whole = (*once.values(), *part.forgets, *forgets)
-    made = await _bundle(node, await paced_map(lambda each: as_of_now(each).delta, whole))
+    made = await _bundle(node, await paced_map(call.quote, whole))
     return {
         "bundle": await to_base64(made),
         "count": len(once),

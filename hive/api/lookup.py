@@ -17,7 +17,6 @@ from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import former_ids
 from hive.node.coordination.requests import is_coordinated
-from hive.node.presentation import views
 from hive.wire.ids import DeltaId
 
 
@@ -41,7 +40,7 @@ async def lives_by_key(
 def current_in(call: Call, life: Life) -> Held | None:
     """The delta of the current version, unless it was erased or damaged since `life` was read."""
     held = call.get(life.current.id) if life.current else None
-    return held if held and views.content_in(held.delta) else None
+    return held if held and call.node.retention.content(held) else None
 
 
 async def find_memory(

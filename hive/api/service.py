@@ -14,7 +14,6 @@ import trio
 from hive.api.audit.recording import record_answer, record_failure
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, MUST_SEE_TIMEOUT_S
 from hive.api.calls.call import OPERATOR, Call, Caller, SharedState, agent_name, find_agent
-from hive.api.calls.missing_forgets import missing_forget_warnings
 from hive.api.calls.mistakes import namespace_warnings, require_unambiguous, time_warnings
 from hive.api.calls.offline_window import confine_to_own, own_part
 from hive.api.calls.operation import Operation, validate
@@ -25,11 +24,13 @@ from hive.api.calls.visibility import await_writes
 from hive.api.durability import acknowledge, conclude_write, require_still_allowed
 from hive.api.memories.scoping import alias_warnings, resolve_aliases, resolve_scope
 from hive.api.namesakes import namesake_warnings
+from hive.api.read_gate import ATTEMPT_COUNT, Outdated, ReadGate, changes_nothing
 from hive.api.registry import find_operation, operations
 from hive.errors import (
     ConfigError,
     DeltaTooLarge,
     HiveError,
+    LocalError,
     NotFound,
     NotPermitted,
     Refused,
@@ -40,7 +41,6 @@ from hive.node.concurrency import turns
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.credentials.tokens import token_hash
-from hive.node.network import first_catch_up
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol import refusals
@@ -51,6 +51,7 @@ if TYPE_CHECKING:
     from hive.api.pool.router import Router
 
 Verb = Callable[..., Awaitable[View]]
+Step = Callable[[], Awaitable[None]]
 
 SLOW_CALL_S: Final = 1.0
 """A call is logged if it takes this much longer than it asked to wait."""
@@ -188,8 +189,9 @@ class Api:
         arguments: Mapping[str, Any],
         caller: Caller,
         patience: turns.Patience,
+        before_answer: Step | None = None,
     ) -> View:
-        """`call` without a pool's routing."""
+        """`call` without a pool's routing. Nothing may be awaited between it and the answer."""
         named = arguments if isinstance(arguments, Mapping) else {}
         began_at = trio.current_time()
         turn = None
@@ -199,7 +201,7 @@ class Api:
                 turn = await self._take_turn(found, named, caller, patience)
             is_change = not found.read_only and (found.agents or found.name in _CREATING)
             with self.node.retirement.gate.writing() if is_change else nullcontext():
-                result = await self._run_audited(found, arguments, caller)
+                result = await self._run_audited(found, arguments, caller, before_answer)
         except Exception as error:
             self._observe(found, named, caller, began_at, error)
             raise
@@ -227,9 +229,8 @@ class Api:
             if call.acts_as_agent:
                 await self.node.agents.use(call.agent)
             call.reset_audit()
-            result = await read()
-            if self.node.access.policies.audited:
-                await record_answer(call, found, arguments, result)
+            gate = ReadGate(call, found, arguments)
+            result = gate.release(await _recorded(gate, call, found, arguments, {**await read()}))
         except HiveError as error:
             if self.node.access.policies.audited:
                 await record_failure(self.node, caller, None, found, arguments, error)
@@ -295,11 +296,22 @@ class Api:
         )
 
     async def _run_audited(
-        self, found: Operation, arguments: Mapping[str, Any], caller: Caller
+        self,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        before_answer: Step | None,
     ) -> View:
         calls: list[Call] = []
+        attempt = partial(self._run, found, arguments, caller, calls.append, before_answer)
         try:
-            return await self._run(found, arguments, caller, calls.append)
+            for _ in range(ATTEMPT_COUNT - 1):
+                try:
+                    return await attempt(is_last_attempt=False)
+                except Outdated:
+                    if not changes_nothing(found, arguments):  # it came from a nested read
+                        raise
+            return await attempt(is_last_attempt=True)
         except HiveError as error:
             is_revoked = isinstance(error, Refused) and error.reason == refusals.REVOKED.code
             departure = self.node.identity.departure.own if is_revoked else None
@@ -319,6 +331,9 @@ class Api:
         arguments: Mapping[str, Any],
         caller: Caller,
         began: Callable[[Call], None],
+        before_answer: Step | None,
+        *,
+        is_last_attempt: bool,
     ) -> View:
         verb = found.name
         if not (found.agents or caller.is_operator):
@@ -356,25 +371,42 @@ class Api:
             outbox = NO_OUTBOX
         call = Call(self.node, self._shared, caller, agent, found.read_only, outbox)
         began(call)
+        gate = ReadGate(call, found, arguments, is_last_attempt=is_last_attempt)
+        try:
+            result = await self._answer(gate, call, found, arguments, named)
+        except LocalError as error:
+            gate.release_error(error)
+            raise
+        if before_answer:
+            with turns.waiting():
+                await before_answer()
+        return gate.release(result)
+
+    async def _answer(
+        self,
+        gate: ReadGate,
+        call: Call,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        named: dict[str, Any],
+    ) -> View:
+        """Runs the handler on `named`, the arguments that are left for it, and adds warnings."""
+        verb = found.name
+        caller = call.caller
         has_aliases = found.agents and self.node.settings.namespace_aliases
         hidden = alias_warnings(self.node, found, arguments) if has_aliases else []
         call.warnings += hidden
-        may_be_incomplete = found.is_read and self.node.networking.first_catch_up.is_pending()
         is_brief_read = found.is_read and not found.is_feed
         self._shared.reading_count += is_brief_read
         try:
             resolved = resolve_scope(call, found, named)
             confine_to_own(call, verb, resolved)
             result = cast("View", await found.handler(call, **resolved))
-            if is_brief_read and not caller.is_operator:
-                self.require_credential(caller)  # it may have been revoked during a long read
             result = own_part(result, call.chain.org_name) if call.reads_own_only else result
         except NotFound as error:
             error.hint = " ".join([*hidden, error.hint]).strip()
             if self.node.settings.strict_interest:
                 error.hint = f"{interest_notice(call, found, named)} {error.hint}".strip()
-            if may_be_incomplete:
-                error.hint = f"{first_catch_up.NOTICE} {error.hint}".strip()
             raise
         except (ConfigError, DeltaTooLarge) as error:  # both promise that nothing was written
             if not call.stored:
@@ -392,8 +424,7 @@ class Api:
             self._shared.reading_count -= is_brief_read
         if self.node.relocator.layouts and (call.stored or call.queued):
             await self.node.relocator.after_write([*call.stored, *call.queued])
-        if self.node.access.policies.audited:
-            await record_answer(call, found, resolved, result)
+        result = await _recorded(gate, call, found, resolved, result)
         if is_search := found.place == "prefix" or verb == "log":
             prefix = named.get("prefix") or named.get("namespace")
             call.warnings += namespace_warnings(call, prefix, result)
@@ -403,12 +434,6 @@ class Api:
             call.warnings += filter(None, [interest_notice(call, found, resolved)])
         if found.outbox and (is_search or found.is_write) and not caller.task:
             call.warnings += refusal_warnings(self.node, caller.agent)
-        if found.is_read:
-            call.warnings += missing_forget_warnings(call)
-        if may_be_incomplete:
-            call.warnings.append(first_catch_up.NOTICE)
-            if "exact" in result:
-                result = {**result, "exact": False}
         if warnings := [*time_warnings(arguments), *call.warnings]:
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         return await conclude_write(call, found, result)
@@ -445,3 +470,13 @@ class Api:
             names.insert(_AGENT_POSITION[found.name], "agent")
         positional = dict(zip(names[: len(values)], values, strict=True))
         return await self.call(found.name, dict(**positional, **named))
+
+
+async def _recorded(
+    gate: ReadGate, call: Call, operation: Operation, arguments: Mapping[str, Any], result: View
+) -> View:
+    """Waits for the read log, which should not list what the gate withholds."""
+    if call.node.access.policies.audited:
+        result = gate.checked(result)
+        await record_answer(call, operation, arguments, result)
+    return result

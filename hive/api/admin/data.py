@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from functools import partial
-from pathlib import Path
 from typing import Annotated, Final
 
 import trio
@@ -23,6 +22,7 @@ from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
 from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, absent_count
+from hive.paths import read_path
 from hive.protocol.commands import Import, Imported
 from hive.store.backups.backup import back_up
 
@@ -45,7 +45,7 @@ async def bundle(
         call.disclose(held.delta.header.namespace, [held.delta.id])
     if wanted is not None:
         call.disclose(wanted, is_whole=True)
-    return await exports.export(call.node, named, wanted, place)
+    return await exports.export(call, named, wanted, place)
 
 
 @operation()
@@ -118,7 +118,7 @@ async def backup(
     call.warnings += copies.lag_warnings(call.node)
     await record_copy(call, "backup", await call.node.places.namespaces())
     contents = await trio.to_thread.run_sync(
-        partial(back_up, call.node.store, Path(path), allow_damage=allow_damage)
+        partial(back_up, call.node.store, read_path(path), allow_damage=allow_damage)
     )
     return {
         "path": path,

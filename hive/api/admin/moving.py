@@ -29,7 +29,6 @@ from hive.node.inventory.declarations import GOVERNANCE_LOG
 from hive.node.inventory.stored import lost_in_move
 from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.node.node import Node
-from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.state.confirmation import CONFIRM_HINT
 from hive.trust.links import keys_of
@@ -174,8 +173,9 @@ def _with_body(call: Call, original: Delta) -> Delta:
         return [origin.id for origin in origins_of(header)] if header else []
 
     for held in filter(None, map(call.get, call.node.store.reissues_of(original.id))):
-        copy = views.body_of(call.node.retention.as_of_now(held).delta)
+        copy = call.node.retention.body(held)
         if copy and (body := original_body(original.header, copy, former_ids)):
             call.disclose(held.delta.header.namespace, [held.delta.id])
+            call.quote(held)
             return replace(original, body=body)
     return original

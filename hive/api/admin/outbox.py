@@ -60,7 +60,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
     reason = write.refusal or (f"action {write.action.hex()[:16]}" if write.action else "")
     reason = reason or sender.obstacle(queued)
     call.disclose(write.namespace, [queued.id])
-    body = views.body_of(node.retention.as_of_now(queued.held).delta)
+    body = node.retention.body(queued.held)
     return {
         "id": queued.id.hex(),
         "kind": Kind(write.kind).name.lower(),

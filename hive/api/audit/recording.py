@@ -69,7 +69,7 @@ async def record_answer(
     """Records the audited reads and denials of a call. Raises `ResourceError` if it cannot."""
     node, is_read = call.node, operation.is_read
     found = {name: dict.fromkeys(ids) for name, ids in call.disclosed.items()}
-    objects = list(_objects(result))
+    objects = list(objects_in(result))
     quoted = [*_quoted(call, operation, objects), *_unchanged(call, operation, result)]
     # A recall resolves the names of its links in every readable namespace.
     quoted += await _namings(call, "" if "hits" in result else call.scope.name, objects)
@@ -167,7 +167,7 @@ async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> 
         await _record(call.node, RecordReads(reads))
 
 
-def _objects(result: object) -> Iterator[dict[str, Any]]:
+def objects_in(result: object) -> Iterator[dict[str, Any]]:
     """The objects of a result, at any depth outside its opaque parts."""
     waiting: list[Any] = [result]
     while waiting:

@@ -42,7 +42,7 @@ from hive.errors import (
 )
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.authoring import Draft, Unsigned, drafts_of
-from hive.memory.deltas.delta import ACTION_OF, Header, Kind
+from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.tasks import task_markers
 from hive.memory.durability import LOCAL, require_class
@@ -263,6 +263,10 @@ class Call:
         """For the read log, by namespace: see `disclose`."""
         self.copied: set[str] = set()
         """Those of `disclosed` that were copied as a whole."""
+        self.granted: set[str] = set()
+        """The namespaces that the caller was found to be allowed to read, for the read gate."""
+        self.quoted: dict[str, str] = {}
+        """The hex id and namespace of each delta that `quote` returned."""
         self.denied: dict[str, list[bytes]] = {}
         """By namespace, the ids that the caller named and may not read; none for a write."""
         self.found: list[tuple[str, DeltaId]] = []
@@ -356,7 +360,14 @@ class Call:
         if self.caller.task and not self.caller.task.may_read(namespace):
             return False
         is_allowed = self.node.access.may_recall(self.agent_chain, namespace, self.now_ms)
-        return is_allowed and self._is_within_window(namespace)
+        if is_allowed := is_allowed and self._is_within_window(namespace):
+            self.granted.add(namespace)
+        return is_allowed
+
+    def no_longer_granted(self) -> set[str]:
+        """Those of `granted` that the caller may not read as of the last `authorise`."""
+        allowed = self.node.access.recallable(self.agent_chain, self.granted, self.now_ms)
+        return self.granted.difference(filter(self._is_within_window, allowed))
 
     def _is_within_window(self, namespace: str) -> bool:
         return self.reads_own_only or not self.node.access.is_past_window(namespace, self.now_ms)
@@ -386,7 +397,9 @@ class Call:
         found = self._in_scope(partial(readable, self.agent_chain, prefix, self.now_ms), most)
         if has_ended:
             found = tuple(filter(self._is_within_window, found))
-        return (tuple(filter(task.may_read, found)) if task else found)[:count_max]
+        found = (tuple(filter(task.may_read, found)) if task else found)[:count_max]
+        self.granted.update(found)
+        return found
 
     def _in_scope(
         self, listed: Callable[[int | None], tuple[str, ...]], count_max: int | None
@@ -465,6 +478,13 @@ class Call:
         self.disclosed.setdefault(namespace, []).extend(ids)
         if is_whole:
             self.copied.add(namespace)
+
+    def quote(self, held: Held) -> Delta:
+        """A delta as it may be shown, for a result that carries it without naming its id."""
+        delta = self.node.retention.as_of_now(held).delta
+        if delta.body:
+            self.quoted[delta.id.hex()] = delta.header.namespace
+        return delta
 
     def reset_audit(self) -> None:
         """Clears what was noted for the read log and the warnings, before a stream's next page."""

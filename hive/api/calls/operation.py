@@ -6,12 +6,14 @@ import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
-from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints
+from types import new_class
+from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints, is_typeddict
 
 import trio
 
 from hive.api.calls.arguments import Queueing, ReadOptions, ScopeId
 from hive.api.calls.bounds import TooLarge, is_small, require_bounded
+from hive.api.calls.results import Warned
 from hive.api.calls.schema import Invalid, JsonType, Schema, compile_type, object_type
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.trust.capability import RECALL
@@ -22,6 +24,15 @@ H = TypeVar("H", bound=Handler)
 _AGENT: Final = compile_type(
     Annotated[str | None, "The agent to act as. Only the operator may name another than itself."]
 )
+_REPORTS: Final = frozenset(
+    {
+        *("aggregate", "claim_list", "policy_action"),
+        *("audit_export", "audit_log", "audit_reads", "backup", "bundle", "originals_bundle"),
+        *("cut_off_list", "dashboard_search", "outbox_list"),
+        *("subject_export", "subject_find", "subject_requests"),
+    }
+)
+"""Besides reads, the operations whose answer is stored data."""
 
 
 @dataclass(frozen=True)
@@ -59,6 +70,11 @@ class Operation:
     def is_read(self) -> bool:
         """Whether its purpose is to return stored content."""
         return self.read_only and bool(self.needs & RECALL)
+
+    @cached_property
+    def returns_data(self) -> bool:
+        """Whether its answer is stored data, and so warns on a node that is not current."""
+        return self.is_read or self.name in _REPORTS
 
     @cached_property
     def is_write(self) -> bool:
@@ -113,8 +129,12 @@ class Operation:
 
     @cached_property
     def result(self) -> JsonType:
-        """The type of the result."""
-        return compile_type(get_type_hints(self.handler, include_extras=True)["return"])
+        """The type of the result. It includes the warnings that the read gate can add."""
+        hint = get_type_hints(self.handler, include_extras=True)["return"]
+        may_warn = self.returns_data or any(each.name == "dry_run" for each in self.parameters)
+        if may_warn and is_typeddict(hint) and "warnings" not in hint.__annotations__:
+            hint = new_class(hint.__name__, (hint, Warned))
+        return compile_type(hint)
 
     @property
     def request_schema(self) -> Schema:

@@ -113,7 +113,7 @@ async def _cited(call: Call, deltas: Sequence[Delta], arguments: Mapping[str, An
             wanted[call.find(prefix).delta.id] = None
     found: dict[bytes, Delta] = {}
     while wanted and len(found) < CITED_COUNT_MAX:
-        level = [held.delta for held in await paced_map(call.get, wanted) if held]
+        level = [call.quote(held) for held in await paced_map(call.get, wanted) if held]
         found |= {delta.id: delta for delta in level}
         earlier = (id for delta in level for id in _earlier_versions(delta))
         wanted = {id: None for id in earlier if id not in found}

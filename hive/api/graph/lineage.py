@@ -256,7 +256,7 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     items = await paced_map(lambda relative: _item(call, relative, []), relatives)
     for ancestor in filter(None, (each.held for each in relatives)):
         call.disclose(ancestor.delta.header.namespace, [ancestor.delta.id])
-    made = await exports.export(call.node, [each.held for each in relatives if each.held], None, "")
+    made = await exports.export(call, [each.held for each in relatives if each.held], None, "")
     content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
     return {
         "bundle": await to_base64(content),
@@ -282,10 +282,9 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
     id, depth, held = relative
     if held is None:
         return {"id": id.hex(), "depth": depth, "state": "unavailable", "parents": []}
-    now = call.node.retention.as_of_now(held)
-    line = call.node.render.log_entry(now) | views.ended_state(held, now)
+    line = call.node.render.log_entry(held)
     text = ""
-    if line["state"] == "live" and (body := views.body_of(held.delta)):
+    if line["state"] == "live" and (body := call.node.retention.body(held)):
         text = body.reason if isinstance(body, InvalidateBody) else searchable_text(body)
     return {
         "id": id.hex(),

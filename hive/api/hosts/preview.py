@@ -45,7 +45,7 @@ async def preview_of(
         present=dict(Counter(held.delta.header.namespace for held in present)),
         relocated=dict(Counter(held.delta.header.namespace for held in memories)),
         statement_count=len(plan.entries) - len(memories),
-        examples=[views.text_of(held.delta)[:EXAMPLE_LENGTH] for held in examples],
+        examples=[views.text_of(call.quote(held))[:EXAMPLE_LENGTH] for held in examples],
         staying=dict(plan.staying),
     )
 

@@ -14,7 +14,7 @@ from hive.api.memories.versions import live_memory
 from hive.memory.deltas.log import State
 from hive.memory.queries.filters import RecallFilter
 from hive.node.coordination.requests import is_coordinated
-from hive.node.presentation.views import View, content_in
+from hive.node.presentation.views import View
 from hive.node.runtime.followers.backlog import Need
 from hive.wire.ids import DeltaId
 
@@ -33,7 +33,7 @@ async def brief_memories(
             or not may_read(held.delta.header.namespace)
         ):
             return None
-        if (content := content_in(node.retention.as_of_now(held).delta)) is None:
+        if (content := node.retention.content(held)) is None:
             return live_memory(call, call.get(id))  # which requests the repair of a damaged one
         return cast("Memory", node.render.brief(held.delta, content, provenances))
 

@@ -93,8 +93,7 @@ class Log(Warned):
 async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
     held = call.find(id)
-    now = call.node.retention.as_of_now(held)
-    shown = cast("Shown", call.node.render.delta(now) | views.ended_state(held, now))
+    shown = cast("Shown", call.node.render.delta(held))
     if reason := revocation_reason(call, held, call.now_ms):
         shown["author_revoked"] = reason
     return shown

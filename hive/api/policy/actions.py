@@ -167,7 +167,7 @@ def _target(call: Call, id: bytes) -> Target:
             "body": {},
         }
     call.disclose(held.delta.header.namespace, [id])
-    shown = call.node.render.delta(call.node.retention.as_of_now(held))
+    shown = call.node.render.delta(held)
     author = f"{shown['author_name']} of {shown['org_name']}"
     return {"id": id.hex(), "kind": shown["kind"], "author": author, "body": shown["body"]}
 

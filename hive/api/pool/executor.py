@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -12,6 +12,7 @@ from hive.api.calls.call import Caller
 from hive.api.calls.operation import Operation
 from hive.api.idempotency_keys import Attempt, IdempotentCalls, Saved, may_have_effect
 from hive.api.pool.requests import Request, encode_response
+from hive.api.read_gate import changes_nothing
 from hive.api.registry import find_operation
 from hive.errors import HiveError, Refused, Unauthenticated
 from hive.node.concurrency.turns import Overloaded, Patience
@@ -44,7 +45,12 @@ class LocalApi(Protocol):
     async def prepare(self, caller: Caller) -> None: ...
 
     async def call_here(
-        self, found: Operation, arguments: Mapping[str, Any], caller: Caller, patience: Patience
+        self,
+        found: Operation,
+        arguments: Mapping[str, Any],
+        caller: Caller,
+        patience: Patience,
+        before_answer: Callable[[], Awaitable[None]] | None = None,
     ) -> View: ...
 
     async def replay(
@@ -132,9 +138,18 @@ class Executor:
     async def _run(self, operation: Operation, request: Request, term: Term) -> View:
         primary = self._pool.primary
         caller = replace(request.caller, pool_term=term)
+
+        async def confirm() -> None:
+            if operation.name == "signing_prepare":
+                primary.stays_until_s = trio.current_time() + SIGNING_S
+            if not await primary.replicate(term):
+                raise NotPrimary if is_read else unknown_outcome(self._pool.name)
+
+        # A read waits in front of the read gate.
+        is_read = changes_nothing(operation, request.arguments)
         try:
             result = await self._api.call_here(
-                operation, request.arguments, caller, request.patience
+                operation, request.arguments, caller, request.patience, confirm if is_read else None
             )
         except HiveError as error:
             # An error such as a conflict can reveal a write, which the next read must then see.
@@ -143,10 +158,8 @@ class Executor:
                     raise unknown_outcome(self._pool.name) from None
                 raise error_of(FENCED) from None
             raise
-        if operation.name == "signing_prepare":
-            primary.stays_until_s = trio.current_time() + SIGNING_S
-        if not await primary.replicate(term):
-            raise NotPrimary if operation.read_only else unknown_outcome(self._pool.name)
+        if not is_read:
+            await confirm()
         return result
 
     async def _run_once(self, operation: Operation, request: Request, term: Term) -> View | Saved:

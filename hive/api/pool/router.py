@@ -90,10 +90,8 @@ class Router:
             return response
         with nullcontext() if operation.is_feed else pool.running_call():
             await pool.await_current()
-            result = await self._api.call_here(operation, arguments, caller, patience)
-            if arguments.get("must_see"):
-                await pool.spread()
-            return result
+            spread = pool.spread if arguments.get("must_see") else None
+            return await self._api.call_here(operation, arguments, caller, patience, spread)
 
     async def _administer(
         self,

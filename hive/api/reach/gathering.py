@@ -78,7 +78,7 @@ class Gathering:
         if not isinstance(gathered, Gathered):
             raise refused(gathered)
         self._note(gathered)
-        call.authorise()
+        call.granted.update(self.local_namespaces)
         self._note_held_back()
         job = Evaluate(0, question.LABEL, payload, self.local_namespaces, call.chain)
         began = trio.current_time()

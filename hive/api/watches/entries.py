@@ -7,7 +7,7 @@ from typing import TypeVar, cast
 from hive.api.calls.call import Call
 from hive.api.calls.results import Change, Entry
 from hive.api.watches.events import Event
-from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, searchable_text
+from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, content_of, searchable_text
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.node.presentation import views
@@ -17,16 +17,15 @@ E = TypeVar("E", bound=Entry)
 
 def entry(call: Call, held: Held) -> Entry:
     """A delta as a line of the log."""
-    now = call.node.retention.as_of_now(held)
-    return cast("Entry", call.node.render.log_entry(now) | views.ended_state(held, now))
+    return cast("Entry", call.node.render.log_entry(held))
 
 
 def change_of(call: Call, event: Event) -> Change:
     """An event as an entry of the change feed."""
     targets = [id.hex() for id in event.targets]
     change = cast("Change", {**entry(call, event.held), "targets": targets})
-    delta = call.node.retention.as_of_now(event.held).delta
-    if content := views.content_in(delta):
+    body = call.node.retention.body(event.held)
+    if content := content_of(body):
         change["metadata"] = parse_metadata(content.metadata)
         if content.key is not None:
             change["key"] = content.key
@@ -34,10 +33,10 @@ def change_of(call: Call, event: Event) -> Change:
             change["state"] = "uncommitted"
         elif event.is_superseded and change["state"] == "live":
             change["state"] = "superseded"
-    elif isinstance(link := views.body_of(delta), LinkBody | LinkBodyV2):
-        change["subject"] = link.subject
-        change["relation"] = link.relation
-        change["object"] = link.object
+    elif isinstance(body, LinkBody | LinkBodyV2):
+        change["subject"] = body.subject
+        change["relation"] = body.relation
+        change["object"] = body.object
     if event.name:
         change["event"] = event.name
         change["reason"] = event.reason
@@ -48,7 +47,7 @@ def change_of(call: Call, event: Event) -> Change:
 
 def with_link_text(call: Call, line: E, held: Held) -> E:
     """Gives the entry of a link its subject, relation and object as text."""
-    body = views.body_of(call.node.retention.as_of_now(held).delta)
+    body = call.node.retention.body(held)
     if isinstance(body, LinkBody | LinkBodyV2):
         text = searchable_text(body)
         line["text"], line["is_cut"] = text[: views.LINE_TEXT_MAX], len(text) > views.LINE_TEXT_MAX

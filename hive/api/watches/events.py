@@ -21,7 +21,6 @@ from hive.memory.deltas.bodies import (
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import cited_parents
-from hive.node.presentation import views
 from hive.protocol.ports import binding_forgets
 
 _EVENTS: Final = {MarkKind.DISPUTE: "dispute", MarkKind.CONFIRMATION: "confirmation"}
@@ -47,7 +46,7 @@ def plain_event(call: Call, held: Held) -> Event:
         return Event(held, "")
     if removed := call.node.key_order.removed_by(held):
         return Event(held, "", targets=removed)
-    body = views.body_of(held.delta)
+    body = call.node.retention.body(held)
     ids = body.targets if isinstance(body, ForgetBody) else (getattr(body, "target", b""),)
     return Event(held, "", targets=[id for id in ids if id])
 
@@ -62,7 +61,7 @@ class EventReader:
 
     def event(self, held: Held) -> Event | None:
         header = held.delta.header
-        body = views.body_of(self._call.node.retention.as_of_now(held).delta)
+        body = self._call.node.retention.body(held)
         match body if held.state is State.LIVE else None:
             case ForgetBody(targets=targets, reason=reason):
                 erased = [id for id in targets if self._erased(held, id)]

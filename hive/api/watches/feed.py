@@ -182,7 +182,6 @@ class Feed:
             page["changes"] = await self._scan(last, work)
         else:
             async with self.call.shared.watches.catching_up.admitted(self.call.caller.agent):
-                self.call.authorise()
                 page["changes"] = await self._scan(store.last_row(), work)
         self._examined = None
         if work.is_spent and self.at.row < store.last_row():

@@ -23,7 +23,6 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import Clause, Field, Group, flatten
-from hive.node.presentation import views
 from hive.wire.ids import digest
 
 ANCHOR_COUNT_MAX: Final = 64
@@ -111,10 +110,10 @@ def versions_of(
     call: Call, held: Held, targets: Sequence[bytes], about: Held | None
 ) -> Iterator[Version]:
     """The versions by which a change is tested, unless it is a forget."""
-    own = views.content_in(held.delta)
+    own = call.node.retention.content(held)
     is_version = own and not own.is_removal
     for tested in [held] if is_version else filter(None, (about, *map(call.get, targets))):
-        if content := views.content_in(call.node.retention.as_of_now(tested).delta):
+        if content := call.node.retention.content(tested):
             yield Version(
                 tested.delta, content.key or "", flatten(parse_metadata(content.metadata))
             )

@@ -34,8 +34,8 @@ class Facades:
         self.history = History(peer)
         self.network = Network(peer)
         self.records = Records(peer)
-        self.render = Renderer(core)
         self.retention = Retention(peer)
+        self.render = Renderer(core, self.retention)
         self.roster = peer.governance.log.roster
         self.seals = Seals(peer)
         self.statistics = Statistics(peer)

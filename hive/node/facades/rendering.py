@@ -11,6 +11,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
+from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.memory_cache import DecodedMemory
 from hive.node.presentation.views import View
@@ -18,8 +19,9 @@ from hive.protocol.core import Core
 
 
 class Renderer:
-    def __init__(self, core: Core) -> None:
+    def __init__(self, core: Core, retention: Retention) -> None:
         self._core = core
+        self._retention = retention
 
     def memory(self, delta: Delta, content: Content) -> View:
         return views.memory_view(self._core, delta, content)
@@ -50,10 +52,12 @@ class Renderer:
         return {**views.content_view(delta, content), **provenance, **own}
 
     def log_entry(self, held: Held) -> View:
-        return views.log_view(self._core, held)
+        shown = self._retention.as_of_now(held)
+        return views.log_view(self._core, shown) | views.ended_state(held, shown)
 
     def delta(self, held: Held) -> View:
-        return views.held_view(self._core, held)
+        shown = self._retention.as_of_now(held)
+        return views.held_view(self._core, shown) | views.ended_state(held, shown)
 
     def fork(self, proof: ForkProof) -> View:
         return views.fork_view(self._core, proof)

@@ -1,18 +1,23 @@
-"""Says which deltas have expired or are hidden. Reads must not show their stored bodies."""
+"""Gives reads the bodies of stored deltas, unless those have expired or are hidden.
+
+It is the first half of the read gate; `hive.api.read_gate` checks the finished answer.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable
 
+from hive.memory.deltas.bodies import Body, Content
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.expiry import has_expired
-from hive.memory.deltas.log import Held
+from hive.memory.deltas.log import Held, State
 from hive.node import clocks
 from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import may_expire
 from hive.protocol.peer import Peer
 from hive.protocol.recall import is_recallable
 from hive.trust.verification.chain import Chain
+from hive.wire.ids import DeltaId
 
 
 class Retention:
@@ -45,12 +50,33 @@ class Retention:
         """Returns `held` itself, or a copy without the body if it has expired or is hidden."""
         return views.as_of_now(self, self.as_shown(held))
 
+    def body(self, held: Held) -> Body | None:
+        """The decoded body, if it may be shown and is intact."""
+        return views.body_of(self.as_of_now(held).delta)
+
+    def content(self, held: Held) -> Content | None:
+        """Like `body`, for a version of a memory."""
+        return views.content_in(self.as_of_now(held).delta)
+
     def as_shown(self, held: Held) -> Held:
         """Like `as_of_now`, for the reads that also report expired bodies."""
         return self._core.hidden.as_shown(held)
 
     def is_hidden(self, id: bytes) -> bool:
         return id in self._core.hidden
+
+    def is_forgotten(self, id: DeltaId) -> bool:
+        """Whether a delta is hidden, or is stored as forgotten or void."""
+        if self.is_hidden(id):
+            return True
+        if held := self._core.reader.delta(id):
+            return held.state is not State.LIVE
+        kept = self._core.reader.cut_off(id)
+        return kept is not None and not kept.delta.body
+
+    def hidden_mark(self) -> object:
+        """A cheap value that differs from an earlier one if `hidden_ids` has changed."""
+        return self._core.hidden.version, self._core.hidden.edits
 
     def hidden_ids(self) -> frozenset[bytes]:
         """The stored deltas that early forgets hide; see `HiddenDeltas`."""

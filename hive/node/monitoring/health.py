@@ -3,7 +3,8 @@
 Each reader gets as many of them as it can afford, and each set includes the one before:
 
 - `outages` are the findings that stop reads or writes. `/readyz` and `hive_ready` follow them, and
-  load balancers and clients with several URLs follow `/readyz`.
+  load balancers and clients with several URLs follow `/readyz`. Those that stop reads come from
+  `currency.doubts`.
 - `findings` are all that need no scan of the store. Each is a sample of `hive_health_findings`,
   on which the shipped alerts fire.
 - `hive.node.monitoring.doctor` adds the scans, and checks every agent.
@@ -17,12 +18,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-import trio
-
 from hive.node import clocks
 from hive.node.monitoring import (
     backlog,
     coordination,
+    currency,
     network_checks,
     outbox,
     pool,
@@ -55,23 +55,19 @@ from hive.node.monitoring.resources import (
     shares,
     store,
 )
+from hive.node.monitoring.resources.disk import retry_disk as retry_disk
 from hive.node.node import Node
-from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
-from hive.node.retirement import gate
-from hive.node.storage.trial_write import try_write
+from hive.node.reporting.findings import READS, Code, Finding
 from hive.wire.clock import SECOND_US
 
 CUT_OFF_COUNT_MAX: Final = 256
-DISK_TRIAL_US: Final = SECOND_US
 ENDPOINT_TRIAL_US: Final = 60 * SECOND_US
 
 
 def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
     """The findings that make the node not ready; with `for_reads`, only those that stop reads."""
-    found = _read_checks(node)
-    if for_reads:
-        found += [finding for finding in disk.outage_findings(node) if READS in finding["stops"]]
-    else:
+    found = currency.doubts(node)
+    if not for_reads:
         found += write_findings(node, namespace_count_max=1, all_agents=False)
         found += _storage_checks(node)
     return [finding for finding in found if "stops" in finding]
@@ -101,7 +97,7 @@ def findings(node: Node) -> list[Finding]:
 def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
     """The checks of both a scrape and `hive doctor`. A new check belongs here."""
     now_ms = clocks.read().wall_us // 1_000
-    on_reads = _read_checks(node)
+    on_reads = currency.doubts(node)
     if not fleet.has_looked(node):  # a first catch-up is expected in a node's first seconds
         on_reads = [finding for finding in on_reads if finding["code"] != Code.FIRST_CATCH_UP.label]
     if any(READS in finding.get("stops", ()) for finding in on_writes):  # `revoked` says more
@@ -114,6 +110,7 @@ def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
         *renewals.findings(node, now_ms),
         *_storage_checks(node),
         *on_reads,
+        *postgres.findings(node),
         *disk.space_findings(node),
         *shares.findings(node),
         *connections.findings(node),
@@ -145,45 +142,18 @@ def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
     ]
 
 
-async def retry_disk(node: Node) -> None:
-    """Tries a failed disk again. A node that is not ready may get no write that would do so."""
-    if node.store.write_failure and _take_trial(node, "disk", DISK_TRIAL_US):
-        await trio.to_thread.run_sync(try_write, node.store)
-
-
 def watch_endpoint(node: Node) -> None:
     """Tries the embeddings endpoint in the background, so that an idle node notices its outage.
 
     Only scrapes call this: a node that nobody monitors should not pay for requests.
     """
     is_watched = node.address is not None and node.storage.embedding.is_remote
-    if is_watched and _take_trial(node, "embedder", ENDPOINT_TRIAL_US):
+    if is_watched and node.metrics.take_trial("embedder", ENDPOINT_TRIAL_US):
         node.nursery.start_soon(embedder.try_model, node)
 
 
-def _take_trial(node: Node, dependency: str, interval_us: int) -> bool:
-    now_us = clocks.read().monotonic_us
-    if now_us < node.metrics.next_trial_us.get(dependency, 0):
-        return False
-    node.metrics.next_trial_us[dependency] = now_us + interval_us
-    return True
-
-
-def _read_checks(node: Node) -> list[Finding]:
-    """The checks that can stop reads."""
-    found = [*fleet.outage_findings(node), *postgres.findings(node), *search.outage_findings(node)]
-    found += pool.outage_findings(node)
-    found += shared_state.outage_findings(node)
-    if node.retirement.gate.is_closed:
-        found.append(stopping(Code.STOPPING.finding(gate.CAUSE, gate.REMEDY), READS, WRITES))
-    elif node.stop.is_set():
-        finding = Code.STOPPING.finding("This node is stopping.", "Use another node.")
-        found.append(stopping(finding, READS, WRITES))
-    return found
-
-
 def _storage_checks(node: Node) -> list[Finding]:
-    return store.size_findings(node) + disk.outage_findings(node) + pool.disk_findings(node)
+    return store.size_findings(node) + disk.write_outage_findings(node) + pool.disk_findings(node)
 
 
 def _defect_findings(node: Node) -> list[Finding]:

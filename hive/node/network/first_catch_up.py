@@ -31,7 +31,6 @@ from hive.wire.ids import Inception, PeerId, peer_id
 POLL_S: Final = 0.2
 STALLED_US: Final = 30 * SECOND_US
 """Once one source has nothing more, peers that deliver nothing for this long are not awaited."""
-NOTICE: Final = "This node has not finished its first catch-up, so this answer may be incomplete."
 
 
 class FirstCatchUp:

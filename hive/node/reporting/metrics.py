@@ -37,7 +37,7 @@ class Metrics:
         """The latest read that failed because of this node, not its caller."""
         self.http_certificate_ms: tuple[int, int] | None = None
         """The start and end of the HTTPS certificate in use. Its file may have a newer one."""
-        self.next_trial_us: dict[str, int] = {}
+        self._next_trial_us: dict[str, int] = {}
         """By dependency, the monotonic time from which a probe or a scrape may try it again."""
         self.arrivals: deque[tuple[bytes, int]] = deque(maxlen=ARRIVAL_COUNT_MAX)
         """The ids of the newest deltas, each with the wall time in µs at which it was durable."""
@@ -61,6 +61,14 @@ class Metrics:
                 self.counts[f"records_{outcome}"] += 1
             case events.ReconciledNews():
                 self.counts["deltas_reconciled"] += news.received
+
+    def take_trial(self, dependency: str, interval_us: int) -> bool:
+        """Whether a failed dependency may be tried again; true once in each interval."""
+        now_us = clocks.read().monotonic_us
+        if now_us < self._next_trial_us.get(dependency, 0):
+            return False
+        self._next_trial_us[dependency] = now_us + interval_us
+        return True
 
     def note_read_error(self, operation: str, error: Exception) -> None:
         """Keeps a storage error or a defect for `hive doctor`."""

@@ -199,8 +199,9 @@ class ReceiptCollector(Component):
                     if not is_sent and self.shares(peer, name):
                         lacking.append(peer)
             if lacking and (len(page.ids) <= DIRECT_COUNT_MAX or wait.attempts > 1):
-                held = map(core.pending.held, page.ids[-DIRECT_COUNT_MAX:])
-                if envelopes := tuple(x.delta.to_bytes() for x in held if x and x.delta.body):
+                held = filter(None, map(core.pending.held, page.ids[-DIRECT_COUNT_MAX:]))
+                shown = map(core.hidden.as_shown, held)
+                if envelopes := tuple(x.delta.to_bytes() for x in shown if x.delta.body):
                     effects += [x for peer in lacking for x in self.send(peer, Deltas(envelopes))]
         return effects
 

@@ -19,7 +19,7 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX, Delta, commitment_of, parse_delta_untrusted
-from hive.memory.deltas.log import State
+from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
 from hive.memory.proofs.evidence import header_fault
 from hive.policy.regions import admits
@@ -346,7 +346,9 @@ class BranchFetcher(Component):
                 continue
             after = kept.position
             if is_sealed or _has_forked(core, header.chain):
-                envelopes.append(kept.delta.to_bytes())
+                envelopes.append(
+                    core.hidden.as_shown(Held(0, kept.delta, State.LIVE)).delta.to_bytes()
+                )
                 if (size := size + len(envelopes[-1])) >= PAGE_BYTES:
                     return Branches(tuple(envelopes), *after, False)
         if len(page) == PAGE_COUNT and page[0].position[0] == page[-1].position[0] and not size:

@@ -83,5 +83,6 @@ def _arguments(scope: Scope) -> dict[str, Any]:
 async def _send_page(send: Send, page: Mapping[str, Any], fields: str = "") -> None:
     cursor = page["cursor"]
     events = "".join(format_event("change", change) for change in page["changes"])
-    events += f"id: {cursor}\n" + format_event("checkpoint", {"cursor": cursor}, fields)
+    checkpoint = {key: page[key] for key in ("cursor", "warnings") if page.get(key)}
+    events += f"id: {cursor}\n" + format_event("checkpoint", checkpoint, fields)
     await send({"type": "http.response.body", "body": events.encode(), "more_body": True})

@@ -3,6 +3,8 @@
 The position in the store is committed with the rows, so a crash on either side resumes there.
 Erasures have no position: they are passed on as they happen, and all compared after a reconnect.
 
+A hidden delta is copied without its body, which returns if the forget proves invalid.
+
 Each commit includes the trust records and the governance log (charter and certified entries) so
 far, which a restore needs to verify its deltas. So the node is an archive. One that is still
 fetching the log copies no deltas, and reports `postgres_failed` if any are waiting.
@@ -20,6 +22,7 @@ noticed only if a delta depends on them.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 from typing import Final
 
 from psycopg import Rollback
@@ -51,6 +54,36 @@ class Mirror:
 
     def __init__(self, database: Database, store: LmdbReader, governance: GovernanceSource) -> None:
         self._database, self._store, self._governance = database, store, governance
+        self._withheld: frozenset[bytes] = frozenset()
+        self._unaligned: set[bytes] = set()
+        """The deltas that may have a body in the database and should not, or the reverse."""
+
+    def withhold(self, ids: frozenset[bytes]) -> None:
+        """Keeps exactly these bodies out of the database, also if they were copied earlier."""
+        self._unaligned |= ids ^ self._withheld
+        self._withheld = ids
+        if self._unaligned:
+            with self._database.transaction(writes=True) as connection:
+                self._align(connection, list(self._unaligned))
+            self._unaligned.clear()
+
+    def _align(self, connection: Connection, ids: list[bytes]) -> None:
+        """Removes or restores the bodies of those of these deltas that were copied."""
+        found = connection.execute(
+            "SELECT id, has_body FROM deltas WHERE id = ANY(%b::bytea[])", [ids]
+        ).fetchall()
+        for id, has_body in found:
+            held = self._store.delta(id)
+            if held and bool((delta := self._shown(held).delta).body) != has_body:
+                connection.execute(
+                    "UPDATE deltas SET has_body = %s, envelope = %b WHERE id = %b",
+                    [not has_body, delta.to_bytes(), id],
+                )
+
+    def _shown(self, held: Held) -> Held:
+        if held.delta.id not in self._withheld:
+            return held
+        return replace(held, delta=replace(held.delta, body=b""))
 
     def verify(self) -> int:
         """Returns the last row copied. Raises if the database has rows that the store never had."""
@@ -77,6 +110,7 @@ class Mirror:
 
     def rewind_archive(self) -> None:
         """Has the trust records and the governance log copied again if their tables lost rows."""
+        self._unaligned |= self._withheld  # this may be another server
         with self._database.transaction() as connection:
             [(last_record, lacks_entries)] = connection.execute(
                 """SELECT last_record, charter <> '' AND
@@ -113,7 +147,7 @@ class Mirror:
                     "copying to Postgres waits until this node has the whole governance log",
                     hint="let the node reach its peers; see `hive governance status`",
                 )
-            _put(connection, batch)
+            _put(connection, list(map(self._shown, batch)))
             while page := self._store.record_page(record):
                 record = page[-1][0]
                 _put_records(connection, [envelope for _, envelope in page])
@@ -155,10 +189,13 @@ class Mirror:
             gone = [id for id, _ in found if not self._store.has(id)]
             connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
             kept = (self._store.delta(id) for id, has_body in found if has_body)
-            _put(connection, [held for held in kept if held is not None])
+            _put(connection, [self._shown(held) for held in kept if held is not None])
 
     def drop_leftovers(self) -> None:
-        """Deletes bodiless deltas of truncated logs, which the store does not list as erased."""
+        """Deletes bodiless deltas of truncated logs, which the store does not list as erased.
+
+        It also restores the bodies that an earlier process withheld, unless they are still hidden.
+        """
         with (
             self._database.transaction(writes=True, is_long=True) as connection,
             connection.cursor("bodiless") as cursor,
@@ -167,6 +204,7 @@ class Mirror:
             while page := cursor.fetchmany(BATCH_ROWS):
                 gone = [id for (id,) in page if not self._store.has(id)]
                 connection.execute("DELETE FROM deltas WHERE id = ANY(%b::bytea[])", [gone])
+                self._align(connection, [id for (id,) in page])
 
     def rewrite_search(self) -> None:
         """Removes erased data from the files of the search index, while searches go on."""

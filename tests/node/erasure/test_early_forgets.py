@@ -7,9 +7,9 @@ from contextlib import suppress
 import pytest
 import trio
 
-from hive.api.calls.missing_forgets import OLDER_SENDER, OVERFLOW
-from hive.errors import NotFound, StoreError
+from hive.errors import NOT_CURRENT, NotFound, StoreError
 from hive.node.monitoring import health
+from hive.node.monitoring.currency import OLDER_SENDER, OVERFLOW
 from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
 from hive.protocol.erasure.forget_exchange import ForgetExchange
 from hive.protocol.ingress import early_forgets
@@ -274,7 +274,7 @@ def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
             assert await warnings() == []
             await world.call(BELL, "forget", ids=[id])
             await world.advance(2)
-        assert await warnings() == [OVERFLOW]
+        assert await warnings() == [f"{NOT_CURRENT} {OVERFLOW}"]
         world.repair_disk(ACME)
         await until(world, lambda: not any(has_text(world, id) for id in ids), seconds=120)
         await world.advance(1)
@@ -284,13 +284,13 @@ def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
         await restart_with(world, ACME, quota_namespace_mib_max=1)
         await world.advance(5)
         world.node(ACME).store.write_failure = StoreError("the disk was full")
-        assert await warnings() == [OLDER_SENDER]
+        assert await warnings() == [f"{NOT_CURRENT} {OLDER_SENDER}"]
         await world.advance(1)
         assert await warnings() == []
 
         await flood(world, "metadata", 1_100)
         await world.advance(5)
-        assert await warnings() == [OLDER_SENDER]
+        assert await warnings() == [f"{NOT_CURRENT} {OLDER_SENDER}"]
 
 
 def test_a_node_that_a_full_disk_has_cut_off_is_not_ready_for_reads(in_world):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
+import trio
+
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
 from hive.node import clocks
 from hive.node.config import MIB
@@ -11,46 +13,63 @@ from hive.node.node import Node
 from hive.node.reporting.findings import (
     READS,
     WRITES,
-    Calls,
     Code,
     Finding,
     from_reason,
     sentence,
     stopping,
 )
+from hive.node.storage.trial_write import try_write
 from hive.protocol import refusals
 from hive.store.lmdb.erasure.rewrite import spare_bytes
 from hive.trust.records import NodeRecord
+from hive.wire.clock import SECOND_US
 
 LOW_PERCENT: Final = 5
 LOW_BYTES_MAX: Final = 1_024 * MIB
 """On a large volume, `LOW_PERCENT` would be far more than a small store needs."""
+TRIAL_US: Final = SECOND_US
 _REMEDY: Final = "Free space on the home's volume, or enlarge it."
 
 
-def outage_findings(node: Node) -> list[Finding]:
+def read_outage_findings(node: Node) -> list[Finding]:
+    """The node cannot renew its record without the disk, and peers refuse an expired record."""
+    if not _is_cut_off(node):
+        return []
+    cause = (
+        "This node's record has expired, because its disk takes no writes. Other nodes refuse it, "
+        "so its answers may lack later writes and include forgotten memories."
+    )
+    return [stopping({**found, "cause": cause}, READS, WRITES) for found in _failures(node)]
+
+
+def write_outage_findings(node: Node) -> list[Finding]:
+    return [] if _is_cut_off(node) else [stopping(found, WRITES) for found in _failures(node)]
+
+
+async def retry_disk(node: Node) -> None:
+    """Tries a failed disk again. A node that is not ready may get no write that would do so."""
+    if node.store.write_failure and node.metrics.take_trial("disk", TRIAL_US):
+        await trio.to_thread.run_sync(try_write, node.store)
+
+
+def _is_cut_off(node: Node) -> bool:
+    signed = node.trust.signed(node.networking.listener.presented_record or node.own.record)
+    record = signed.record if signed else None
+    is_valid = isinstance(record, NodeRecord) and clocks.now_ms() <= record.not_after_ms
+    return not is_valid and node.governance.has_other_nodes()
+
+
+def _failures(node: Node) -> list[Finding]:
     """A full volume counts even while some commits still fit into the store's free pages."""
     if error := node.store.write_failure:
         found = from_reason("error", refusals.STORE_FAILED, str(error))
-        return [stopping({**found, "remedy": sentence(error.hint)}, *_stopped(node))]
+        return [{**found, "remedy": sentence(error.hint)}]
     free_bytes = node.store.volume_space().free_bytes
     if free_bytes >= DELTA_BYTES_MAX:
         return []
     cause = "The disk is full, so writes fail as soon as the store has to grow."
-    found = Code.DISK_FULL.finding(cause, _REMEDY, f"{free_bytes} bytes free", "error")
-    return [stopping(found, *_stopped(node))]
-
-
-def _stopped(node: Node) -> tuple[Calls, ...]:
-    """What a failing disk stops.
-
-    The node cannot renew its record without the disk. Once the record has expired, its peers refuse
-    it, so it would serve memories that were forgotten since.
-    """
-    signed = node.trust.signed(node.networking.listener.presented_record or node.own.record)
-    record = signed.record if signed else None
-    is_valid = isinstance(record, NodeRecord) and clocks.now_ms() <= record.not_after_ms
-    return (WRITES,) if is_valid or not node.governance.has_other_nodes() else (READS, WRITES)
+    return [Code.DISK_FULL.finding(cause, _REMEDY, f"{free_bytes} bytes free", "error")]
 
 
 def space_findings(node: Node) -> list[Finding]:
@@ -60,7 +79,7 @@ def space_findings(node: Node) -> list[Finding]:
     index_bytes = node.indexer.size_bytes + node.graph.size_bytes
     pass_bytes = store_bytes + spare_bytes(store_bytes) + index_bytes
     wanted_bytes = max(pass_bytes, min(LOW_BYTES_MAX, size_bytes * LOW_PERCENT // 100))
-    if free_bytes >= wanted_bytes or outage_findings(node):
+    if free_bytes >= wanted_bytes or _failures(node):
         return []
     cause = "The disk is nearly full. Erasure passes fail first, and then writes."
     detail = f"{free_bytes / MIB:,.1f} MiB free; keep at least {wanted_bytes / MIB:,.1f} MiB free"

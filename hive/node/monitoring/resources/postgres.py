@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.errors import ConfigError
+from hive.errors import ConfigError, HiveError
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, Code, Finding, sentence, stopping
@@ -30,8 +30,21 @@ def stops_reads(node: Node) -> bool:
     return follower.failure is not None and not isinstance(follower.failure, CopyPaused)
 
 
+def outage_findings(node: Node) -> list[Finding]:
+    follower = node.storage.postgres
+    if not (follower and follower.failure and stops_reads(node)):
+        return []
+    found = _failure_finding(follower.failure)
+    return [stopping({**found, "cause": f"{found['cause']} Searches and listings fail."}, READS)]
+
+
+def _failure_finding(failure: HiveError) -> Finding:
+    cause = "Postgres is not receiving this node's writes and erasures."
+    return Code.POSTGRES_FAILED.finding(cause, sentence(failure.hint), str(failure))
+
+
 def findings(node: Node) -> list[Finding]:
-    """Warnings while the database cannot be used or erased."""
+    """Warnings while the database cannot be used or erased, unless that stops reads."""
     failure = node.storage.postgres.failure if node.storage.postgres else None
     if node.storage.postgres is None and is_attached(node.store):
         failure = ConfigError(
@@ -39,13 +52,7 @@ def findings(node: Node) -> list[Finding]:
             hint="set it again, or drop the database and run `hive postgres detach`; a restored "
             "node needs `hive postgres restore` first, as the database may have later writes",
         )
-    found = []
-    if failure is not None:
-        cause = "Postgres is not receiving this node's writes and erasures."
-        finding = Code.POSTGRES_FAILED.finding(cause, sentence(failure.hint), str(failure))
-        if stops_reads(node):
-            finding = stopping({**finding, "cause": f"{cause} Searches and listings fail."}, READS)
-        found.append(finding)
+    found = [_failure_finding(failure)] if failure and not stops_reads(node) else []
     if node.storage.postgres is None:
         return found
     from hive.store.postgres.database import OWNER_HINT

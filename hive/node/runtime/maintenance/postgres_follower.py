@@ -94,6 +94,8 @@ class PostgresFollower(StoreFollower):
         """The database's `loss_count` when it was last compared with the store."""
         self._checked_at: int | None = None
         """The database's `loss_count` when `_check_server` last looked for the erasure pass."""
+        self._hidden_mark: object = None
+        """Of the hidden deltas whose bodies the connected database is known to lack."""
         self._connected = trio.CancelScope()
         self._index: PostgresIndex | None = None
         self._sampled_row = 0
@@ -258,6 +260,7 @@ class PostgresFollower(StoreFollower):
     async def _open(self) -> None:
         """Compares the database with the store, to find where copying must resume."""
         self._attached_at, self._has_changes = self.database.loss_count, True
+        self._hidden_mark = None
         if (row := await trio.to_thread.run_sync(self.mirror.verify)) < self._reported_row:
             await self._report(row)
         self.row = min(self.row, row)
@@ -271,6 +274,10 @@ class PostgresFollower(StoreFollower):
             await trio.to_thread.run_sync(self.mirror.clear_search)
 
     async def _add(self) -> None:
+        retention = self._driver.facades.retention
+        if (mark := retention.hidden_mark()) != self._hidden_mark:
+            await trio.to_thread.run_sync(self.mirror.withhold, retention.hidden_ids())
+            self._hidden_mark = mark
         has_work, self._has_changes = self._has_changes or self.row < self._store.last_row(), False
         work = self.mirror.copy_batch if has_work else self.mirror.verify
         row = await trio.to_thread.run_sync(work)

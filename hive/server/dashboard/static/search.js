@@ -22,6 +22,7 @@ export async function search(page) {
   const others = found.recall?.crowded_out ?? [];
   const period = (each) => `Read “${each.text}” as ${time(each.since_ms)} to ${time(each.until_ms)}.`;
   page.add(
+    found.warnings?.map((warning) => notice(warning)),
     match === "weak" && notice("No memory is a strong match: hive may not know the answer."),
     evidence_incomplete && notice(`Disputes and links may be missing: ${evidence_incomplete}`),
     dates.map((each) => muted(period(each))),
@@ -34,6 +35,7 @@ export async function search(page) {
 
 async function newest(page, cursor) {
   const found = await page.call("list", { prefix: page.params.prefix, count: PAGE_COUNT, cursor });
+  if (!cursor) page.add(found.warnings?.map((warning) => notice(warning)));
   if (!cursor && !found.memories.length) {
     return page.add(empty("No memories here. Add one with ", code('hive remember "…"')));
   }
