@@ -96,26 +96,13 @@ class LateWrites:
         found = []
         left: set[bytes] = set()
         for count, kept in enumerate(all_cut_offs(self._node.store), 1):
-            if self._may_restore(kept) and left.isdisjoint(kept.delta.header.parents):
+            if history.is_late_write(kept) and left.isdisjoint(kept.delta.header.parents):
                 found.append(kept)
             elif history.is_restorable(kept) and not history.restored_reissues(kept.delta.id):
                 left.add(kept.delta.id)
             if count % BATCH_COUNT == 0:
                 await trio.lowlevel.checkpoint()
         return found
-
-    def closed_namespaces(self) -> list[str]:
-        """The namespaces whose late writes are not restored, because sharing has stopped."""
-        node = self._node
-        late = filter(node.history.is_late_write, all_cut_offs(node.store))
-        names = {kept.delta.header.namespace for kept in late}
-        return sorted(filter(node.relocator.is_closed, names))
-
-    def _may_restore(self, kept: CutOff) -> bool:
-        """Where sharing has stopped, a restore would send the write to the former partners."""
-        node = self._node
-        is_closed = node.relocator.is_closed(kept.delta.header.namespace)
-        return not is_closed and node.history.is_late_write(kept)
 
     async def restore(self, writes: Sequence[CutOff]) -> None:
         """Raises the first error at the end, so that one namespace does not hold up the others."""

@@ -13,7 +13,7 @@ from collections.abc import Sequence
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import PREFIX_MATCH_COUNT_MAX, Call
 from hive.api.calls.pacing import paced_map
-from hive.errors import NotFound, NotPermitted
+from hive.errors import NotFound
 from hive.memory.deltas.log import Held, State
 from hive.memory.sharing import Role
 from hive.node.relocation.copies import Copies
@@ -37,7 +37,7 @@ async def find_relocated(call: Call, id: str) -> Held:
         named = call.node.relocator.returns.own_successor(_restored(call, call.find(id)))
     except NotFound:
         original = _find_unseen(call, id)
-        if original is None or (found := await follow(call, original)) is original:
+        if original is None or not _is_reachable(call, found := await follow(call, original)):
             raise
         return found
     return await follow(call, named)
@@ -146,9 +146,9 @@ async def has_current_value(call: Call, memory: Held, id: str) -> bool | None:
 
 
 async def to_change(call: Call, held: Held) -> Held:
-    """What a change of a followed entry must name, so that it is shared only if its project is.
+    """The entry to change in place of one that `require_open` would not let the call change.
 
-    A caller that names the shared namespace, or may not read the private one, changes it there.
+    That is a private copy. Somebody else's entry has none, so it is returned, and the write fails.
     """
     relocator = call.node.relocator
     known = relocator.layouts
@@ -156,32 +156,19 @@ async def to_change(call: Call, held: Held) -> Held:
     if relocator.layouts != known:  # another machine has just started or stopped sharing
         held = await follow(call, held)
     namespace = held.delta.header.namespace
-    for layout in relocator.layouts:
-        if _writes_privately(call, layout, namespace):
-            if not await relocator.make_private(held, layout):
-                return held
-            if (private := await follow(call, held)) is held:
-                raise NotPermitted(
-                    f"this project is not shared in {namespace} now, and "
-                    f"{held.delta.id.hex()[:12]} cannot have a private copy",
-                    hint="store a new memory; or give that namespace, to change it for everybody",
-                )
-            return private
+    if relocator.is_closed(namespace):
+        layout = relocator.closed_to(namespace, call.scope.naming)
+        private = layout.private if layout else None
+        if private and call.may_read(private.home) and await relocator.make_private(held, private):
+            return await follow(call, held)
     return held
 
 
 def unless_paused(call: Call, namespace: str) -> str:
     """Where a statement about an entry goes by default: beside it, unless sharing is paused."""
-    for layout in call.node.relocator.layouts:
-        if _is_paused(layout, namespace) and _writes_privately(call, layout, namespace):
-            return layout.in_home(namespace)
-    return namespace
-
-
-def _writes_privately(call: Call, layout: Layout, namespace: str) -> bool:
-    is_closed = layout.root_of(namespace) in layout.closed and not layout.is_joint(namespace)
-    is_named = call.scope.confines_ids and not covers_namespace(call.scope.name, layout.home)
-    return is_closed and layout.is_private and not is_named and call.may_read(layout.home)
+    relocator = call.node.relocator
+    layout = relocator.closed_to(namespace) if relocator.is_closed(namespace) else None
+    return layout.in_home(namespace) if layout and _is_paused(layout, namespace) else namespace
 
 
 async def all_copies(call: Call, entries: Sequence[Held]) -> list[Copies]:

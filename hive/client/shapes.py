@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Literal, TypedDict
 
 from hive.api.calls.arguments import (
+    Dated,
     Filters,
     HistoryFilters,
     MemoryChanges,
@@ -70,7 +71,7 @@ class WriteOptions(Place, Queueing, WaitOptions, total=False):
     """Options of every write."""
 
 
-class BatchOptions(WriteOptions, total=False):
+class BatchOptions(WriteOptions, Dated, total=False):
     """Options of `remember_many`."""
 
     once: bool

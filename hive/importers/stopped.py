@@ -1,8 +1,9 @@
-"""Keeps an import from sending new text to a namespace in which its project has stopped sharing.
+"""Chooses the destination of an import that names a namespace which its project has left.
 
 A nightly job names the shared namespace, and nobody edits it when the sharing stops. So a source
 that began before the stop follows the project. A source that begins afterwards names that namespace
-on purpose, and keeps writing there.
+on purpose, and keeps writing there. The node refuses the next batch of an import that a stop
+interrupts.
 """
 
 from __future__ import annotations
@@ -31,7 +32,11 @@ def namespace_to_follow(
     if all(at_ms > found["left_at_ms"] for at_ms in begun):
         return ""
     if "project_namespaces" not in found:
-        raise _stopped(found, "nothing was imported")
+        raise StateError(
+            f"this project is no longer shared in {found['namespace']}; nothing was imported",
+            hint="as an agent that may read and write there, "
+            f"repeat the import with --namespace {found['present_namespace']}",
+        )
     return str(found["present_namespace"])
 
 
@@ -42,27 +47,13 @@ def followed_warning(named: str, present: str) -> str:
     )
 
 
-class UntilStopped:
-    """A `Caller` that ends a running import when its project leaves the destination."""
+class DatedBatches:
+    """A `Caller` whose batches tell the node when the import chose its destination."""
 
     def __init__(self, client: Caller, found: Mapping[str, Any]) -> None:
         self._client = client
-        self._place = {"namespace": found["namespace"], "agent": found["author"]}
-        self._is_watched = "present_namespace" in found and "left_at_ms" not in found
+        self._dated = {"named_at_ms": found["now_ms"]} if "now_ms" in found else {}
 
     def call(self, verb: str, **arguments: Any) -> dict[str, Any]:
-        # An edit names only an id, and so applies where the memory is now.
-        adds_entries = "namespace" in arguments and not verb.startswith("import_")
-        if self._is_watched and adds_entries:
-            found = self._client.call("destination", **self._place)
-            if "left_at_ms" in found:
-                raise _stopped(found, "the rest was not imported")
-        return self._client.call(verb, **arguments)
-
-
-def _stopped(found: Mapping[str, Any], effect: str) -> StateError:
-    return StateError(
-        f"this project is no longer shared in {found['namespace']}; {effect}",
-        hint="as an agent that may read and write there, "
-        f"repeat the import with --namespace {found['present_namespace']}",
-    )
+        dated = self._dated if verb.endswith("_many") else {}
+        return self._client.call(verb, **arguments, **dated)

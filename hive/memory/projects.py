@@ -113,6 +113,10 @@ class Project(NamedTuple):
         """Whether a pause, or a stop that is still copying, lets hosts read there but not write."""
         return bool(self.paused) and covers_namespace(self.paused, namespace)
 
+    def is_closed(self, namespace: str) -> bool:
+        """Whether a namespace is at or below one of `closed`."""
+        return self.has_left(namespace) or self.only_reads(namespace)
+
     def hides(self, namespace: str) -> bool:
         """Whether a host in this project does not read the namespace."""
         names = (*self.other_names, *self.read_names)

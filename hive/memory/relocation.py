@@ -1,11 +1,12 @@
 """The life cycle of a memory that has versions in several namespaces.
 
 A namespace's holders cannot be changed for one memory, so a project that starts or stops sharing
-*relocates* its memories: their current versions are reissued in its new namespace. A stop
-also reissues the earlier versions. Nothing is erased.
+*relocates* its memories: their current versions are reissued in its new namespace. The
+versions in a namespace that it has left are also reissued privately. Nothing is erased.
 
 `hive.memory.life_cycle` decides the state within each namespace, and `Relocated` joins the results:
 
+- A memory has one identity, its first version. Every copy leads to it by an origin or by a hint.
 - A version and its reissues have one *value*, which is dated by its first signature.
 - A value that is replaced, forgotten or expired in one namespace is so in all.
 - The newest remaining value is current. If several namespaces have it, the project's own counts.
@@ -164,6 +165,7 @@ class Relocated:
             if namespace not in namespaces and self.lives[namespace].is_readable(version)
         }
         kept.update(self._values[head.id] for head in self.heads)
+        kept.update(self._values[version.id] for _, version in self.to_erase())
         earlier = (version for _, version in self.history() if not version.is_removal)
         return [version for version in earlier if self._values[version.id] not in kept]
 
@@ -172,44 +174,40 @@ class Relocated:
 
         They go before the current version if that has no private copy yet.
         """
-        if not (missing := self.missing_from(namespace)):
-            return self._history_left_out(shared) if namespace == self.namespace else None
-        there = (self._values[version.id] for name, version in self.versions if name == namespace)
-        newest = max(there, default=None)
+        life = self.lives.get(namespace)
         earlier = [
             version
             for version in self.earlier_only_in(shared)
-            if not newest or self._values[version.id] > newest
+            if not self.copies_in(namespace, version.id)
         ]
-        return HistoryCopy(earlier, missing[-1], self.lives.get(namespace)) if earlier else None
-
-    def _history_left_out(self, shared: Container[str]) -> HistoryCopy | None:
-        """The stops of releases 0.7 and 0.8 copied only the current version."""
-        home = self.lives[self.namespace]
-        copies = {id: copy for copy in reversed(home.versions) for id in copy.origins}
-        copied = [
-            version
-            for name, version in self.versions
-            if name in shared and self.lives[name].is_readable(version)
-            if version.id in copies and home.is_readable(copies[version.id])
-            if not any(map(home.get, version.origins))
-        ]
-        if not copied:
+        if missing := self.missing_from(namespace):
+            return HistoryCopy(earlier, missing[-1], life) if earlier else None
+        current = [head for head in life.heads if self.is_current(head.id)] if life else []
+        if not (life and current):
             return None
-        last = max(copied, key=lambda version: self._values[version.id])
-        older = {id for id, value in self._values.items() if value < self._values[last.id]}
-        earlier = [
-            version
-            for version in self.earlier_only_in(shared)
-            if version.id in older and not self.copies_in(self.namespace, version.id)
-        ]
+        last = current[-1]
         ends = [
             version
-            for version in home.unreplaced
-            if version.id in older and version > copies[last.id] and version not in self.heads
+            for version in life.unreplaced
+            if version.is_relocated and version > last and not self.is_current(version.id)
         ]
-        interrupted = home.having([max(ends)]) if ends else None
+        interrupted = life.having([max(ends)]) if ends else None
         return HistoryCopy(earlier, last, interrupted) if earlier or ends else None
+
+    def first_version(self, hints: Iterable[bytes]) -> bytes:
+        """An id prefix of the first version in any namespace, which this node may lack.
+
+        `hints` are those of its copies: see `first_version_elsewhere`.
+        """
+        versions = [version for _, version in self.versions]
+        known = {id[:FIRST_BYTES] for version in versions for id in (version.id, *version.origins)}
+        if absent := sorted(set(hints) - known - {b""}):
+            return absent[0]
+        if not versions:
+            return b""
+        first = min(versions, key=lambda version: (version.signed_ms, version.hlc))
+        id = first.origins[0] if first.is_relocated else first.first_hint or first.id
+        return id[:FIRST_BYTES]
 
     def with_earlier_text(self, id: bytes) -> set[bytes]:
         """The ids and origins of the versions, in any namespace, whose text this one has changed.
@@ -321,11 +319,13 @@ def relocation_draft(
     new_id: CurrentId,
     *,
     keeps_text: bool = False,
+    first: bytes = b"",
 ) -> Draft:
     """The draft that reissues a delta in another namespace. Raises `MalformedFrame`.
 
     `destination` is what the memory already has there; the reissue replaces its current version.
-    If it replaces none, its hint names the memory's first version, for `first_version_elsewhere`.
+    If it replaces none, its hint is `first`, the result of `Relocated.first_version`. The hint of
+    the original would not do, because that names the first version in one namespace.
     """
     header = original.header
     draft = reissue_draft(original, new_id)
@@ -347,7 +347,8 @@ def relocation_draft(
         elif destination and destination.versions and not destination.versions[0].is_relocated:
             hints = Hints(destination.versions[0].id[:FIRST_BYTES])
         else:
-            hints = Hints(hints_in(draft.body.salt).first)
+            is_named = origins[0].id[:FIRST_BYTES] == first
+            hints = Hints(b"" if is_named else first or hints_in(draft.body.salt).first)
         salt = with_hints(salt, hints)
         kind = Kind.SUPERSEDE if replaced else Kind.MEMORY
         body = body_for(replace(content, supersedes=replaced[0] if replaced else None), salt)

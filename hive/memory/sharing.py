@@ -20,6 +20,12 @@ For example, bob accepts ann's invite, and later stops:
     STOP     STOPPING   WRITTEN    LEFT (read until his memories there are copied)
     COPIED   PRIVATE    WRITTEN    LEFT
 
+A node keeps three invariants for these namespaces:
+
+1. A `LEFT` or `PAUSED` namespace gets no implicit write: `hive.node.memories.admission`.
+2. A `LEFT` namespace is never the only home of the person's text: `hive.node.relocation.relocator`.
+3. A memory has one identity, and one current value, in all of them: `hive.memory.relocation`.
+
 Only this module reads or changes the fields that record a decision. Other code asks it questions.
 Which repositories have the project is a separate question: see `hive.node.hosts.identity`.
 """
@@ -260,16 +266,21 @@ class Sharing(NamedTuple):
     def has_left(self, namespace: str) -> bool:
         return namespace in self.left
 
+    def may_include(self, personal: str, namespace: str) -> bool:
+        """A cheap test of whether a namespace can be at or below one of the project's."""
+        own = (f"{personal}/{name}" for name in (self.name, *self.other_names))
+        return namespace.startswith((*self.bindings, *own))
+
     def has_just_left(self, namespace: str) -> bool:
         """Whether a new binding takes the person's memories from this shared namespace."""
         return namespace in (self.stopped, *self.uncopied)
 
     def takes_back_from(self, namespace: str) -> bool:
-        """Whether a private project copies the person's memories from there without a command.
+        """Whether the node copies the person's memories from there privately, without a command.
 
         A backup or an absent machine can miss several changes, so every left namespace counts.
         """
-        return bool(self.stopped) and namespace in self.left
+        return bool(self.stopped or self.decision) and namespace in self.left
 
     def continues_in(self, personal: str, namespace: str) -> bool:
         """Whether the project is in the namespace, or would resume its sharing there."""
@@ -387,6 +398,13 @@ def project_in(sharing: Sharing, facts: Facts) -> Project:
 
 def _fallback(sharing: Sharing, facts: Facts) -> str:
     return f"{facts.personal}/{sharing.name}{PRIVATE_SUFFIX}"
+
+
+def private_namespaces(sharing: Sharing, facts: Facts) -> list[str]:
+    """Where a shared project can keep private copies that its hosts read, the best first."""
+    read = project_in(sharing, facts).namespaces[1:]
+    names = [name for name in sharing.own_namespaces(facts.personal) if name in read]
+    return list(filter(facts.is_own, (*names, _fallback(sharing, facts))))
 
 
 def roles_of(sharing: Sharing, facts: Facts) -> dict[str, Role]:
@@ -658,6 +676,11 @@ def reconcile(latest: Sharing, other: Sharing) -> Sharing:
     if is_unknown and other.decision == Decision.SHARED and latest.decision:
         # The machine that decided last had not heard of this start.
         latest = latest._replace(left=(*latest.left, other.bound), stopped=other.bound)
+    if latest.decision and (latest.bound or latest.is_kept_private):  # nor, perhaps, of its stops
+        missed = (name for name in other.left if name not in (latest.bound, *latest.left))
+        latest = latest._replace(
+            left=(*latest.left, *(n for n in missed if n not in latest.former))
+        )
     latest = latest.reading(*other.read_names).with_names(other.name, *other.other_names)
     return latest._replace(merged_names=_union(latest.merged_names, other.merged_names))
 

@@ -16,7 +16,7 @@ import trio
 from hive.api.admin.own_entries import OwnEntries
 from hive.api.calls.admission import decide, decide_expiry
 from hive.api.calls.arguments import ITEM_COUNT_MAX
-from hive.api.calls.call import Call
+from hive.api.calls.call import Call, CallScope
 from hive.api.durability import await_durable
 from hive.errors import ConfigError, NotPermitted, NotYetDurable, Refused, StateError
 from hive.federation.file import orgs_of
@@ -31,7 +31,7 @@ from hive.moving.outbox import Delayed, carry_outbox
 from hive.moving.plan import Plan
 from hive.moving.reissues import Reissues
 from hive.node import clocks
-from hive.node.memories.admission import require_admissible
+from hive.node.memories.admission import Naming, require_admissible
 from hive.node.monitoring.writes import write_refusal
 from hive.node.node import Node
 from hive.node.presentation import views
@@ -183,7 +183,12 @@ class Copier:
         drafts = (moved_draft(each, lambda id: id) for each in deltas)
         try:
             await require_admissible(
-                self._new, call.chain, name, drafts, name_of=lambda at: ids[at].hex()[:12]
+                self._new,
+                call.chain,
+                name,
+                drafts,
+                naming=Naming(name),
+                name_of=lambda at: ids[at].hex()[:12],
             )
         except (NotPermitted, Refused) as error:
             error.hint = f"forget what cannot be moved, or choose another --into; {error.hint}"
@@ -302,6 +307,7 @@ class Copier:
         """Writes the batch. A refusal can come after a part of it was stored."""
         while self._batch and self._place:
             call, namespace = self._place
+            call.scope = CallScope(naming=Naming(namespace))  # the plan has chosen it
             count = len(self._batch)
             try:
                 await call.write(namespace, [draft for _, draft in self._batch.values()])

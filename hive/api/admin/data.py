@@ -15,6 +15,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.operation import operation
 from hive.api.calls.pacing import from_base64, paced_map
+from hive.api.cut_off.recovering import may_import
 from hive.errors import ConfigError, HiveError, StateError
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.node.hosts.aliases import real_namespace
@@ -62,7 +63,7 @@ async def take_bundle(call: Call, bundle: Annotated[Encoded, "The bundle in base
     outcomes = await call.node.admit(records)
     count_absent = partial(absent_count, call.node.store, deltas)
     before = await trio.to_thread.run_sync(count_absent)
-    for batch in _batches(envelopes):
+    for batch in _batches(tuple(filter(partial(may_import, call), envelopes))):
         first_row = call.node.store.last_row() + 1
         answer = await call.node.driver.ask(Import(batch))
         call.node.driver.followers.confirm(range(first_row, call.node.store.last_row() + 1))

@@ -59,7 +59,7 @@ async def postgres_restore(
         await _restore_records(call, follower.database)
         await _restore_governance(call, follower, discard_refused)
         admitted, cut_off, absent = await recover(
-            call, partial(_missing_pages, call, follower.mirror)
+            call, partial(_missing_pages, call, follower.mirror), is_own_store=True
         )
         if absent and not discard_refused:
             raise StateError(
@@ -157,7 +157,7 @@ async def recover_from_database(call: Call, url: str) -> Recovered:
     """Takes the deltas that only a retired node's database has."""
     async with _lost_database(call, url) as (database, mirror):
         await _restore_records(call, database)
-        recovered = await recover(call, partial(_missing_pages, call, mirror), is_retirement=True)
+        recovered = await recover(call, partial(_missing_pages, call, mirror))
     if recovered.refused_count:
         call.warnings.append(
             f"{recovered.refused_count:,} of the deltas in Postgres were not admitted. Keep the "

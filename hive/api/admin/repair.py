@@ -6,7 +6,6 @@ from collections import Counter
 from collections.abc import AsyncGenerator, Iterator
 from contextlib import ExitStack
 from itertools import chain, islice
-from pathlib import Path
 from typing import Annotated, Final
 
 import trio
@@ -20,6 +19,7 @@ from hive.memory.deltas.log import State
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, is_damaged, log_of
+from hive.paths import read_path
 from hive.protocol.commands import Import
 from hive.protocol.persistence.damage import Damage
 from hive.protocol.ports import all_cut_offs
@@ -53,7 +53,7 @@ async def repair(
     )
     with ExitStack() as stack:
         with blaming_backup():
-            source = stack.enter_context(opened_backup(Path(backup))) if backup else None
+            source = stack.enter_context(opened_backup(read_path(backup))) if backup else None
         scan = await node.storage.scrubber.scan(is_dry_run=dry_run)
         found, index_count = set(_ids(scan.damage)), scan.index_fault_count
         if catch_up and has_peers:
@@ -129,7 +129,7 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
     records = (body for id, body in source.records_by_id() if node.store.record(id) is None)
     while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):
         await node.admit(page)
-    recovered = await recover(call, missing, is_retirement=is_retirement)
+    recovered = await recover(call, missing)
     if recovered.refused_count:
         call.warnings.append(
             f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "

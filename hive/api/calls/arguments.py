@@ -89,6 +89,14 @@ class Queueing(TypedDict, total=False):
     queue: Annotated[bool | None, "Queue it if the node is offline. Default: the node's `outbox`."]
 
 
+class Dated(TypedDict, total=False):
+    """For a job that writes in several requests."""
+
+    named_at_ms: Annotated[
+        int, Range(0, 2**48), "Fail if sharing in `namespace` has stopped since this node time."
+    ]
+
+
 class MemoryFields(Attributes, total=False):
     """The optional fields of a memory."""
 

@@ -53,7 +53,7 @@ from hive.node.credentials.preparation import Preparation
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
-from hive.node.memories.admission import is_denial, require_admissible
+from hive.node.memories.admission import IMPLICIT, Naming, is_denial, require_admissible
 from hive.node.monitoring.refused_writes import agent_remedy
 from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
@@ -131,6 +131,7 @@ class CallScope:
     """A prefix that the operation leaves out."""
     without_kind: str = ""
     """A kind of memory that its filters leave out."""
+    naming: Naming = IMPLICIT
 
     def hides(self, namespace: str) -> bool:
         """Whether the namespace belongs to another scope or project."""
@@ -641,6 +642,7 @@ class Call:
                     self.chain,
                     namespace,
                     drafts,
+                    naming=Naming(namespace) if is_signed else self.scope.naming,
                     is_restore=is_restore,
                     pool_settings=pool.voting.settings.of_others() if pool else (),
                 )

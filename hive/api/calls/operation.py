@@ -11,7 +11,7 @@ from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints, is_
 
 import trio
 
-from hive.api.calls.arguments import Queueing, ReadOptions, ScopeId
+from hive.api.calls.arguments import Dated, Queueing, ReadOptions, ScopeId
 from hive.api.calls.bounds import TooLarge, is_small, require_bounded
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Invalid, JsonType, Schema, compile_type, object_type
@@ -125,6 +125,8 @@ class Operation:
             fields |= _fields_of(ReadOptions)
         if self.outbox and self.is_write:
             fields |= _fields_of(Queueing)
+        if self.is_write and self.name.endswith("_many"):
+            fields |= _fields_of(Dated)
         return object_type(fields | ({"agent": _AGENT} if self.agents else {}), required)
 
     @cached_property

@@ -21,7 +21,7 @@ from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held, State
 from hive.memory.queries.filters import RecallFilter
-from hive.memory.reissue import origins_of
+from hive.memory.reissue import is_copy_of, origins_of
 from hive.node.presentation import views
 from hive.protocol.persistence.cut_off import is_by_expelled, predecessors
 from hive.protocol.ports import CutOff, Position
@@ -106,6 +106,11 @@ def find_to_forget(call: Call, prefix: str) -> Held:
             kept = find_cut_off(call, prefix)
         except NotFound:
             return call.find(prefix)
+        copy = (
+            None if kept.delta.body else call.node.relocator.finder().copy_of_absent(kept.delta.id)
+        )
+        if copy and is_copy_of(copy.delta.header, kept.delta.id) and call.get(copy.delta.id):
+            return call.require_in_scope(copy)  # it was restored privately, and then dropped
         return call.require_in_scope(as_held(kept))
     return call.find(prefix)
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Annotated, Any, Final, TypedDict
@@ -37,7 +37,7 @@ from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes
 from hive.protocol.ports import CutOff, DropCutOff, Position, Write
-from hive.wire.ids import RecordId
+from hive.wire.ids import DeltaId, RecordId
 
 LIST_COUNT_MAX: Final = 1_000
 
@@ -123,6 +123,12 @@ async def cut_off_restore(
             for kept in () if dry_run else selected:
                 await run.restore(kept)
             await run.flush()
+            if run.copied:
+                await _drop_everywhere(call, run.copied, dry_run=False)
+                call.warnings.append(
+                    f"{len(run.copied):,} of the entries were restored privately, because their "
+                    "projects are no longer shared where they were written"
+                )
         except Refused as error:
             error.hint += (
                 f" Choose a valid agent with --agent. Restored so far: {len(run.reissues)}."
@@ -136,7 +142,7 @@ async def cut_off_restore(
             call.repeated += await recent_writes(call, prefix, origins_of)
     return {
         "dry_run": dry_run,
-        "entries": await paced_map(lambda kept: _entry(call, kept), selected),
+        "entries": await paced_map(lambda kept: _entry(call, kept, run.reissues), selected),
         "restored_count": len(run.reissues),
         "skipped": [{"id": id.hex(), "reason": reason} for id, reason in run.unrestorable.items()],
         "more": more,
@@ -259,10 +265,11 @@ async def _matching(
     return await restorable(call, prefix, is_wanted, count_max, after, with_expelled=with_expelled)
 
 
-def _entry(call: Call, kept: CutOff) -> CutOffEntry:
+def _entry(call: Call, kept: CutOff, made: Mapping[DeltaId, DeltaId] | None = None) -> CutOffEntry:
     delta = call.node.retention.as_shown(as_held(kept)).delta
     header = delta.header
-    leaf, reissue = call.node.trust.chain_of(RecordId(header.leaf)), restored_as(call, delta)
+    leaf = call.node.trust.chain_of(RecordId(header.leaf))
+    reissue = restored_as(call, delta) or (made or {}).get(delta.id)
     return {
         "id": delta.id.hex(),
         "kind": Kind(header.kind).name.lower(),

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import AsyncGenerator, Callable, Iterable
 from contextlib import aclosing
 from functools import partial
-from itertools import filterfalse
 from typing import NamedTuple, TypeAlias
 
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.errors import MalformedFrame
 from hive.memory.deltas.delta import Delta, parse_delta_untrusted
+from hive.node.memories.admission import SharingStopped, require_open
 from hive.node.node import Node
 from hive.protocol.commands import Import, Imported, KeepSealed
 from hive.wire.ids import Inception, RecordId
@@ -30,15 +30,17 @@ class Recovered(NamedTuple):
     refused_count: int
 
 
-async def recover(call: Call, missing: Missing, *, is_retirement: bool = False) -> Recovered:
-    """The trust records of the deltas must have been admitted."""
-    if is_retirement:
-        missing = partial(_without_unchecked_writes, call, missing)
-    first_count = await _submit(call, missing, Import)
+async def recover(call: Call, missing: Missing, *, is_own_store: bool = False) -> Recovered:
+    """The trust records of the deltas must have been admitted.
+
+    `is_own_store` says that they are this node's whole store, which had accepted them before.
+    """
+    admissible = missing if is_own_store else partial(_admissible, call, missing)
+    first_count = await _submit(call, admissible, Import)
     absent_count = first_count
-    while absent_count and (left := await _submit(call, missing, Import)) < absent_count:
+    while absent_count and (left := await _submit(call, admissible, Import)) < absent_count:
         absent_count = left  # a delta may depend on one that comes later
-    cut_off_count = await _submit(call, missing, KeepSealed) if absent_count else 0
+    cut_off_count = await _submit(call, admissible, KeepSealed) if absent_count else 0
     if cut_off_count:
         call.warnings.append(cut_off_warning(cut_off_count))
     return Recovered(first_count - absent_count, cut_off_count, absent_count - cut_off_count)
@@ -72,34 +74,38 @@ def decoded(untrusted: bytes) -> Delta | None:
         return None
 
 
-async def _without_unchecked_writes(
-    call: Call, missing: Missing
-) -> AsyncGenerator[tuple[bytes, ...], None]:
-    """Leaves out what unrevoked nodes wrote in a namespace where sharing has stopped.
+def may_import(call: Call, untrusted: bytes) -> bool:
+    """Whether `require_open` lets a delta from a file into its log. If not, the caller is warned.
 
-    A lost node can have such writes from another lost node. No seal makes them late writes yet, so
-    ingress would send them to the former partners.
+    Nodes send on what they store, so importing the organisation's unsent delta is a write. That of
+    a retired node is beyond its seal and enters no log.
     """
     node = call.node
-
-    def is_unchecked(untrusted: bytes) -> bool:
-        delta = decoded(untrusted)
-        if delta is None or not node.relocator.is_closed(delta.header.namespace):
-            return False
-        writer = node.roster.find(Inception(delta.header.writer))
-        if writer is None or writer.is_removed or writer.member.org != node.own.org:
-            return False
+    if not node.projects.current or (delta := decoded(untrusted)) is None:
+        return True
+    writer = node.roster.find(Inception(delta.header.writer))
+    is_own = node.trust.org_of(RecordId(delta.header.leaf)) == node.own.org
+    if not is_own or (writer and writer.is_removed) or node.store.has(delta.id):
+        return True
+    try:
+        require_open(node, delta.header.namespace, [delta.header.kind])
+    except SharingStopped as error:
+        name = writer.member.name if writer else "another node"
         warning = (
-            f"the unsent writes of {writer.member.name} in {delta.header.namespace} were left out, "
-            "because sharing has stopped there. If it is lost too, retire it with the same --from"
+            f"the unsent writes of {name} were left out, because {error}. If that node is lost, "
+            "`hive retire NAME --from SOURCE` copies them privately. Otherwise, keep the source "
+            "and repeat this once the project is shared there again"
         )
         if warning not in call.warnings:
             call.warnings.append(warning)
-        return True
+        return False
+    return True
 
+
+async def _admissible(call: Call, missing: Missing) -> AsyncGenerator[tuple[bytes, ...], None]:
     async with aclosing(missing()) as pages:
         async for page in pages:
-            if checked := tuple(filterfalse(is_unchecked, page)):
+            if checked := tuple(filter(partial(may_import, call), page)):
                 yield checked
 
 

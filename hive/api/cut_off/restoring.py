@@ -11,6 +11,8 @@ What becomes of each part of the original:
   ones.
 - A newer version or value of its key, written since: stays current. The re-issue joins the history,
   and the newer content is repeated on top. A coordinated key needs no repeat.
+- Namespace: the same, unless its project is no longer shared there. It then gets a private copy.
+  No forget of that copy would reach the original, so the original is dropped.
 - A forget: repeated for the targets that the original erased here.
 
 The re-issue's signed header names its original, so a second restore does nothing on any node that
@@ -31,7 +33,7 @@ from typing import Final
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import UNCONFIRMED_KEYS
-from hive.api.cut_off.lookup import is_adoptable, is_found, is_visible
+from hive.api.cut_off.lookup import as_held, is_adoptable, is_found, is_visible
 from hive.api.lookup import current_in, life_of, lives_by_key
 from hive.errors import MalformedFrame, QuorumNotMet, Refused, StateError
 from hive.memory.deltas.authoring import Draft
@@ -52,6 +54,9 @@ from hive.node import clocks
 from hive.node.coordination.outcomes import REMOVAL_REASON
 from hive.node.coordination.requests import is_coordinated
 from hive.node.presentation import views
+from hive.node.relocation.layouts import Layout
+from hive.node.relocation.planning import why_it_stays
+from hive.node.relocation.writer import RelocationWriter
 from hive.policy.actions import WRITE_COUNT_MAX
 from hive.policy.regions import admits
 from hive.protocol.ports import CutOff
@@ -116,13 +121,17 @@ class Restoration:
         self._pending: set[DeltaId] = set()
         self.reissues: dict[DeltaId, DeltaId] = {}
         self.unrestorable: dict[DeltaId, str] = {}
+        self.copied: list[CutOff] = []
+        """Those of `reissues` that went to a private namespace."""
 
     async def check(self, selected: Iterable[CutOff]) -> None:
         """Raises before anything is written if any of the deltas would be refused."""
 
         def placed(delta: Delta) -> tuple[str, Draft] | None:
             is_due = views.body_of(delta) and not restored_as(self._call, delta)
-            return (delta.header.namespace, reissue_draft(delta)) if is_due else None
+            if not is_due or self._private_layout(delta):
+                return None
+            return delta.header.namespace, reissue_draft(delta)
 
         drafts = await paced_map(placed, (kept.delta for kept in selected))
         await self._call.check_all(filter(None, drafts), is_restore=True)
@@ -153,6 +162,9 @@ class Restoration:
                 f"first propose a policy with `regions` for {header.namespace}"
             )
             return
+        if layout := self._private_layout(delta):
+            await self._copy_privately(kept, layout)
+            return
         self._namespace = header.namespace
         draft = reissue_draft(delta, partial(call.node.history.current_id, like=header))
         if is_adoptable(call, delta):
@@ -163,6 +175,29 @@ class Restoration:
             await self._insert_below(newer, delta, draft)
         else:
             self._batch[delta.id] = draft
+
+    def _private_layout(self, delta: Delta) -> Layout | None:
+        """Where the organisation's delta goes if `require_open` would refuse its reissue."""
+        if delta.header.kind == Kind.FORGET or is_adoptable(self._call, delta):
+            return None
+        layout = self._call.node.relocator.closed_to(delta.header.namespace)
+        return layout.private if layout else None
+
+    async def _copy_privately(self, kept: CutOff, layout: Layout) -> None:
+        call = self._call
+        held = as_held(kept)
+        id = kept.delta.id
+        await self.flush()
+        if what := why_it_stays(call.node, layout, held):
+            self.unrestorable[id] = f"sharing has stopped there, and {what} get no private copy"
+            return
+        writer = RelocationWriter(call.node, call.node.relocator.finder(), call.agent.hex())
+        if copy := await writer.restore(held, layout):
+            call.stored += writer.reissued.values()
+            self.reissues[id] = copy
+            self.copied.append(kept)
+        else:
+            self.unrestorable[id] = "it ends an entry that has no private copy"
 
     def _is_hidden(self, delta: Delta) -> bool:
         """Whether an early forget hides it, or the cut-off version that it builds on."""

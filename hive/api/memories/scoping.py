@@ -15,6 +15,7 @@ from hive.memory.scopes import segment_of
 from hive.node.config import NodeConfig
 from hive.node.hosts.aliases import alias_notice, hidden_namespaces, is_hidden, real_namespace
 from hive.node.hosts.bindings import project_of
+from hive.node.memories.admission import IMPLICIT, Naming
 from hive.node.node import Node
 from hive.trust.capability import NAMESPACE_BYTES_MAX, RECALL, covers_namespace
 
@@ -81,6 +82,8 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         call.scope = CallScope(project=project)
         return arguments
     place, base = operation.place or "namespace", ""
+    is_named = bool(arguments.get("namespace"))
+    named_at_ms = arguments.pop("named_at_ms", IMPLICIT.at_ms)
     if place == "prefix" and (namespace := arguments.pop("namespace", None)) is not None:
         if arguments.get("prefix") and arguments["prefix"] != namespace:
             raise ConfigError("`namespace` and `prefix` differ", hint="give only one of them")
@@ -96,6 +99,7 @@ def resolve_scope(call: Call, operation: Operation, given: Mapping[str, Any]) ->
         operation.confines_ids,
         ids is not None,
         project,
+        naming=Naming(arguments[place], named_at_ms) if is_named else IMPLICIT,
     )
     # Not for `forget_matching`, which must still refuse a call without any filter.
     if place == "prefix" and call.caller.task and operation.read_only:

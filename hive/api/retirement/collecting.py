@@ -27,6 +27,7 @@ from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.retirement.keys import KEY_FILES, are_foreign, held_keys, inherit_keys, roles_in
 from hive.node.trust import signing
+from hive.paths import read_path
 from hive.protocol.consensus.nodes.members import Member
 
 
@@ -35,7 +36,7 @@ class Sources:
 
     def __init__(self, call: Call, sources: Sequence[str]) -> None:
         self._call = call
-        self._key_files = [Path(source) for source in sources if _is_key_backup(source)]
+        self._key_files = [read_path(source) for source in sources if _is_key_backup(source)]
         self._keys: dict[Path, list[KeySeries]] = {}
         self._data = [source for source in sources if not _is_key_backup(source)]
         self._excluded: set[str] = set()
@@ -60,7 +61,7 @@ class Sources:
             if _is_url(source):
                 self._excluded |= await excluded_in_database(self._call, source)
             else:
-                self._excluded |= await excluded_in_backup(node, Path(source))
+                self._excluded |= await excluded_in_backup(node, read_path(source))
 
     def new_keys(self) -> set[str]:
         """The keys that this node would gain, named as in `held_keys`."""
@@ -106,7 +107,9 @@ class Sources:
                 lines.append(f"{recovered.admitted_count:,} entries from Postgres")
                 cut_off_counts.append(recovered.cut_off_count)
             else:
-                merged = await merge_backup(call, lost, Path(source), has_keys=bool(self._keys))
+                merged = await merge_backup(
+                    call, lost, read_path(source), has_keys=bool(self._keys)
+                )
                 lines += merged.lines
                 cut_off_counts.append(merged.cut_off_count)
         if any(cut_off_counts):
@@ -131,16 +134,9 @@ async def _restore_late_writes(call: Call, cut_off_counts: Sequence[int]) -> lis
     except HiveError as error:
         call.warnings.append(f"its last writes were not all restored: {error}")
         return []
-    closed = late.closed_namespaces()
-    if closed or not cut_off_findings(node):  # these warnings advise restoring everything
+    if not cut_off_findings(node):  # these warnings advise restoring everything
         settled = set(map(cut_off_warning, cut_off_counts))
         call.warnings[:] = [warning for warning in call.warnings if warning not in settled]
-    if closed:
-        call.warnings.append(
-            f"its last writes in {listed_names(closed)} stay cut off, because sharing has stopped "
-            "there. Restoring them sends them to the former partners, so read them with "
-            "`hive cut-off list` and store anew what you need"
-        )
     return [f"{len(writes):,} writes that its retirement had cut off"]
 
 
@@ -149,7 +145,7 @@ def _is_url(source: str) -> bool:
 
 
 def _is_key_backup(source: str) -> bool:
-    return not _is_url(source) and Path(source).is_file()
+    return not _is_url(source) and read_path(source).is_file()
 
 
 def _require_successor(node: Node, to: str) -> None:

@@ -12,6 +12,7 @@ When each kind of action is dropped:
 
 - Any write: its expiry, which counts from the request, has passed; its agent is revoked or no
   longer allowed; a revert of the node lost it; or a forget reaches it.
+- Any write but a forget: its project has stopped or paused its sharing there since the request.
 - Put without a condition: only in those cases. Otherwise it replaces whatever the key holds.
 - `update`; put with `if_version`: the version that it was based on is no longer current.
 - Put with `if_absent`: the key has a memory. With `once`, only that item is left out.
@@ -60,6 +61,7 @@ from hive.node.facades.approvals import Approvals
 from hive.node.facades.history import History
 from hive.node.facades.retention import Retention
 from hive.node.identity.agents import Agents
+from hive.node.memories.admission import Naming, Sharer, SharingStopped, require_open
 from hive.node.reporting.logs import Log
 from hive.policy.actions import Proposal, WriteRef
 from hive.protocol import refusals
@@ -80,7 +82,7 @@ FORMER_IDENTITY_WAIT_MS: Final = 20_000
 _LASTING_REFUSALS: Final = (refusals.REVOKED, refusals.NOT_COVERED, refusals.LAW_DENIED)
 
 
-class Reviewing(Memories, Proposing, Protocol):
+class Reviewing(Memories, Proposing, Sharer, Protocol):
     """The parts of a node that the review needs."""
 
     own: OwnNode
@@ -205,7 +207,7 @@ class HeldReview:
 
     async def _check(self, waiting: Waiting, *, is_final: bool) -> list[WriteRef] | None:
         """Returns the drafts to leave out, or None if it dropped the whole write."""
-        omitted, reason = [], waiting.erasure
+        omitted, reason = [], waiting.erasure or self._stop_of_sharing(waiting)
         if self._node.driver.facades.policies.is_retired(waiting.proposal.namespace):
             reason = "its namespace was retired"
         for ref, draft in () if reason else waiting.drafts.items():
@@ -222,6 +224,15 @@ class HeldReview:
             return omitted
         await self._node.driver.ask(DropWrite(waiting.proposal.id, reason))
         return None
+
+    def _stop_of_sharing(self, waiting: Waiting) -> str:
+        namespace = waiting.proposal.namespace
+        kinds = [draft.kind for draft in waiting.drafts.values()]
+        try:
+            require_open(self._node, namespace, kinds, Naming(namespace, waiting.requested_at_ms))
+        except SharingStopped as error:
+            return f"{error}; {error.hint}"
+        return ""
 
     def _expiry(self, draft: Draft) -> str:
         content, now_ms = content_of(draft.body), self._node.retention.confirmed_ms()

@@ -87,7 +87,7 @@ def build_life_cycle(node: NodeParts) -> None:
     node.projects = Projects(node, lambda: node.networking.first_catch_up.is_new())
     node.deliveries = Deliveries(node, node.networking.servers)
     node.relocator = Relocator(node)
-    node.outbox_sender = OutboxSender(node, node.relocator.holds_back)
+    node.outbox_sender = OutboxSender(node)
     node.indexer.correct = node.relocator.corrected
 
 

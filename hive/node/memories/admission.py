@@ -3,10 +3,14 @@
 Direct, queued, imported, restored and moved writes all pass `require_admissible`, and a queued one
 passes it again when it is sent. Ingress repeats some of the checks, but it judges 64 deltas at a
 time, so by itself it could refuse a call after storing a part of it.
+
+`require_open` is the only check of whether a project is still shared where a write goes. Held
+writes and the signed deltas of a backup are admitted in other ways, so they pass it by itself.
 """
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final, NamedTuple, Protocol
 
@@ -15,6 +19,8 @@ from hive.memory.credentials import credential_in
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import ACTION_OF, PARENT_COUNT_MAX, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_in
+from hive.memory.erasure import subject_requests
+from hive.memory.sharing import Role
 from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
 from hive.node.config import NodeConfig
@@ -40,9 +46,45 @@ from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId
 
 _DENIALS: Final = frozenset(each.code for each in (NOT_COVERED, LAW_DENIED, REVOKED))
+_REQUESTS: Final = f"/{subject_requests.SEGMENT}"
 
 
-class Admitting(Protocol):
+class Naming(NamedTuple):
+    """The namespace that a write's caller gave, and when. The default is an implicit write."""
+
+    namespace: str = ""
+    at_ms: float = math.inf
+
+
+IMPLICIT: Final = Naming()
+
+
+class SharingStopped(StateError):
+    """An implicit write was refused, because its project is no longer shared there."""
+
+
+class _Layout(Protocol):
+    def root_of(self, namespace: str) -> str: ...
+
+    def role_of(self, namespace: str) -> Role | None: ...
+
+    def in_home(self, namespace: str) -> str: ...
+
+
+class _Sharing(Protocol):
+    def closed_to(self, namespace: str, naming: Naming) -> _Layout | None: ...
+
+    def is_closed(self, namespace: str) -> bool: ...
+
+
+class Sharer(Protocol):
+    """The part of a node that knows where its projects are shared."""
+
+    @property
+    def relocator(self) -> _Sharing: ...
+
+
+class Admitting(Sharer, Protocol):
     """The parts of a node that the checks need."""
 
     settings: NodeConfig
@@ -70,6 +112,7 @@ async def require_admissible(
     namespace: str,
     drafts: Iterable[Draft],
     *,
+    naming: Naming = IMPLICIT,
     is_restore: bool = False,
     pool_settings: Sequence[NodeConfig] = (),
     name_of: Callable[[int], str] = lambda at: f"write {at + 1}",
@@ -100,7 +143,29 @@ async def require_admissible(
         refusal = Refusal(REASONS[error.reason], f"{agent.name} in {namespace}")
         node.driver.report(RefusedNews(refusal, None, b""))
         raise
-    return Admission(warnings, is_allowed)
+    return Admission(warnings + require_open(node, namespace, kinds, naming), is_allowed)
+
+
+def require_open(
+    node: Sharer, namespace: str, kinds: Sequence[int], naming: Naming = IMPLICIT
+) -> list[str]:
+    """Raises `SharingStopped` for an implicit write where sharing has stopped or is paused.
+
+    A write is implicit unless its caller named the namespace after this node knew of the stop. Such
+    a write gets a warning, which this returns. Forgets and requests for erasure always pass.
+    """
+    if kinds.count(Kind.FORGET) == len(kinds) or namespace.endswith(_REQUESTS):
+        return []
+    if layout := node.relocator.closed_to(namespace, naming):
+        root = layout.root_of(namespace)
+        message = f"this project is no longer shared in {root}"
+        if layout.role_of(namespace) is not Role.LEFT:
+            message = f"sharing in {root} is paused: see `hive mcp share`"
+        hint = f"to stay with the project, write it with --namespace {layout.in_home(namespace)}"
+        raise SharingStopped(message, hint=hint)
+    if node.relocator.is_closed(namespace):
+        return [f"sharing has stopped or is paused in {namespace}, but its holders receive this"]
+    return []
 
 
 def require_quota(

@@ -120,10 +120,15 @@ class Outbox:
             id = writes[0].id.hex()[:12]
             self._node.log.write("warning", "queued_write_refused", id=id, reason=reason)
 
-    async def discard(self, ids: Iterable[DeltaId], *, is_certified: bool = False) -> list[Queued]:
-        """Erases writes and the later versions that build on them. Returns all of them."""
+    async def discard(
+        self, ids: Iterable[DeltaId], *, is_certified: bool = False, keeps_successors: bool = False
+    ) -> list[Queued]:
+        """Erases writes and, by default, the later versions that build on them. Returns all."""
         async with self._lock:
-            removed = self.with_successors(ids)
+            if keeps_successors:
+                removed = [self.entries[id] for id in ids if id in self.entries]
+            else:
+                removed = self.with_successors(ids)
             await self._erase(removed, is_certified=is_certified)
         return removed
 

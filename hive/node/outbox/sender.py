@@ -7,7 +7,7 @@ approval loses no text.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final, Protocol
 
@@ -35,7 +35,7 @@ from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.facades.network import Network
 from hive.node.hosts.capture_history import is_captured
 from hive.node.hosts.privacy import require_private
-from hive.node.memories.admission import Admitting, require_admissible
+from hive.node.memories.admission import Admitting, Naming, SharingStopped, require_admissible
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined
@@ -82,11 +82,9 @@ class _Conflict(Exception):
 
 
 class OutboxSender:
-    def __init__(self, node: Sending, holds_back: Callable[[Queued], bool]) -> None:
-        """`holds_back` is true for a write whose project is no longer shared."""
+    def __init__(self, node: Sending) -> None:
         self._node = node
         self._outbox = node.outbox
-        self._holds_back = holds_back
         self.waiting_for: dict[tuple[Inception, str], str] = {}
         """Why each log's writes could not be sent at the last attempt."""
 
@@ -176,8 +174,6 @@ class OutboxSender:
     async def _send(self, batch: Sequence[Queued]) -> str:
         """Returns what the log's later writes must wait for; empty if nothing."""
         outbox = self._outbox
-        if any(map(self._holds_back, batch)):
-            return SHARING_STOPPED
         await outbox.remove_sent(batch)
         if any(map(outbox.builds_on_hidden, batch)):
             return FORGET_NOT_STORED
@@ -218,9 +214,12 @@ class OutboxSender:
         record = node.agents.record_of(write.author)
         try:  # the rules may be newer than the write. Ingress refuses an agent without a chain.
             if agent := node.facades.records.live_chain(record) if record else None:
-                await require_admissible(node, agent, write.namespace, drafts)
+                naming = Naming(write.namespace, batch[0].at_ms)
+                await require_admissible(node, agent, write.namespace, drafts, naming=naming)
             if any(is_captured(node.store, each.id, each.content) for each in batch):
                 require_private(node, write.namespace)
+        except SharingStopped:  # the relocator copies the batch privately, and then removes it
+            return SHARING_STOPPED
         except (ConfigError, NotPermitted, Refused, StateError) as error:
             raise _Conflict(str(error)) from None
         if write.kind != Kind.FORGET and node.facades.writes.depends_on_replicas(write.namespace):

@@ -10,11 +10,11 @@ from typing import NamedTuple, Protocol
 
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import PERMANENT_KINDS, Header
-from hive.memory.deltas.expiry import expires_at_ms
+from hive.memory.deltas.expiry import expires_at_ms, replaced_by
 from hive.memory.deltas.log import Held, State
 from hive.memory.erasure import subject_requests
 from hive.memory.life_cycle import VERSION_KINDS, BodyState, Life, version_of
-from hive.memory.reissue import first_signed_ms, is_relocated, origins_of
+from hive.memory.reissue import ELSEWHERE, first_signed_ms, is_relocated, origins_of
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated, first_version_elsewhere
 from hive.memory.sharing import Role
 from hive.node import clocks
@@ -58,6 +58,19 @@ class Copies(NamedTuple):
     @property
     def is_spread(self) -> bool:
         return len(self.memory.lives) > 1
+
+    @property
+    def first_version(self) -> bytes:
+        deltas = (held.delta for held in self.deltas.values())
+        hints = (first_version_elsewhere(delta.header, views.body_of(delta)) for delta in deltas)
+        return self.memory.first_version(hints)
+
+    @property
+    def names(self) -> list[bytes]:
+        """The ids of its versions, and the provisional ones that those had in the outbox."""
+        headers = (held.delta.header for held in self.deltas.values())
+        sent = (origin for header in headers for origin in origins_of(header))
+        return [*self.deltas, *(origin.id for origin in sent if origin.author != ELSEWHERE)]
 
     def withdrawn_copy(self, held: Held) -> DeltaId | None:
         """The erased version that a reissue brings back to its namespace, but cannot name."""
@@ -119,6 +132,14 @@ class CopyFinder:
         org = self._node.trust.org_of(RecordId(held.delta.header.leaf))
         return held if org == self._org or id in self.reader.writes else None
 
+    def copy_of_absent(self, id: bytes) -> Held | None:
+        """A reissue of an entry that is in no log, because it was queued or cut off."""
+        store = self._node.store
+        held = store.delta(DeltaId(id))
+        is_absent = held is None or held.state is State.VOID
+        reissues = store.reissues_of(DeltaId(id)) if is_absent else ()
+        return next(filter(None, map(self.get, reissues)), None)
+
     def is_local(self, header: Header) -> bool:
         """Whether this node, or the one from whose backup it was restored, wrote a delta."""
         node = self._node
@@ -159,6 +180,23 @@ class CopyFinder:
                 pending += await self.with_key_elsewhere(namespace, content.key)
         return self._decide(lives, deltas)
 
+    async def of_cut_off(self, cut_off: Held) -> Copies:
+        """The memory that a cut-off version would change. Only `deltas` has that version."""
+        delta = cut_off.delta
+        namespace = delta.header.namespace
+        content = views.content_in(delta)
+        ids: list[bytes] = [
+            *replaced_by(delta.header),
+            *(old.id for old in origins_of(delta.header)),
+        ]
+        if content and content.key is not None:
+            (life,) = await self.reader.keyed(namespace, self._org, [content.key])
+            ids += await self.with_key_elsewhere(namespace, content.key)
+            ids += [life.current.id] if life.current else []
+        known = next(filter(None, (self.get(id) or self.copy_of_absent(id) for id in ids)), None)
+        copies = await self.of(known) if known else self._decide({}, {})
+        return copies._replace(deltas=copies.deltas | {delta.id: cut_off})
+
     async def with_key_elsewhere(self, namespace: str, key: str) -> list[DeltaId]:
         """The key's current versions in the project's other namespaces."""
         found = []
@@ -189,10 +227,13 @@ class CopyFinder:
         yield from origins
         for name in (id, *origins):
             yield from self._node.store.reissues_of(name)
+            yield from self._state.same_memory.get(placeholder(name), ())
         yield from self._state.same_memory.get(id, ())
-        yield from self._state.same_memory.get(placeholder(id), ())
         if prefix := hint_across_gap(self._node.store, held):
             yield from self._node.store.ids_with_prefix(prefix, 1)
+            yield from self._state.same_memory.get(placeholder(prefix), ())
+            pairs = self._node.store.restored_pairs(1, (DeltaId(prefix), DeltaId(b"")))
+            yield from (reissue for origin, reissue in pairs if origin.startswith(prefix))
         yield from self._state.same_content.get(id, ())
 
     def _decide(self, lives: dict[str, Life], deltas: dict[bytes, Held]) -> Copies:
@@ -222,7 +263,11 @@ class CopyFinder:
         return Copies(memory, deltas, layout, ends_ms, has_queued_forget)
 
     def _is_forgotten_everywhere(self, held: Held) -> bool:
-        reasons = forget_reasons(self._node.store, held)
+        store = self._node.store
+        reasons = forget_reasons(store, held)
+        for origin in origins_of(held.delta.header):
+            if origin.author == ELSEWHERE and (kept := store.cut_off(origin.id)):
+                reasons += forget_reasons(store, Held(kept.row, kept.delta, State.FORGOTTEN))
         queued = self.reader.forgets.get(held.delta.id)
         if queued and isinstance(queued.body, ForgetBody):
             reasons.append(queued.body.reason)

@@ -11,7 +11,16 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from hive.memory.sharing import Facts, Role, Sharing, State, joint_namespaces, roles_of, state_of
+from hive.memory.sharing import (
+    Facts,
+    Role,
+    Sharing,
+    State,
+    joint_namespaces,
+    private_namespaces,
+    roles_of,
+    state_of,
+)
 from hive.trust.capability import covers_namespace
 
 
@@ -29,6 +38,18 @@ class Layout(NamedTuple):
     """The shared namespaces in which its hosts may not write: stopped or paused."""
     joint: tuple[tuple[str, int], ...]
     """The result of `joint_namespaces`."""
+    private_home: str = ""
+    """Where private copies go while `home` is shared; empty if the person has no such place."""
+
+    @property
+    def private(self) -> Layout | None:
+        """The layout in which to write private copies."""
+        if self.is_private:
+            return self
+        if not self.private_home:
+            return None
+        earlier = (name for name in self.earlier if name != self.private_home)
+        return self._replace(home=self.private_home, is_private=True, earlier=(self.home, *earlier))
 
     @property
     def roots(self) -> tuple[str, ...]:
@@ -97,11 +118,14 @@ def layout_of(sharing: Sharing, facts: Facts, projects: Iterable[Sharing]) -> La
     roles = roles_of(sharing, facts)
     home, *others = roles
     joint = joint_namespaces(sharing, facts.personal, list(roles), projects)
+    is_private = facts.is_own(home) and state_of(sharing, facts) is not State.OFFERED
+    private = () if is_private else private_namespaces(sharing, facts)
     return Layout(
         sharing,
         home,
-        is_private=facts.is_own(home) and state_of(sharing, facts) is not State.OFFERED,
+        is_private=is_private,
         earlier=tuple(name for name in others if roles[name] is Role.EARLIER),
         closed=tuple(name for name in others if roles[name] is not Role.EARLIER),
         joint=tuple(sorted(joint.items())),
+        private_home=next((name for name in private if name not in joint), ""),
     )

@@ -113,12 +113,17 @@ async def plan_relocation(
     return plan
 
 
-def plan_history(node: Finding, copies: Copies, layout: Layout | None) -> HistoryCopy | None:
-    """The earlier versions that the project's home needs. A shared home gets none."""
+def plan_history(
+    node: Finding, copies: Copies, layout: Layout | None, shared: Sequence[str] = ()
+) -> HistoryCopy | None:
+    """The earlier versions that the project's home needs. A shared home gets none.
+
+    They come from the namespaces `shared`, or else from all closed ones.
+    """
     if not (layout and layout.is_private):
         return None
     memory = copies.memory
-    shared = [name for name in memory.lives if layout.root_of(name) in layout.closed]
+    shared = shared or [name for name in memory.lives if layout.root_of(name) in layout.closed]
     if (history := memory.history_to_copy(layout.in_home(memory.namespace), shared)) is None:
         return None
     earlier = [

@@ -2,8 +2,8 @@
 
 All work is one idempotent step, the *review* of a memory. It finds the memory's copies and then:
 
-1. reissues the current version in the project's home, if that is approved and missing. A private
-   home first gets the earlier versions that only shared namespaces have;
+1. copies privately all versions that only a left namespace has, and then reissues the current one
+   in a shared home, if that is approved and missing;
 2. forgets the copies that a forget or an expiry in another namespace has ended;
 3. records which copies listings leave out.
 
@@ -28,12 +28,13 @@ from hive.memory.life_cycle import VERSION_KINDS, without_displaced
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import origins_of
 from hive.memory.relocation import first_version_elsewhere
-from hive.memory.sharing import Role, finish_copying, has_paused, resume_copying
+from hive.memory.sharing import Role, Sharing, finish_copying, has_paused, resume_copying
 from hive.node import clocks
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.pacing import paced_map
 from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.project_table import ProjectEntry
+from hive.node.memories.admission import IMPLICIT, Naming
 from hive.node.presentation import views
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
@@ -89,17 +90,46 @@ class Relocator:
 
     def changed_here_ms(self, entry: ProjectEntry) -> int:
         """When the latest change of a project's sharing took effect on this node."""
-        known_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
-        is_known = known_ms == entry.sharing.changed_ms
-        return entry.sharing.effective_ms(learnt_ms if is_known else clocks.now_ms())
+        return self._changed_here_ms(entry.sharing)
+
+    def _changed_here_ms(self, sharing: Sharing) -> int:
+        known_ms, learnt_ms = self._state.learnt_ms.get(sharing.name, (0, 0))
+        is_known = known_ms == sharing.changed_ms
+        return sharing.effective_ms(learnt_ms if is_known else clocks.now_ms())
 
     def covers(self, namespace: str) -> bool:
         """Whether a namespace belongs to a project that has several."""
         return any(layout.root_of(namespace) for layout in self.layouts)
 
     def is_closed(self, namespace: str) -> bool:
-        """Whether a project has stopped or paused its sharing in a namespace."""
-        return any(layout.root_of(namespace) in layout.closed for layout in self.layouts)
+        """Whether a project had stopped or paused its sharing there at the last review."""
+        return _closed_by(self.layouts, namespace) is not None
+
+    def closed_to(self, namespace: str, naming: Naming = IMPLICIT) -> Layout | None:
+        """The project whose stop or pause keeps a write out of a namespace; see `require_open`.
+
+        It does not wait for a review, so a stop counts as soon as the node has it.
+        """
+        node = self._node
+        is_named_now = naming == Naming(namespace)
+        if is_named_now or namespace == node.settings.namespace:
+            return None
+        layouts = self._layouts_with(namespace)
+        if (layout := _closed_by(layouts, namespace)) is None:
+            return None
+        since_ms = max(self._changed_here_ms(layout.sharing), node.projects.restored_ms)
+        is_named = covers_namespace(layout.root_of(namespace), naming.namespace)
+        return None if is_named and naming.at_ms > since_ms else layout
+
+    def _layouts_with(self, namespace: str) -> list[Layout]:
+        """The present layouts of the projects that can be shared in a namespace, or have been."""
+        node = self._node
+        personal = node.settings.namespace
+        return [
+            self.layout_of(entry._replace(sharing=self.decision_markers.applied_to(entry.sharing)))
+            for entry in node.projects.current
+            if entry.name and entry.sharing.may_include(personal, namespace)
+        ]
 
     def hidden_in(self, namespaces: Collection[str], *, memories: bool = True) -> frozenset[bytes]:
         """The copies of memories, or else of links, that a read of these namespaces leaves out."""
@@ -159,27 +189,14 @@ class Relocator:
 
     def pending_count(self, entry: ProjectEntry) -> int:
         """The approved entries of a project that are not relocated yet."""
-        approval = _approval(self.layout_of(entry))
-        return sum(given == approval for given in self._state.approved.values())
+        approvals = list(map(_approval, _destinations(self.layout_of(entry))))
+        return sum(given in approvals for given in self._state.approved.values())
 
     def awaits_copy(self, held: Held) -> bool:
         """Whether an entry is in a namespace that its project has left, and is not copied yet."""
         namespace = held.delta.header.namespace
         is_left = any(layout.role_of(namespace) is Role.LEFT for layout in self.layouts)
         return is_left and held.delta.id in self._state.approved
-
-    def holds_back(self, queued: Queued) -> bool:
-        """Whether a write was queued after another machine had stopped sharing its namespace."""
-        for entry in () if queued.is_forget else self._node.projects.current:
-            sharing = self.decision_markers.applied_to(entry.sharing)
-            stopped = sharing.stopped_elsewhere
-            if stopped and covers_namespace(stopped, queued.write.namespace):
-                changed_ms, learnt_ms = self._state.learnt_ms.get(entry.name, (0, 0))
-                was_unaware = changed_ms != sharing.changed_ms or queued.at_ms <= learnt_ms
-                is_late = queued.at_ms >= sharing.changed_ms
-                if was_unaware and is_late:
-                    return not self.layout_of(entry).is_joint(queued.write.namespace)
-        return False
 
     async def plan(
         self, layout: Layout, *, is_stop: bool = False, invitee: bytes = b""
@@ -216,7 +233,7 @@ class Relocator:
         if not (is_live and planning.is_by_person(self._node, finder, held.delta.header)):
             return False
         async with self._lock:
-            self._state.approved[held.delta.id] = _approval(layout)
+            self._approve(held.delta.id, layout)
             if failure := await self._review([held.delta.id]):
                 raise failure
         return True
@@ -368,7 +385,8 @@ class Relocator:
     async def _review(self, ids: Iterable[bytes]) -> HiveError | None:
         """Returns the error of a write that failed, if any did."""
         wanted = list(dict.fromkeys(ids))
-        found = await paced_map(self.finder().get, wanted)
+        finder = self.finder()
+        found = await paced_map(lambda id: finder.get(id) or finder.copy_of_absent(id), wanted)
         entries: list[Held] = []
         may_lack_bindings = self._may_lack_bindings()
         for id, held in zip(wanted, found, strict=True):
@@ -422,7 +440,7 @@ class Relocator:
             erased = []
         queued = [held.delta.id for held in erased if held.delta.id in node.outbox.entries]
         if queued:
-            await node.outbox.discard(queued)
+            await node.outbox.discard(queued, keeps_successors=True)
         if node.facades.departure.is_out:  # shared copies stay hidden until a move drops them
             is_private = node.facades.access.is_private
             erased = [held for held in erased if is_private(held.delta.header.namespace)]
@@ -431,14 +449,44 @@ class Relocator:
             await writer.forget(list(targets), ERASED_WITH_COPY)
         is_due = bool(erased or queued)
         for layout in self.layouts:
-            for version in memory.missing_from(layout.in_home(memory.namespace)):
-                held = copies.deltas[version.id]
-                is_wanted = self._is_wanted(finder, layout, copies, held)
-                if is_wanted and not planning.why_it_stays(node, layout, held):
-                    self._state.approved[held.delta.id] = _approval(layout)  # until it is written
-                    await writer.reissue(copies, held, layout)
-                    is_due = True
+            for destination in _destinations(layout):
+                is_due |= await self._copy_due(finder, writer, copies, layout, destination)
         return is_due
+
+    async def _copy_due(
+        self,
+        finder: CopyFinder,
+        writer: RelocationWriter,
+        copies: Copies,
+        layout: Layout,
+        destination: Layout,
+    ) -> bool:
+        """Writes what one of a project's `_destinations` lacks, and returns whether it did."""
+        node = self._node
+        memory = copies.memory
+        approved = self._state.approved
+        if (current := copies.current) is None:
+            return False
+        is_approved = _approval(destination) in map(approved.get, copies.names)
+        if not (is_approved or self._lacks_private_copy(finder, layout, destination, copies)):
+            return False
+        missing = memory.missing_from(destination.in_home(memory.namespace))
+        heads = [copies.deltas[version.id] for version in missing]
+        due = [held for held in heads if not planning.why_it_stays(node, destination, held)]
+        for held in due:
+            self._approve(held.delta.id, destination)
+            await writer.reissue(copies, held, destination)
+        if not missing and (history := planning.plan_history(node, copies, destination)):
+            self._approve(current.delta.id, destination)
+            await writer.copy_history(copies, history, destination)
+            return True
+        return bool(due)
+
+    def _approve(self, id: bytes, destination: Layout) -> None:
+        """Notes a copy as due until it is written. The person's consent to a shared one stays."""
+        shared = [_approval(layout) for layout in self.layouts if not layout.is_private]
+        if self._state.approved.get(id) not in shared:
+            self._state.approved[id] = _approval(destination)
 
     def _is_past_end(self, copies: Copies) -> bool:
         """An erasure cannot be undone, so it does not rely on a clock that has jumped."""
@@ -446,19 +494,29 @@ class Relocator:
         ended = (copies.deltas[id] for id, end_ms in copies.ends_ms.items() if end_ms <= now_ms)
         return all(self._node.retention.may_erase(held.delta.header) for held in ended)
 
-    def _is_wanted(self, finder: CopyFinder, layout: Layout, copies: Copies, held: Held) -> bool:
-        """After a stop or a restore, a machine makes the private copies that it finds missing."""
-        if any(self._state.approved.get(id) == _approval(layout) for id in copies.deltas):
-            return True
-        header = held.delta.header
-        is_in_source = layout.sharing.takes_back_from(layout.root_of(header.namespace))
-        is_in_source |= layout == copies.layout and self._is_lost(layout, header.namespace)
-        if not (layout.is_private and is_in_source):
+    def _lacks_private_copy(
+        self, finder: CopyFinder, layout: Layout, private: Layout, copies: Copies
+    ) -> bool:
+        """Whether a text of the person's memory is only in a namespace that hosts do not read."""
+        memory = copies.memory
+        left = [
+            name
+            for name in (memory.lives if private.is_private else ())
+            if layout.sharing.takes_back_from(layout.root_of(name)) and not layout.is_joint(name)
+        ]
+        is_lost = layout.is_private and layout == copies.layout
+        is_lost = is_lost and self._is_lost(layout, memory.namespace)
+        if not (left or is_lost):
             return False
-        had_copy = copies.memory.copies_in(layout.in_home(header.namespace), held.delta.id)
-        if had_copy or layout.is_joint(header.namespace):
-            return False
-        return planning.is_by_person(self._node, finder, header)
+        home = private.in_home(memory.namespace)
+        for head in memory.heads:
+            had_copy = memory.copies_in(home, head.id)
+            was_withdrawn = had_copy and all(copy.is_forgotten for copy in had_copy)
+            header = copies.deltas[head.id].delta.header
+            if not was_withdrawn and planning.is_by_person(self._node, finder, header):
+                is_stranded = is_lost or memory.namespace in left
+                return is_stranded or bool(planning.plan_history(self._node, copies, private, left))
+        return False
 
     def _is_lost(self, layout: Layout, namespace: str) -> bool:
         """Whether the project was shared in this namespace only after a backup that was restored.
@@ -473,7 +531,7 @@ class Relocator:
     def _record(self, copies: Copies, *, has_failed: bool = False) -> None:
         state = self._state
         memory = copies.memory
-        for id in copies.deltas:
+        for id in copies.names:
             self._drop(id, keeps_approval=has_failed)
         if has_failed:
             state.due_ms[next(iter(copies.deltas))] = 0
@@ -534,22 +592,30 @@ class Relocator:
         )
 
     async def _take_back_queued(self) -> None:
-        """Removes the writes that `holds_back` from the outbox, once they have a private copy."""
-        outbox = self._node.outbox
-        unsent = [queued for queued in outbox.entries.values() if not queued.write.refusal]
-        late = list(filter(self.holds_back, unsent))
-        if not late or await self._review(queued.id for queued in late):
+        """Copies the queued writes that may no longer be sent, and then removes them.
+
+        One that gets no copy, as after a conflict, stays in the outbox as refused.
+        """
+        node = self._node
+        outbox = node.outbox
+        closed: dict[bytes, Layout] = {}
+        for queued in outbox.entries.values():
+            namespace = queued.write.namespace
+            if self.is_closed(namespace) and not (queued.is_forget or queued.write.refusal):
+                layout = self.closed_to(namespace, Naming(namespace, queued.at_ms))
+                if layout in self.layouts and layout and self.finder().get(queued.id):
+                    closed[queued.id] = layout
+        for id, layout in closed.items():
+            if layout.private:
+                self._approve(id, layout.private)
+        if not closed or await self._review(closed):
             return
-        finder = self.finder()
-        async with self._node.editing:
-            await outbox.discard(
-                [
-                    queued.id
-                    for queued in late
-                    if (await finder.of(queued.held)).memory.namespace != queued.write.namespace
-                ]
-            )
-            await outbox.refuse(late, "another machine had stopped sharing this project")
+        async with node.editing:
+            finder = self.finder()
+            late = [queued for queued in outbox.entries.values() if queued.id in closed]
+            copied = [queued.id for queued in late if await _has_copy(finder, queued)]
+            await outbox.discard(copied, keeps_successors=True)
+            await outbox.refuse(late, "sharing has stopped there, and it could not be copied")
 
     async def _finish_bindings(self) -> None:
         """Hosts read a stopped namespace until the person's memories there have private copies."""
@@ -580,6 +646,30 @@ class Relocator:
             self._node.log.write("warning", "relocation_delayed", reason=str(error))
         self.failure = error
         self._retry_at_ms = clocks.now_ms() + RETRY_MS
+
+
+def _closed_by(layouts: Sequence[Layout], namespace: str) -> Layout | None:
+    """A project that has left or paused a namespace, unless another one still writes there."""
+    closed = None
+    for layout in layouts:
+        root = layout.root_of(namespace)
+        if root == layout.home:
+            return None
+        if root in layout.closed:
+            closed = closed or layout
+    return closed
+
+
+def _destinations(layout: Layout) -> list[Layout]:
+    """Where a project's copies go. A shared home is last, because writing there can fail."""
+    return [layout] if layout.is_private or not layout.private else [layout.private, layout]
+
+
+async def _has_copy(finder: CopyFinder, queued: Queued) -> bool:
+    """Whether another namespace has the value of a queued write."""
+    memory = (await finder.of(queued.held)).memory
+    others = (name for name in memory.lives if name != queued.write.namespace)
+    return any(copy.has_body for name in others for copy in memory.copies_in(name, queued.id))
 
 
 def _approval(layout: Layout) -> tuple[str, int]:

@@ -13,7 +13,7 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBo
 from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, version_of
-from hive.memory.reissue import cited_parents
+from hive.memory.reissue import cited_parents, original_id
 from hive.memory.relocation import HistoryCopy, relocation_draft
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
@@ -45,8 +45,10 @@ class RelocationWriter:
     it. A write that fails is in `failures`, and is planned again later.
     """
 
-    def __init__(self, node: Relocating, finder: CopyFinder) -> None:
+    def __init__(self, node: Relocating, finder: CopyFinder, agent: str = "") -> None:
+        """`agent` signs, if it is given."""
         self._node = node
+        self._agent = agent
         self._finder = finder
         self._batches: dict[tuple[bytes, str], tuple[Chain, list[tuple[DeltaId, Draft]]]] = {}
         self._unwritten: set[bytes] = set()
@@ -63,6 +65,32 @@ class RelocationWriter:
         else:
             life = copies.memory.lives.get(layout.in_home(original.delta.header.namespace))
             await self._reissue_after(life, copies, original, layout)
+
+    async def restore(self, cut_off: Held, layout: Layout) -> DeltaId | None:
+        """Copies a cut-off entry to a private home, as history if its memory has a newer version.
+
+        Repeating it is safe. Returns None if it ends an entry that the home lacks, and raises a
+        `HiveError` if a write fails.
+        """
+        delta = cut_off.delta
+        namespace = layout.in_home(delta.header.namespace)
+        for id in (delta.id, original_id(delta)):
+            for copy in filter(None, map(self._finder.get, self._node.store.reissues_of(id))):
+                if copy.delta.header.namespace == namespace:
+                    return copy.delta.id
+        copies = await self._finder.of_cut_off(cut_off)
+        life = copies.memory.lives.get(namespace)
+        version = version_of(delta, views.body_of(delta))
+        current = copies.memory.heads[-1] if copies.memory.heads else None
+        if current and current.signed_ms > version.signed_ms:
+            base = life if copies.memory.missing_from(namespace) else None
+            await self.copy_history(copies, HistoryCopy([version], current, base), layout)
+        else:
+            await self._reissue_after(life, copies, cut_off, layout)
+            await self.flush()
+        if failure := next(iter(self.failures.values()), None):
+            raise failure
+        return self.reissued.get(delta.id)
 
     async def copy_history(self, copies: Copies, history: HistoryCopy, layout: Layout) -> bool:
         """Returns False if a write failed.
@@ -108,18 +136,19 @@ class RelocationWriter:
             lambda id: new_ids.get(id) or id,
             keeps_text=replaced is not None
             and views.text_of(replaced.delta) == views.text_of(delta),
+            first=copies.first_version,
         )
         await self._add(namespace, draft, [original])
         self._unwritten.update(copies.deltas)
 
     async def _in_home(self, id: DeltaId, layout: Layout, *, same_text: bool) -> DeltaId | None:
         """The version that stands for an entry in the project's home."""
-        if (held := self._finder.get(id)) is None:
+        if (held := self._finder.get(id) or self._finder.copy_of_absent(id)) is None:
             return await partners_entry(self._node, self._finder, layout, id)
         memory = (await self._finder.of(held)).memory
         source = memory.lives[held.delta.header.namespace]
         namespace = layout.in_home(held.delta.header.namespace)
-        named = source.get(id)
+        named = source.get(held.delta.id)
         with_its_text = [
             copy
             for version in source.versions
@@ -144,8 +173,8 @@ class RelocationWriter:
         node = self._node
         id = about[0].delta.id
         headers = [held.delta.header for held in about]
-        candidates = map(node.agents.find, (headers[0].author.hex(), node.settings.agent))
-        for agent in filter(None, candidates):
+        names = [self._agent] if self._agent else [headers[0].author.hex(), node.settings.agent]
+        for agent in filter(None, map(node.agents.find, names)):
             await node.agents.use(agent)
             record = node.agents.record_of(agent)
             chain = node.facades.records.live_chain(record) if record else None

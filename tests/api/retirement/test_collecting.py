@@ -45,12 +45,12 @@ def test_a_former_partner_gets_nothing_that_lost_machines_wrote_after_the_stop(i
             await world.remove(name)
 
         done = await retire_from_home(world, DESK)
-        assert "sends them to the former partners" in str(done["warnings"])
-        assert "restore --all" not in str([done, await ann.call("doctor")])
+        assert await ann.seen() == [f"{SECRET}, says {DESK}"]
         assert "unsent writes of acme-3" in str(done["warnings"])
         await retire_from_home(world, "acme-3", home=DESK)
         assert not world.files_containing(bob.node, SECRET)
-        assert len((await ann.call("cut_off_list"))["entries"]) == 2
+        assert len(await ann.seen()) == 2
+        assert not (await ann.call("cut_off_list"))["entries"]
 
     in_world(scenario, names=PAIR)
 

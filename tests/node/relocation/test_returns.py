@@ -143,9 +143,11 @@ def test_it_first_copies_the_versions_that_an_earlier_release_left_out(
             for id in ids:
                 await person.call("update", id=id, text=text)
         with monkeypatch.context() as patch:
-            patch.setattr("hive.node.relocation.writer.plan_history", lambda *_: None)
+            for module in ("writer", "planning"):
+                patch.setattr(f"hive.node.relocation.{module}.plan_history", lambda *_: None)
             await person.call("project_unshare")
-        await person.call("update", id=ids[is_inviter], text="zq4")
+            await person.call("update", id=ids[is_inviter], text="zq4")
+            await world.advance(3)
         current = [(await person.read("get", id=id))["id"] for id in ids]
         filters = {"prefix": shared, "org": person.org}
         assert "erased too" not in str(

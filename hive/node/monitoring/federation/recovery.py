@@ -139,13 +139,6 @@ def cut_off_findings(node: Node, count_max: int | None = None) -> list[Finding]:
         "Read them with `hive cut-off list`. If no thief wrote them, run `hive "
         "cut-off restore --all`; otherwise `hive cut-off drop ID`."
     )
-    namespaces = {each.delta.header.namespace for each in writes}
-    if closed := sorted(filter(node.relocator.is_closed, namespaces)):
-        remedy = (
-            f"Read them with `hive cut-off list`. Sharing has stopped in {listed_names(closed)}, "
-            "so a restore there would reach the former partners: store anew what you need, and run "
-            "`hive cut-off drop ID`. If no thief wrote the others, run `hive cut-off restore ID`."
-        )
     return [
         Code.WRITES_CUT_OFF.finding(
             cause="A revocation cut off entries of this organisation. Such writes are hidden, "
