@@ -170,5 +170,6 @@ def digits_of(prefix: str) -> str:
             f"{prefix!r} is too short", hint=f"use at least {PREFIX_DIGITS_MIN} digits"
         )
     if not _DIGITS.fullmatch(prefix):
-        raise ConfigError(f"{prefix[:ECHO_MAX]!r} is not a valid id", hint="ids are 64 hex digits")
+        hint = f"give an id, or its first {PREFIX_DIGITS_MIN} or more hex digits"
+        raise ConfigError(f"{prefix[:ECHO_MAX]!r} is not a valid id", hint=hint)
     return prefix.lower()
