@@ -1,5 +1,6 @@
 """Each way in which a node loses a namespace and regains it."""
 
+from contextlib import suppress
 from dataclasses import dataclass
 from types import SimpleNamespace
 
@@ -282,3 +283,18 @@ def test_a_former_holder_of_the_previous_protocol_gets_no_new_frame(in_world):
         assert not is_told(heard, b"forgets-owed")
 
     in_world(scenario, names=(HOLDER,), setup=add_far_node, is_upgraded=False)
+
+
+def test_a_recall_brings_the_read_log_back_to_a_node_with_a_narrow_interest(in_world):
+    async def scenario(world):
+        await write(world, HOLDER, KEPT)
+        await world.call("acme-2", "recall", text="ward", prefix=SPACE)
+        await ERASING["own residency"].lose(world)
+        await configure(world, "acme-2", residency=(), interest=("acme/other",))
+        with suppress(HiveError):
+            await world.call("acme-2", "recall", text="ward", prefix=SPACE)
+        await world.advance(30)
+        assert (await world.call("acme-2", "recall", text="ward", prefix=SPACE))["hits"]
+        assert not world.node(HOLDER).store.forks()
+
+    in_world(scenario, names=NAMES, setup=share_and_audit)

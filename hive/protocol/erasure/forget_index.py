@@ -46,8 +46,12 @@ def targets_of(reader: StoreReader, forget: Delta) -> list[Header]:
 
 
 def _headers(reader: StoreReader, namespace: str, ids: Iterable[DeltaId]) -> list[Header]:
-    stored = filter(None, (reader.delta_to_show(id) or reader.cut_off(id) for id in ids))
-    return [held.delta.header for held in stored if held.delta.header.namespace == namespace]
+    headers = []
+    for id in ids:
+        found = reader.delta_to_show(id) or reader.cut_off(id)
+        if found and found.delta.header.namespace == namespace:
+            headers.append(found.delta.header)
+    return headers
 
 
 class ForgetIndex:
