@@ -44,6 +44,7 @@ from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
+from hive.store.backups.withholding import withhold
 from hive.store.errors import DAMAGED_HINT, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
@@ -91,15 +92,23 @@ class DamagedEntries(StoreDamaged):
     """The pages of a store are sound, but some of its entries are not."""
 
 
-def back_up(store: LmdbStore, destination: Path, *, allow_damage: bool = False) -> Contents:
+def back_up(
+    store: LmdbStore,
+    destination: Path,
+    *,
+    allow_damage: bool = False,
+    hidden: Collection[bytes] = (),
+) -> Contents:
     """Copies one consistent state of a running store into a new directory and verifies it.
 
+    The copy lacks the bodies of the deltas in `hidden`.
     Raises `StateError` where the directory holds something and `StoreError` where the copy
     cannot be written or does not verify; nothing is left behind then.
     """
     try:
         with _new_directory(destination) as partial:
             store.copy_to(partial)
+            withhold(partial, hidden, store.config)
             contents = verify_backup(partial, allow_damage=allow_damage)
             mark_directory(partial)
     except DamagedEntries as error:
