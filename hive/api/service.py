@@ -41,6 +41,7 @@ from hive.node.concurrency import turns
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TASK_TOKEN_PREFIX
 from hive.node.credentials.tokens import token_hash
+from hive.node.monitoring import currency
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol import refusals
@@ -85,6 +86,7 @@ class Api:
         self.node = node
         if not isinstance(node.api_state, SharedState):
             node.api_state = SharedState(node)
+            node.storage.questions.is_current = partial(currency.is_ready_for_reads, node)
             if node.address:
                 from hive.api.late_writes import LateWrites
 

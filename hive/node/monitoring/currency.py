@@ -48,6 +48,10 @@ def doubts(node: Node, may_read: Callable[[str], bool] = lambda namespace: True)
     return found
 
 
+def is_ready_for_reads(node: Node) -> bool:
+    return not any("stops" in doubt for doubt in doubts(node))
+
+
 def _missing_forget_findings(node: Node, may_read: Callable[[str], bool]) -> list[Finding]:
     statistics = node.facades.statistics
     if any(map(may_read, statistics.overflowed_namespaces())):

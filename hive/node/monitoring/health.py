@@ -29,6 +29,7 @@ from hive.node.monitoring import (
     progress,
     projects,
 )
+from hive.node.monitoring.currency import is_ready_for_reads as is_ready_for_reads
 from hive.node.monitoring.federation import (
     clones,
     expiry,
@@ -76,10 +77,6 @@ def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
 def is_ready(node: Node) -> bool:
     """Whether the node serves both reads and writes."""
     return not outages(node)
-
-
-def is_ready_for_reads(node: Node) -> bool:
-    return not outages(node, for_reads=True)
 
 
 def findings(node: Node) -> list[Finding]:

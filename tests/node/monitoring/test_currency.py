@@ -5,6 +5,7 @@ import pytest
 from hive.api.registry import operations
 from hive.errors import NotFound
 from hive.node.monitoring import health
+from simulations.nodes.floods.loads import restart_with
 from tests.node.storage.helpers import ACME, BELL, has_text, until
 
 SHARED = "commons/people"
@@ -62,3 +63,19 @@ def test_the_operator_of_a_revoked_node_is_warned(in_world):
         assert "retired or revoked" in warning
 
     in_world(scenario, names=(ACME, "acme-2"))
+
+
+def test_a_holder_that_is_not_ready_declines_another_nodes_query(in_world):
+    async def scenario(world):
+        await restart_with(world, ACME, interest=("acme",), strict_interest=True)
+        await world.call(BELL, "remember", text="Dora lives in Linz", namespace=SHARED)
+        await world.advance(5)
+        query = {"text": "Dora", "prefix": SHARED, "reach": "federation"}
+        assert (await world.call(ACME, "recall", **query))["hits"]
+
+        world.node(BELL).networking.first_catch_up.is_pending = lambda: True
+        answer = await world.call(ACME, "recall", **query)
+        assert answer["hits"] == []
+        assert [holder["reason"] for holder in answer["reach"]["holders"]] == ["stale"]
+
+    in_world(scenario, names=(ACME, BELL))

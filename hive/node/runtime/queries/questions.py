@@ -54,6 +54,8 @@ class Questions:
         self._vectoriser = vectoriser
         self._driver, self._graph, self._facades = driver, graph, driver.facades
         self.aggregator = Aggregator(driver)
+        self.is_current: Callable[[], bool] = lambda: True
+        """An answer to another node cannot carry a warning, so it is declined while this fails."""
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
         self.evaluators: dict[str, Callable[[Evaluate], Awaitable[Findings]]] = {
             **dict.fromkeys(RECALL_KINDS, self._recall),
@@ -72,6 +74,8 @@ class Questions:
             with trio.move_on_after(EVALUATION_S_MAX):
                 async with limiter:
                     findings = await self.evaluators[job.kind](job)
+            if not self.is_current():
+                findings = Findings(reason="stale")
         except MalformedFrame:
             findings = Findings(reason="unsupported")
         except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)
