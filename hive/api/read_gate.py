@@ -21,7 +21,7 @@ Most calls see no change of the node's state. The gate then looks at none of the
 from __future__ import annotations
 
 from collections.abc import Container, Iterator, Mapping
-from typing import Any, Final
+from typing import Any, Final, cast
 
 from hive.api.audit.recording import CONTENT_KEYS, OPAQUE_KEYS, UNATTRIBUTED_KEYS, objects_in
 from hive.api.calls.call import Call
@@ -82,16 +82,16 @@ class ReadGate:
         self._erasure_count = node.indexer.erasure_count
         self._hidden_mark = node.retention.hidden_mark()
         # A catch-up can end during the call, after the handler has read too little.
-        self._was_catching_up = self._warns and node.networking.first_catch_up.is_pending()
-        self._earlier_warnings = self._warnings() if self._was_catching_up else []
+        is_catching_up = self._warns and node.networking.first_catch_up.is_pending()
+        self._catch_up_warnings = currency_warnings(call) if is_catching_up else []
         call.granted.clear()
 
     def release(self, result: View) -> View:
         """The answer that may leave now. Raises `Outdated`, or the caller's refusal."""
         result = self.checked(result)
-        if self._was_catching_up and "exact" in result:
+        if self._catch_up_warnings and "exact" in result:
             result = {**result, "exact": False}
-        if warnings := self._earlier_warnings or self._warnings():
+        if warnings := self._warnings():
             result = {**result, "warnings": [*result.get("warnings", ()), *warnings]}
         return result
 
@@ -102,11 +102,10 @@ class ReadGate:
         if self._may_repeat and (self._has_lost_text() or self._lost_namespaces()):
             raise Outdated from None
         if isinstance(error, NotFound):
-            warnings = self._earlier_warnings or self._warnings()
-            error.hint = " ".join([*warnings, error.hint]).strip()
+            error.hint = " ".join([*self._warnings(), error.hint]).strip()
 
     def _warnings(self) -> list[str]:
-        return currency_warnings(self._call) if self._warns else []
+        return self._catch_up_warnings or (currency_warnings(self._call) if self._warns else [])
 
     def require_caller(self) -> None:
         self._call.authorise()
@@ -122,7 +121,7 @@ class ReadGate:
             raise Outdated
         if self._operation.is_feed:
             return {**result, "changes": list(self._current_changes(result["changes"], lost))}
-        return _without(result, lost)
+        return cast("View", _without(result, lost))
 
     def _acknowledgement(self, result: View) -> View:
         """A forget reports the text that it erased. Its caller must learn the outcome."""

@@ -8,11 +8,14 @@ import pytest
 import trio
 
 from hive.api import service
+from hive.api.admin.own_entries import read_own_entries
+from hive.api.calls.call import Call
 from hive.api.change_stream import ChangeStream
 from hive.api.read_gate import ATTEMPT_COUNT
 from hive.errors import HiveError, NotFound, Refused, ResourceError, Unauthenticated
+from simulations.nodes import homes
 from simulations.nodes.retirements.templates import set_policy
-from tests.node.storage.helpers import ACME
+from tests.node.storage.helpers import ACME, BELL, has_text, until
 
 SHARED = "commons/people"
 SECRET = "Linz"
@@ -288,5 +291,38 @@ def test_the_read_log_does_not_list_what_the_gate_withheld(in_world):
             await world.call(ACME, "get", bearer=token, id=id)
         entries = (await world.call(ACME, "audit_reads", id=id))["reads"]
         assert [x["outcome"] for x in entries if x["agent_name"] == READER] == ["denied"]
+
+    in_world(scenario, names=(ACME,))
+
+
+@pytest.mark.integration
+def test_a_new_backup_lacks_hidden_text_which_a_restored_node_can_fetch(in_world):
+    async def scenario(world):
+        items = [{"text": f"{DORA} lives in {SECRET}"}, {"text": "Pump seven leaks"}]
+        id, _ = (await world.call(BELL, "remember_many", namespace=SHARED, items=items))["ids"]
+        await until(world, lambda: has_text(world, id))
+        machine = world.machines[ACME]
+        world.node(ACME).peer.core.hidden.add(bytes.fromhex(id))
+        await homes.back_up(machine)
+        files = [x for x in (homes.backup_folder(machine) / "data").rglob("*") if x.is_file()]
+        stored = b"".join(file.read_bytes() for file in files)
+        assert b"Pump seven" in stored
+        assert SECRET.encode() not in stored
+
+        await homes.restore_original(machine)
+        await world.restart(ACME)
+        await until(world, lambda: has_text(world, id), 120)
+
+    in_world(scenario, names=(ACME, BELL))
+
+
+def test_a_move_leaves_a_hidden_memory_behind(in_world):
+    async def scenario(world):
+        id = bytes.fromhex(await remember(world, SECRET))
+        node = world.node(ACME)
+        call = Call(node, node.api_state, service.OPERATOR, None, read_only=True)
+        assert (await read_own_entries(call)).erased == set()
+        node.peer.core.hidden.add(id)
+        assert (await read_own_entries(call)).erased == {id}
 
     in_world(scenario, names=(ACME,))

@@ -17,10 +17,12 @@ DECODERS = {
     },
     "hive.memory.deltas.bodies": {"parse_body_untrusted"},
     "hive.graph.deltas": {"intact_body"},
+    "hive.memory.proofs.bundle": {"write_bundle"},
 }
 VIEWS = "|".join(DECODERS["hive.node.presentation.views"])
 RAW_USE = re.compile(
-    rf"([dD]elta|original)\w*\.to_bytes$|\bmemories\.decoded$|\.copy_to$|^views\.({VIEWS})$"
+    rf"([dD]elta|original)\w*\.to_bytes$|\bmemories\.decoded$|\.copy_to$"
+    rf"|^run\.envelope$|^views\.({VIEWS})$"
 )
 GATE = {
     "hive/node/presentation/views.py",
@@ -30,6 +32,7 @@ GATE = {
 PASSING = {
     "hive/api/cut_off/operations.py": "as_shown",
     "hive/api/erasure/subjects.py": "as_shown",
+    "hive/api/admin/moving.py": "call.quote",
     "hive/api/credentials/signing.py": "call.quote",
     "hive/api/exports.py": "call.quote",
     "hive/api/hosts/preview.py": "call.quote",
@@ -46,7 +49,12 @@ PASSING = {
 """Modules that handle a delta themselves, and the call through which they pass the gate first."""
 EXEMPTIONS = {
     "It is below the gate: it defines, checks or stores deltas, and has no caller to answer.": [
-        *("hive/memory/", "hive/store/cut_off.py", "hive/protocol/ingress/"),
+        *(
+            "hive/memory/",
+            "hive/store/cut_off.py",
+            "hive/store/lmdb/blocks.py",
+            "hive/protocol/ingress/",
+        ),
         *("hive/protocol/persistence/", "hive/protocol/erasure/deadlines.py"),
         *("hive/node/presentation/memory_cache.py", "hive/compat/"),
     ],
@@ -78,16 +86,19 @@ EXEMPTIONS = {
     ],
     "It reads forgets, read logs or hive's own messages, and no memory's text.": [
         *("hive/api/admin/clock.py", "hive/api/audit/entries.py", "hive/api/audit/operations.py"),
-        *("hive/api/watches/index.py", "hive/api/cut_off/recovering.py"),
+        "hive/api/watches/index.py",
         *("hive/node/coordination/displaced.py", "hive/protocol/erasure/forget_exchange.py"),
         *("hive/api/erasure/requests.py", "hive/node/hosts/projects.py"),
     ],
     "It passes deltas to this node's own ingress, so they do not leave.": [
-        *("hive/api/admin/repair.py", "hive/api/admin/postgres.py"),
+        "hive/api/admin/repair.py",
         *("hive/protocol/recovery/replay.py", "hive/protocol/policy/watermark_review.py"),
     ],
     "It reads drafts, which are in no log. Their readers check what they build on.": [
         *("hive/protocol/policy/held_writes.py", "hive/protocol/policy/queued_writes.py"),
+    ],
+    "It forwards a new write from memory. Its receivers get the forget too, and hide it.": [
+        *("hive/protocol/replication.py", "hive/node/pool/staging.py"),
     ],
     "It hands over what may be the only copy, which a forget that proves invalid must not cost.": [
         "hive/protocol/policy/handover.py",
@@ -106,12 +117,16 @@ def reads_bodies(source):
                 return True
         elif isinstance(node, ast.Attribute) and RAW_USE.search(ast.unparse(node)):
             return True
+        elif isinstance(node, ast.Call) and getattr(node.func, "id", "") == "Deltas":
+            return True  # the frame that carries deltas to a peer
     return False
 
 
 @pytest.fixture(scope="module")
 def readers():
-    words = re.compile("|".join(["to_bytes|decoded|copy_to", *set().union(*DECODERS.values())]))
+    words = re.compile(
+        "|".join(["to_bytes|decoded|copy_to|Deltas|envelope", *set().union(*DECODERS.values())])
+    )
     files = (file for folder in ("hive", "cli") for file in (ROOT / folder).rglob("*.py"))
     sources = {str(file.relative_to(ROOT)): file.read_text() for file in files}
     return {
@@ -130,6 +145,7 @@ def readers():
         "map(Delta.to_bytes, deltas)",
         "node.indexer.memories.decoded(held)",
         "node.store.copy_to(folder)",
+        "send(peer, Deltas(envelopes))",
     ],
 )
 def test_the_scan_finds_a_way_around_the_gate(source):

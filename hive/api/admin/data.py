@@ -118,9 +118,9 @@ async def backup(
     """Write a consistent copy of the running store, verify it, and say what it lacks."""
     call.warnings += copies.lag_warnings(call.node)
     await record_copy(call, "backup", await call.node.places.namespaces())
-    contents = await trio.to_thread.run_sync(
-        partial(back_up, call.node.store, read_path(path), allow_damage=allow_damage)
-    )
+    await call.node.graph.await_hidden_edits()
+    write = partial(back_up, allow_damage=allow_damage, hidden=call.node.retention.hidden_ids())
+    contents = await trio.to_thread.run_sync(write, call.node.store, read_path(path))
     return {
         "path": path,
         "deltas": contents.delta_count,
