@@ -16,6 +16,9 @@ def confirm_revocations(session: Session, yes: bool) -> None:
     A backup lacks the revocations made after it, so a restored issuer or root holder renews nobody
     else until a peer of another organisation has sent its own. Without such a peer, first repeat
     every `hive revoke`, `hive org expel` and `hive workload remove` since the backup.
+
+    The same holds after a revert to a snapshot. A reverted node that reaches no other node of its
+    organisation also refuses its older tokens and invites: first revoke and cancel those again.
     """
     with session.client() as client:
         found = client.call("confirm_revocations", dry_run=True)

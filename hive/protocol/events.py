@@ -290,6 +290,8 @@ class Admitted:
 
     runs: tuple[Run, ...]
     sender: PeerId | None
+    was_held: bool = False
+    """Whether they only repair stored entries, or supply their bodies."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -44,6 +44,7 @@ async def invite_list(call: Call) -> OpenInvites:
     """List the invites of this node and its standbys that can still be used."""
     await call.node.standbys.settled()
     ledger = call.node.identity.issuer_service.invites
+    requests = call.node.identity.org_requests.ledger
     found = [
         OpenInvite(
             name=each.invite.name,
@@ -56,8 +57,8 @@ async def invite_list(call: Call) -> OpenInvites:
     ]
     found += [
         OpenInvite(name=invite.name, kind=ORG, uses=1, used=0, expires_ms=invite.not_after_ms)
-        for entry in await call.node.identity.org_requests.ledger.entries()
-        if (invite := entry.unused_invite) and entry.is_open
+        for entry in await requests.entries()
+        if (invite := requests.usable_invite(entry)) and entry.is_open
     ]
     return {"invites": sorted(found, key=lambda invite: (invite["expires_ms"], invite["name"]))}
 

@@ -21,7 +21,6 @@ from hive.node.workloads.rules import (
     AUDIENCE_COUNT_MAX,
     Rule,
     require_valid,
-    succeeding,
     with_options,
     with_rule,
 )
@@ -103,7 +102,7 @@ async def workload_add(
     narrowed(issuable_of(parent.record), rule.capabilities_of(AGENT_PLACEHOLDER))
     await workloads.sync()  # another node with the issuer's key may have newer rules
     with_rule(workloads.rules.all, rule)
-    rule = succeeding(workloads.rules.all, rule, is_shared=call.node.standbys.is_member)
+    rule = workloads.rules.numbered(rule)
     key_set = workloads.key_set(rule)
     await key_set.refresh()
     if not key_set.keys:

@@ -134,6 +134,7 @@ def build_workloads(node: NodeParts) -> None:
         issuer=node.identity.issuer_service,
         records=node.records,
         agents=node.agents,
+        tokens=node.tokens,
         admit=node.admit,
         org_addresses=node.org_peer_addresses,
         spawn=lambda *task: node.nursery.start_soon(*task),

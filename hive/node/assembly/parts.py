@@ -33,6 +33,7 @@ from hive.node.hosts.projects import Projects
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.renewer import Renewer
+from hive.node.identity.reverts import RevertWatch
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.seal_replication import secure_copy
@@ -103,6 +104,7 @@ class NodeParts:
     workloads: Workloads
     standbys: Standbys
     kinds: SharedKinds
+    reverts: RevertWatch
     holdings: HoldingsService
     retirement: RetirementService
 

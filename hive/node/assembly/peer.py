@@ -114,6 +114,8 @@ def _make_peer(node: NodeParts, own: OwnNode) -> Peer:
 
 def _on_news(node: NodeParts, news: events.News) -> None:
     match news:
+        case events.Admitted():
+            node.reverts.notice(news)
         case events.TrustNews(label=label, outcome="admitted"):
             node.identity.clone_watch.admitted(label)
             if label in (NodeRecord.LABEL, RevocationRecord.LABEL):

@@ -3,8 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import partial
 
+from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
+from hive.node.identity.records import REVOCATIONS_KEPT
+from hive.node.identity.reverts import RevertWatch
 from hive.node.retirement.holdings import HoldingsService
 from hive.node.retirement.service import RetirementService
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
@@ -17,6 +21,7 @@ from hive.node.standbys.agents.uses import SharedUses
 from hive.node.standbys.channel import Channel
 from hive.node.standbys.kinds.all import SharedKinds
 from hive.node.standbys.members import SharedMembers
+from hive.node.standbys.revocation_state import RevocationState
 from hive.node.standbys.service import Standbys
 
 
@@ -31,10 +36,33 @@ def build_exchange(node: NodeParts) -> None:
         node.admit,
         node.log,
     )
+    node.standbys.revocations = RevocationState(
+        node.facades,
+        node.standbys.digests,
+        node.tokens,
+        node.store,
+        has_credentials=partial(_has_credentials, node),
+        awaits_identity=node.is_copy and not node.store.is_read_only and _may_be_outdated(node),
+    )
     node.standbys.add(SharedMembers(node.trust, node.own.org))
     _share_agents(node)
     node.holdings = HoldingsService(node, lambda: node.retirement.gate.is_closed)
     node.retirement = RetirementService(node)
+
+
+def _has_credentials(node: NodeParts) -> bool:
+    """Whether the node has a token, an open invite or a workload rule."""
+    return bool(
+        node.tokens.all(count=1)
+        or node.identity.issuer_service.invites.open(clocks.now_ms())
+        or any(entry.unused_invite for entry in node.identity.org_requests.ledger.stored())
+        or node.workloads.rules.active
+    )
+
+
+def _may_be_outdated(node: NodeParts) -> bool:
+    """Of a copy. A node without standbys that was restored in place has all its revocations."""
+    return bool(node.standbys.members()) or not node.store.meta(REVOCATIONS_KEPT)
 
 
 def _share_agents(node: NodeParts) -> None:
@@ -76,3 +104,4 @@ def build_kinds(node: NodeParts) -> None:
         node.identity.org_requests.ledger,
         node.workloads.rules,
     )
+    node.reverts = RevertWatch(node)

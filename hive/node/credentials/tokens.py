@@ -4,7 +4,8 @@ A token has 256 random bits, so a plain SHA-256 protects it at rest. The table i
 store and is not backed up: restoring a backup must not revive a revoked token.
 
 A deleted token's hash stays in `revoked`, so that no standby can bring it back. A trigger puts it
-there, so this also holds for a revocation by an earlier release after a rollback.
+there, so this also holds for a revocation by an earlier release after a rollback. `revoked` also
+has the hashes of ended invites and workload rules, and those that other nodes have revoked.
 
 A revocation takes effect in memory before it is written, because a node with a full or hung disk
 still serves reads. It is reported to the standbys from there, and its write is retried.
@@ -22,7 +23,7 @@ from typing import Final, TypedDict, cast, get_type_hints
 import trio
 
 from hive.custody.keyfile import remove_durably
-from hive.errors import NotFound, StateError, StoreError, Unauthenticated
+from hive.errors import NotFound, ResourceError, StateError, StoreError, Unauthenticated
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
 from hive.node.concurrency.sqlite_file import SqliteFile, sqlite_fault
@@ -38,6 +39,10 @@ CACHED_COUNT_MAX: Final = 16_384
 RETRY_S: Final = 1
 ID_DIGITS: Final = 12
 ECHO_MAX: Final = 64
+REVERTED_HINT: Final = (
+    "start another node of the organisation; or repeat each `hive token revoke`, `hive invite "
+    "--cancel` and `hive workload remove` since the snapshot, then run `hive confirm-revocations`"
+)
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,
     label TEXT, created_at_ms INTEGER, expires_at_ms INTEGER);
@@ -97,6 +102,8 @@ class TokenTable:
         self.on_revoked: Callable[[Sequence[str]], None] = lambda hashes: None
         """Gets the hashes of newly revoked tokens, before they are written."""
         self.removed_count = 0
+        self.doubted_before_ms = 0
+        """After a revert: an older credential may have been revoked unknown to this node."""
         self._earlier_revoked_count: int | None = None
         self._writing = trio.Lock()
 
@@ -188,7 +195,16 @@ class TokenTable:
                 "the token is unknown or revoked" if found is None else "the token has expired",
                 hint="the operator creates one with `hive token create --agent NAME`",
             )
+        self.require_undoubted("token", found["created_at_ms"])
         return found
+
+    def require_undoubted(self, credential: str, made_ms: int) -> None:
+        """Raises a retryable error if this node may have lost the credential's revocation."""
+        if made_ms < self.doubted_before_ms:
+            raise ResourceError(
+                f"this node was reverted, and the {credential} may have been revoked since",
+                hint=REVERTED_HINT,
+            )
 
     def is_cached(self, sha256: str) -> bool:
         """True for a recently used token that has not been removed."""

@@ -58,7 +58,9 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
     """Requests and adopts a new identity. After a success the node must be reopened."""
     if not await _holds_its_record(node, is_online=is_online):
         return False
-    marks = _doubt_marks(node)
+    marks = [PutMeta(REVOCATIONS_KEPT, b"")]
+    if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
+        marks += restore_marks(node, signing.record_time_ms())
     fresh = FreshKeys.draw()
     letter = new_identity_request(node.keyring, node.own.record, fresh)
     reply = await _granted(node, letter, is_online=is_online)
@@ -98,18 +100,16 @@ def _dropped_invites(node: Copy) -> list[Write]:
     return [NO_INVITES, NO_REQUESTS, DropMeta(NOTES_META)]
 
 
-def _doubt_marks(node: Copy) -> list[PutMeta]:
-    """The writes that keep a restored node from sharing or renewing on old knowledge.
+def restore_marks(node: Copy, now_ms: int) -> list[PutMeta]:
+    """The writes that keep a restored or reverted node from sharing or renewing on old knowledge.
 
     Only an issuer or a root holder doubts its revocations. Other nodes write only with a freshness
     statement from an issuer.
     """
-    service, writes = node.identity.issuer_service, [PutMeta(REVOCATIONS_KEPT, b"")]
-    signs = service.is_open or service.closed or holds_root(node.trust, node.keyring)
-    if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
-        writes.append(PutMeta(PROJECTS_RESTORED, signing.record_time_ms().to_bytes(8)))
-        if signs:
-            writes.append(unconfirmed_mark(signing.record_time_ms()))
+    service = node.identity.issuer_service
+    writes = [PutMeta(PROJECTS_RESTORED, now_ms.to_bytes(8))]
+    if service.is_open or service.closed or holds_root(node.trust, node.keyring):
+        writes.append(unconfirmed_mark(now_ms))
     return writes
 
 

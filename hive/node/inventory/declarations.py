@@ -485,13 +485,13 @@ INVENTORY: Final = (
         retire=Retire.HISTORY,
     ),
     Item(
-        "When the projects were last restored without their later changes",
+        "When the home was last restored or reverted without its later changes",
         Scope.OWN,
         Backup.COPIED,
         Restore.KEPT,
         Move.REBUILT,
         Erasure.NO_TEXT,
-        meta=("projects-restored",),
+        meta=("projects-restored", "reverted"),
     ),
     Item(
         "The ids of the copies that relocated memories have left behind",

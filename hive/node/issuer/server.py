@@ -46,7 +46,7 @@ COLLECT_S_MAX: Final = 30
 """The same for a large seal, within the life of an anonymous stream."""
 UPLOAD_COUNT_MAX: Final = 4
 PEER_WAIT_S: Final = 3
-"""How long a reusable invite waits at an issuer that has met no peer since it started."""
+"""How long an invite waits at an issuer that has met no peer since it started."""
 
 
 class SharedInvites(Protocol):
@@ -201,11 +201,11 @@ class IssuerServer:
     async def _enrol(self, letter: EnrolmentLetter) -> bytes:
         service = self._issuer_service
         shared = self._shared_invites
+        if self._heads and service.invites.find(named_invite(letter.sealed)):
+            # After a snapshot revert, only the peers know of the later uses and cancellations.
+            await self._heads.await_peers(PEER_WAIT_S)
         if shared and (refusal := await shared.refusal_for(letter.sealed)):
             return refusal.to_body()
-        if self._heads and service.invites.is_reusable(named_invite(letter.sealed)):
-            # After a snapshot revert, only the peers' records show the later uses.
-            await self._heads.await_peers(PEER_WAIT_S)
         async with self._enrolling:
             reply, ledger, record = await signing.run(service.enrol, letter)
             self._log_refusals("enrolment_refused")

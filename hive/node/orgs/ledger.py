@@ -117,7 +117,9 @@ class Entry:
 class Makers(Protocol):
     """Decides which of an organisation's standbys answers for an entry."""
 
-    async def should_answer(self, maker: str) -> bool: ...
+    async def should_answer(self, maker: str, made_ms: int) -> bool: ...
+
+    def has_ended(self, secret: bytes) -> bool: ...
 
     def is_responsible(self, maker: str) -> bool: ...
 
@@ -206,6 +208,11 @@ class RequestLedger:
     def is_responsible(self, entry: Entry) -> bool:
         """Whether this node, and not one of its standbys, collects the entry's votes."""
         return self.makers is None or self.makers.is_responsible(entry.maker)
+
+    def usable_invite(self, entry: Entry) -> OrgInvite | None:
+        """Like `Entry.unused_invite`, but with what the other nodes know. It may have expired."""
+        invite = entry.unused_invite
+        return None if invite and self.makers and self.makers.has_ended(invite.secret) else invite
 
     def _updated(self, request: Request) -> Request:
         """Re-evaluates a pending request against the current time and trust records."""
@@ -360,7 +367,7 @@ class RequestLedger:
     async def _answer(self, known: Entry, untrusted: bytes) -> JoinAnswer | None:
         makers = self.makers if known.unused_invite else None  # any standby may repeat an answer
         try:
-            if makers and not await makers.should_answer(known.maker):
+            if makers and not await makers.should_answer(known.maker, known.changed_ms):
                 return None
         except StateError as error:
             return JoinAnswer(PENDING, f"{error}; {error.hint}")
@@ -380,7 +387,7 @@ class RequestLedger:
         ):
             raise NotPermitted("the request is not signed by the organisation's key")
         if entry.request is None:
-            if entry.unused_invite is None:
+            if self.usable_invite(entry) is None:
                 raise NotPermitted("the invite was cancelled: it was withdrawn or replaced")
             if not entry.is_open:
                 raise NotPermitted("the invite has expired")

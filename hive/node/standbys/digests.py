@@ -50,6 +50,7 @@ class DigestReplica(Replica):
         self._revoked = revoked
         self.kinds[revoked.name] = revoked
         self.on_new_rows: Callable[[str, Sequence[bytes]], None] = lambda kind, keys: None
+        self.on_pulled: Callable[[Chain], None] = lambda peer: None
 
     def require_peer(self, peer: Chain) -> None:
         """The channel admits only unrevoked nodes of the organisation, and all may take part."""
@@ -66,6 +67,8 @@ class DigestReplica(Replica):
         """Compares one kind at a time: an old node would ignore revocations among other kinds."""
         for kind in self.kinds_for(peer):
             await self._pull_kinds(peer, ask, [kind])
+        if RevokedHashes.name not in self.errors:
+            self.on_pulled(peer)
         return not self.errors
 
     async def merge(self, peer: Chain, page: Rows) -> bool:
@@ -99,6 +102,9 @@ class DigestExchange(Exchange):
         replica = DigestReplica(facades, revoked, admit, log)
         super().__init__(facades, channel, replica, routes_to, log)
         replica.on_new_rows = self.changed
+        replica.on_pulled = self._pulled
+        self.on_informed: Callable[[], None] = lambda: None
+        """Called after each pull from a node that gets the revocations of this one."""
         self._standbys = standbys
         self._included: set[bytes] = set()
         self._issuer: bytes | None = None
@@ -178,6 +184,15 @@ class DigestExchange(Exchange):
         return reply
 
     # Waiting.
+
+    def _pulled(self, peer: Chain) -> None:
+        is_old = self._facades.network.is_older_than(peer_of(peer), ORG_DIGESTS)
+        if peer.identity in self.token_holders or not is_old:
+            self.on_informed()
+
+    def resumed(self) -> None:
+        self._follow_members()
+        super().resumed()
 
     def holder_remotes(self) -> list[Remote]:
         return list(filter(None, map(self._remotes.get, self.token_holders)))

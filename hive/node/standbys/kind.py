@@ -63,6 +63,10 @@ class Kind(ABC):
         """Ends the access that a lost node had ended, and grants none. True if any ended."""
         return False
 
+    def ended_credentials(self) -> Iterable[bytes]:
+        """The digests of its credentials that must never work again, on any node."""
+        return ()
+
     def records(self, key: bytes) -> Iterable[RecordId]:
         """The trust records that a receiver admits before it merges this row."""
         return ()

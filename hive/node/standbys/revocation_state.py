@@ -1,26 +1,100 @@
-"""Says whether this node knows enough of its organisation's revocations to accept a credential."""
+"""Says whether this node knows enough of its organisation's revocations to accept a credential.
+
+A reverted node may have lost revocations. It *doubts* the tokens, invites and workload rules that
+it had until then, and refuses them with a retryable error. The doubt ends with the first pull of
+digests from another node of the organisation, or with the operator's confirmation.
+"""
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from typing import Final
+
 from hive.errors import HiveError, ResourceError
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.all import Facades
 from hive.node.standbys.digests import DigestExchange
 from hive.node.standbys.revoked_tokens import RevokedHashes
+from hive.protocol.ports import PutMeta
+from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.standbys import is_full_standby, is_marked
+
+REVERTED_META: Final = "reverted"
+"""The time in ms before which credentials are in doubt, in 8 bytes; 0 if none is."""
 
 
 class RevocationState:
-    """Available as `node.standbys.revocations`."""
+    """Available as `node.standbys.revocations`.
 
-    def __init__(self, facades: Facades, digests: DigestExchange) -> None:
+    `awaits_identity` is true on a copy that may lack revocations. It has no contact with any node.
+    """
+
+    def __init__(
+        self,
+        facades: Facades,
+        digests: DigestExchange,
+        tokens: TokenTable,
+        store: LmdbStore,
+        *,
+        has_credentials: Callable[[], bool],
+        awaits_identity: bool,
+    ) -> None:
         self._facades = facades
         self._digests = digests
+        self._tokens = tokens
+        self._store = store
+        self._has_credentials = has_credentials
+        self._awaits_identity = awaits_identity
+        tokens.doubted_before_ms = int.from_bytes(store.meta(REVERTED_META) or b"")
+        digests.on_informed = self._informed
+
+    # After a revert.
+
+    @property
+    def is_in_doubt(self) -> bool:
+        return bool(self._tokens.doubted_before_ms)
+
+    def doubt(self, before_ms: int) -> None:
+        """Refuses the older credentials, and asks the other nodes. The caller stores `mark`."""
+        if self._may_have_credentials():
+            self._tokens.doubted_before_ms = before_ms
+        self._digests.resumed()
+
+    def mark(self) -> PutMeta:
+        return PutMeta(REVERTED_META, self._tokens.doubted_before_ms.to_bytes(8))
+
+    def _informed(self) -> None:
+        """If the write fails, the doubt returns at the next start, and ends with the next pull."""
+        if self.is_in_doubt:
+            self._tokens.doubted_before_ms = 0
+            self._store.submit([self.mark()], lambda error: None)
+
+    async def confirm(self) -> None:
+        """Ends the doubt on the operator's word. Raises `StoreError`."""
+        if self.is_in_doubt:
+            await commit_in_order(self._store, [PutMeta(REVERTED_META, bytes(8))])
+            self._tokens.doubted_before_ms = 0
+
+    def _may_have_credentials(self) -> bool:
+        try:
+            return self._has_credentials()
+        except HiveError:  # `hive doctor` reports the damage
+            return True
+
+    # For every credential.
 
     def obstacle(self) -> HiveError | None:
         """Why this node cannot take revocations from the nodes that it reaches; None if it can.
 
         Only this node's own state counts. Otherwise one faulty standby could stop all the others.
         """
+        if self._awaits_identity and self._may_have_credentials():
+            return ResourceError(
+                "this home was restored or copied, and hears of no revocation until it has a new "
+                "identity",
+                hint="start a node that has the organisation's issuer key",
+            )
         answering = [remote for remote in self._digests.holder_remotes() if remote.is_answering]
         if not answering:
             return None

@@ -1,7 +1,8 @@
-"""The hashes of revoked tokens, as a kind of the organisation's digests.
+"""The hashes of revoked credentials, as a kind of the organisation's digests.
 
-The hash of a revoked token grants nothing. To revoke a token, a node needs its whole hash, which it
-has only if it has held the token. A revocation takes effect in memory, so it waits for no disk.
+Besides revoked tokens, these are cancelled or used invites and removed workload rules. Such a hash
+grants and reveals nothing. To make one, a node needs the token, the invite's secret, or the rule
+and its seed. A revocation takes effect in memory, so it waits for no disk.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ SAVE_WAIT_S: Final = 2
 
 
 class RevokedHashes(Kind):
-    """A row is the hash of a revoked token."""
+    """A row is the hash of a revoked credential."""
 
     name = "revoked-tokens"
 

@@ -25,6 +25,7 @@ from hive.node.reporting.logs import Log
 from hive.node.standbys.channel import Admit, Channel, Session
 from hive.node.standbys.digests import DigestExchange
 from hive.node.standbys.exchange import Exchange
+from hive.node.standbys.kind import Kind
 from hive.node.standbys.messages import Compare, Differences, Fetch, Outcome, Rows
 from hive.node.standbys.remote import connect, pull
 from hive.node.standbys.replica import Replica
@@ -39,6 +40,9 @@ DIALLED_COUNT_MAX: Final = 8
 
 class Standbys(Exchange):
     """Available as `node.standbys`. `addresses` lists those of the organisation's nodes."""
+
+    revocations: RevocationState
+    """Set by `hive.node.assembly`, because it depends on all kinds of credentials."""
 
     def __init__(
         self,
@@ -58,7 +62,7 @@ class Standbys(Exchange):
         self.digests = DigestExchange(
             facades, channel, RevokedHashes(tokens), self.members, self.routes_to, admit, log
         )
-        self.revocations = RevocationState(facades, self.digests)
+        self._tokens = tokens
         tokens.on_revoked = self._tokens_revoked
         channel.handlers[Compare.LABEL] = self._answer_compare
         channel.handlers[Fetch.LABEL] = self._answer_fetch
@@ -82,6 +86,13 @@ class Standbys(Exchange):
         keys = list(map(bytes.fromhex, hashes))
         self.digests.changed(RevokedHashes.name, keys)
         self.changed(TOKENS_KIND, keys)
+
+    def revoke_ended(self, kind: Kind) -> None:
+        """Adds the digests of a kind's ended credentials to those of the revoked tokens."""
+        try:
+            self._tokens.refuse([digest.hex() for digest in kind.ended_credentials()])
+        except StoreError as error:  # the kind has its own record, and the next start tries again
+            self._log.write("error", "standby_state_failed", kind=kind.name, reason=str(error))
 
     async def deliver_revoked_tokens(self, hashes: Sequence[str]) -> list[str]:
         """Like `deliver`, in both exchanges: a standby of release 0.10 has only this one.
@@ -118,6 +129,8 @@ class Standbys(Exchange):
     # For the node.
 
     async def run(self, *, task_status: trio.TaskStatus[None]) -> None:
+        for kind in self.kinds.values():  # after a crash, or an upgrade
+            self.revoke_ended(kind)
         async with trio.open_nursery() as nursery:
             await nursery.start(self.digests.run)
             await super().run(task_status=task_status)

@@ -63,7 +63,11 @@ class WorkloadEnrolment:
         return self._agents.table.count(rule.origin) + self._agents.table.count(rebuilt)
 
     def require_unrevoked(self, *agents: Inception) -> None:
-        """Raises `NotPermitted` if any signer has ever revoked a record of these agents."""
+        """Raises `NotPermitted` if any signer has ever revoked a record of these agents.
+
+        Raises `ResourceError` on a reverted node that may have lost the removal of a rule.
+        """
+        self._rules.require_undoubted()
         if any(self._issuer.trust.is_ever_revoked(self._issuer.org, agent) for agent in agents):
             raise NotPermitted(
                 "this workload's agent was revoked",

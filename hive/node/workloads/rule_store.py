@@ -14,7 +14,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import replace
 from functools import cached_property
-from typing import Final, Protocol
+from typing import Final, NamedTuple, Protocol
 
 import trio
 
@@ -30,11 +30,20 @@ from hive.errors import (
 )
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
+from hive.node.credentials.tokens import TokenTable
 from hive.node.issuer.service import IssuerService
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
 from hive.node.workloads.messages import RuleSet
-from hive.node.workloads.rules import Rule, merged_rules, salts_of, with_removals, with_salt
+from hive.node.workloads.rules import (
+    Rule,
+    has_generations,
+    merged_rules,
+    salts_of,
+    succeeding,
+    with_removals,
+    with_salt,
+)
 from hive.protocol.ports import PutMeta, noted
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.crypto.keys import SEED_BYTES, SIGNATURE_BYTES, verify
@@ -50,6 +59,14 @@ RETRY_S: Final = 1
 Rules = tuple[Rule, ...]
 
 
+class _Current(NamedTuple):
+    removed_count: int
+    """That of the token table, which grows with each new digest."""
+    rules: Rules
+    by_id: dict[str, Rule]
+    """The rules that are not removed."""
+
+
 class _Standbys(Protocol):
     @property
     def is_member(self) -> bool: ...
@@ -61,8 +78,15 @@ class RuleStore:
     """Stores the rules. Only a node with the issuer's key changes them; the others adopt them."""
 
     def __init__(
-        self, store: LmdbStore, keyring: FileKeyring, signers: Signers, issuer: IssuerService
+        self,
+        store: LmdbStore,
+        keyring: FileKeyring,
+        signers: Signers,
+        issuer: IssuerService,
+        tokens: TokenTable,
     ) -> None:
+        self._tokens = tokens
+        self._cached: _Current | None = None
         self._store, self._keyring, self._signers, self._issuer = store, keyring, signers, issuer
         self._changing = trio.Lock()
         self._is_unsaved = False
@@ -71,7 +95,7 @@ class RuleStore:
         self.on_change: Callable[[], None] = lambda: None
         self.standbys: _Standbys | None = None
         with suppress(DamagedMetadata):  # the node must start; each use of the rules reports it
-            signers.set_workload_salts(salts_of(self.all))
+            signers.set_workload_salts(salts_of(self.signed.rules if self.signed else ()))
 
     def has_standbys(self) -> bool:
         return self.standbys is not None and self.standbys.is_member
@@ -93,18 +117,51 @@ class RuleStore:
     @property
     def all(self) -> Rules:
         """All rules, including removed ones."""
-        return self.signed.rules if self.signed else ()
+        return self._current().rules
 
-    @cached_property
-    def _by_id(self) -> dict[str, Rule]:
-        return {each.id: each for each in self.all if not each.is_removed}
+    def _current(self) -> _Current:
+        """Applies the removals that this node knows only by their digests, as after a revert."""
+        count = self._tokens.removed_count
+        if self._cached is None or self._cached.removed_count != count:
+            rules = tuple(
+                replace(rule, is_removed=True) if self._has_ended(rule) else rule
+                for rule in (self.signed.rules if self.signed else ())
+            )
+            by_id = {rule.id: rule for rule in rules if not rule.is_removed}
+            self._cached = _Current(count, rules, by_id)
+        return self._cached
+
+    def _ended_digest(self, rule: Rule) -> bytes:
+        """Empty if a rule that is added again could not be told from this one."""
+        if not (self.seed and has_generations(rule)):
+            return b""
+        return digest("hive/rule-ended", self.seed + replace(rule, is_removed=False).id.encode())
+
+    def _has_ended(self, rule: Rule) -> bool:
+        ended = self._ended_digest(rule)
+        return bool(ended) and self._tokens.is_revoked(ended.hex())
+
+    def ended_digests(self) -> list[bytes]:
+        removed = (rule for rule in self.all if rule.is_removed)
+        return list(filter(None, map(self._ended_digest, removed)))
+
+    def numbered(self, new: Rule) -> Rule:
+        """Gives a new rule a generation that no node has removed."""
+        known = list(self.all)
+        while self._has_ended(rule := succeeding(known, new, is_shared=self.has_standbys())):
+            known.append(rule)
+        return rule
+
+    def require_undoubted(self) -> None:
+        """Raises `ResourceError` on a reverted node that may have lost a removal."""
+        self._tokens.require_undoubted("workload rule", 0)
 
     @property
     def active(self) -> dict[str, Rule]:
         """The rules in force, by id. Empty without the seed, or if their signer was revoked for a
         reason other than rotation."""
         is_usable = self.signed and self.seed and self._ended(self.signed) in (None, ROTATED)
-        return self._by_id if is_usable else {}
+        return self._current().by_id if is_usable else {}
 
     @property
     def version(self) -> int:
@@ -218,7 +275,7 @@ class RuleStore:
         if not self.seed:
             self._keyring.create(SHARED_SEED, seed, seed)
             self._signers.refresh()
-        remaining = with_removals(list(self._by_id.values()), rules.rules)
+        remaining = with_removals(list(self._current().by_id.values()), rules.rules)
         if any(rule.is_removed for rule in remaining):
             self._is_unsaved = True
             self._unsaved_changed.notify()
@@ -231,7 +288,7 @@ class RuleStore:
     def _use(self, rules: RuleSet) -> None:
         self.signed = rules
         self._signers.set_workload_salts(salts_of(rules.rules))
-        vars(self).pop("_by_id", None)
+        self._cached = None
         self.on_change()
 
     async def keep_saving(self) -> None:

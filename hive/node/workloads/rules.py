@@ -286,6 +286,11 @@ def succeeding(rules: Sequence[Rule], new: Rule, *, is_shared: bool) -> Rule:
     return new
 
 
+def has_generations(rule: Rule) -> bool:
+    """False for a rule that has no room for the number that `succeeding` gives."""
+    return bool(rule.generation) or len(rule.audiences) < AUDIENCE_COUNT_MAX
+
+
 def with_salt(rules: tuple[Rule, ...], salt: bytes) -> tuple[Rule, ...]:
     """Adds the salt of a new workload seed, as a removed rule that older nodes keep and ignore."""
     carrier = Rule(

@@ -15,6 +15,7 @@ import trio
 
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, TransportError
+from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.records import Records
 from hive.node.identity.agents import Agents
 from hive.node.issuer.service import IssuerService
@@ -64,6 +65,7 @@ class Workloads:
         issuer: IssuerService,
         records: Records,
         agents: Agents,
+        tokens: TokenTable,
         admit: Callable[[Sequence[bytes]], Awaitable[object]],
         org_addresses: Callable[[], Sequence[str]],
         spawn: Callable[..., None],
@@ -71,7 +73,7 @@ class Workloads:
         send: Exchange = exchange,
     ) -> None:
         self._home, self._store, self._spawn, self._log = home, store, spawn, log
-        self.rules = RuleStore(store, keyring, signers, issuer)
+        self.rules = RuleStore(store, keyring, signers, issuer, tokens)
         self.enrolment: WorkloadEnrolment = WorkloadEnrolment(
             self.rules, agents, issuer, admit, lambda *asked: self.exchange.ask_issuer(*asked), log
         )

@@ -1,8 +1,8 @@
 """Whether a restored node may rely on the revocations that it knows.
 
 A backup lacks the revocations made after it. A node that can sign for others therefore marks its
-store when it is restored or copied, and renews no earlier identity of an organisation until that
-organisation's revocations are *confirmed*.
+store when it is restored, copied or reverted, and renews no earlier identity of an organisation
+until that organisation's revocations are *confirmed*.
 
 A peer confirms them by sending its list, for every organisation but its own: it may be the very
 node that was revoked, or belong to the organisation that was expelled. The operator confirms them
@@ -71,6 +71,7 @@ class Confirmation:
         saved = decode_untrusted(note, _SAVED, bytes_max=2 * DIGEST_BYTES * NODE_COUNT_MAX)
         self.restored_ms, self.operator_ms, witnesses, nodes = saved
         self._witnesses, self._nodes = tuple(witnesses), dict.fromkeys(nodes)
+        self._version = -1
 
     def add_witness(self, org: bytes) -> PutMeta:
         """Records a peer's confirmation. Returns the write that saves it."""

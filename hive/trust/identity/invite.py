@@ -126,6 +126,11 @@ def invite_id(secret: bytes) -> Digest:
     return digest("hive/invite-id", secret)
 
 
+def ended_digest(secret: bytes) -> Digest:
+    """Tells other nodes that an invite is cancelled or used up. Its public id does not give it."""
+    return digest("hive/invite-ended", secret)
+
+
 def write_invite(invite: Invite) -> bytes:
     """The invite as text for a file or a mail."""
     require_sound(invite)

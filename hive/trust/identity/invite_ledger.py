@@ -165,6 +165,8 @@ class InviteLedger:
         self._is_name_taken = is_name_taken
         self._is_exposed = is_exposed
         self._issued: dict[Digest, IssuedInvite] = {}
+        self.has_ended: Callable[[bytes], bool] = lambda secret: False
+        """Whether the organisation knows of a cancellation or last use that this ledger lacks."""
 
     def issue(self, invite: Invite, now_ms: int, uses: int = 1) -> None:
         """Records a new invite. It cancels an open one for the same name, which may have gone to
@@ -199,6 +201,14 @@ class InviteLedger:
     def unexpired(self, now_ms: int) -> list[IssuedInvite]:
         """Including the used and the cancelled ones."""
         return [issued for issued in self._issued.values() if now_ms <= issued.invite.not_after_ms]
+
+    def ended(self, now_ms: int) -> list[Invite]:
+        """The unexpired invites that are cancelled or used up."""
+        return [
+            issued.invite
+            for issued in self.unexpired(now_ms)
+            if issued.is_cancelled or self.used_count(issued) >= issued.uses_max
+        ]
 
     def _has_room(self, uses: int, issued: Iterable[IssuedInvite]) -> bool:
         rows = [1 + each.uses_max for each in issued]
@@ -267,6 +277,8 @@ class InviteLedger:
             reason, what = InviteReason.USED, f"is used up: it was already used {times}"
         elif now_ms > issued.invite.not_after_ms:
             reason, what = InviteReason.EXPIRED, "has expired"
+        elif self.has_ended(issued.invite.secret):
+            reason, what = InviteReason.CANCELLED, "was cancelled, or is used up"
         elif issued.uses_max > 1 and self._is_exposed(issued.invite.id):
             reason = InviteReason.CANCELLED
             what = "was cancelled, because a node that joined with it is compromised"

@@ -8,9 +8,10 @@ from itertools import islice
 from hive.federation.file import current_orgs, holds_root
 from hive.memory.deltas.delta import Kind
 from hive.node import clocks
+from hive.node.credentials.tokens import REVERTED_HINT
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
-from hive.node.reporting.findings import Code, Finding
+from hive.node.reporting.findings import Code, Finding, sentence
 from hive.protocol.ports import all_cut_offs
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import NodeRecord
@@ -48,30 +49,40 @@ def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
         if node.own.inception in own
         else set()
     )
-    chains = (trust.node_chain(Inception(each)) for each in own if each not in former)
+    others = [each for each in own if each not in former and each != node.own.inception]
+    chains = (trust.node_chain(Inception(each)) for each in others)
     labels = NodeLabels(trust)
     nodes = [
         labels.of(x) for x in chains if x and state.doubts(x) and not trust.is_locally_revoked(x)
     ]
     orgs = [each.record for each in current_orgs(trust)] if holds_root(trust, node.keyring) else []
-    others = (
+    partners = (
         x.name for x in orgs if x.inception != node.own.org and state.is_in_doubt(x.inception)
     )
-    return sorted(nodes), sorted(others)
+    return sorted(nodes), sorted(partners)
 
 
 def revocation_findings(node: Node) -> list[Finding]:
     """A finding while a restored node renews nobody else, or not everybody."""
     nodes, orgs = unconfirmed_members(node)
+    if node.standbys.revocations.is_in_doubt:
+        return [
+            Code.REVOCATIONS_UNCONFIRMED.finding(
+                cause="This home was reverted to a snapshot, and may lack later revocations. It "
+                "refuses the tokens, invites and workload rules that it had then.",
+                remedy=sentence(REVERTED_HINT),
+                severity="warning",
+            )
+        ]
     is_in_doubt = node.access.confirmation.is_in_doubt(node.own.org)
     if not (is_in_doubt or nodes or orgs):
         return []
     is_urgent = nodes or (is_in_doubt and (orgs or node.metrics.counts["renewals_unconfirmed"]))
     return [
         Code.REVOCATIONS_UNCONFIRMED.finding(
-            cause="This home was restored or copied, and may lack later revocations. It renews "
-            "an earlier node or organisation only after a peer of another organisation than "
-            "that one has confirmed them.",
+            cause="This home was restored, copied or reverted, and may lack later revocations. "
+            "It renews an earlier node or organisation only after a peer of another "
+            "organisation than that one has confirmed them.",
             remedy="Start this node and such a peer. If there is none, repeat each `hive revoke`"
             ", `hive org expel` and `hive workload remove` since the backup, then run `hive "
             "confirm-revocations`.",

@@ -13,6 +13,7 @@ import trio
 from hive.errors import MalformedFrame
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
+from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.hosts.projects import Projects
@@ -37,6 +38,7 @@ class SharingNode(Protocol):
     settings: NodeConfig
     standbys: Standbys
     store: LmdbStore
+    tokens: TokenTable
     trust: TrustState
 
 
@@ -74,6 +76,7 @@ class SnapshotKind(Kind):
 
     def publish(self) -> None:
         """Sends the changed rows to the standbys. Call it after a write."""
+        self._node.standbys.revoke_ended(self)
         if self._node.standbys.members():
             self._refresh()
 
@@ -93,6 +96,7 @@ class SnapshotKind(Kind):
 
     async def merge(self, rows: Sequence[Row]) -> None:
         await self._merge(rows)
+        self._node.standbys.revoke_ended(self)
         self._refresh()
 
     async def revision(self) -> object:

@@ -11,8 +11,9 @@ from __future__ import annotations
 
 from collections.abc import Collection
 
-from hive.errors import StateError
+from hive.errors import ResourceError, StateError
 from hive.node.standbys.kinds.base import SharingNode
+from hive.trust.identity.invite import ended_digest
 from hive.wire.ids import peer_id
 
 
@@ -22,8 +23,21 @@ class InviteMakers:
     def __init__(self, node: SharingNode) -> None:
         self._node = node
 
-    async def should_answer(self, maker: str) -> bool:
+    def has_ended(self, secret: bytes) -> bool:
+        """Whether any node of the organisation has cancelled or used up this invite."""
+        return self._node.tokens.is_revoked(ended_digest(secret).hex())
+
+    async def should_answer(self, maker: str, made_ms: int = 0) -> bool:
         """Raises `StateError` if it is this node's turn, but its copy may be out of date."""
+        if not await self._has_turn(maker):
+            return False
+        try:
+            self._node.tokens.require_undoubted("invite", made_ms)
+        except ResourceError as error:
+            raise StateError(str(error), hint="ask for a new invite") from None
+        return True
+
+    async def _has_turn(self, maker: str) -> bool:
         standbys = self._node.standbys
         if self._is_revoked():
             return False

@@ -21,7 +21,7 @@ from hive.node.standbys.kinds.invite_makers import InviteMakers
 from hive.node.trust.signing import record_time_ms
 from hive.protocol.ports import PutMeta, noted
 from hive.trust.capability import NAME_BYTES_MAX
-from hive.trust.identity.invite import ADDRESS_COUNT_MAX, named_invite
+from hive.trust.identity.invite import ADDRESS_COUNT_MAX, ended_digest, named_invite
 from hive.trust.identity.invite_ledger import USES_MAX, InviteLedger
 from hive.trust.identity.standbys import thefts
 from hive.wire.codec import Array, Fields, Octets, Text, decode_untrusted, encode
@@ -40,6 +40,7 @@ class Invites(SnapshotKind):
         super().__init__(node)
         self._ledger = ledger
         self._makers = InviteMakers(node)
+        ledger.has_ended = self._makers.has_ended
         self._maker_by_id: dict[str, str] = noted(node.store, MAKERS_META, json.loads) or {}
 
     async def refusal_for(self, untrusted_request: bytes) -> EnrolmentReply | None:
@@ -47,8 +48,10 @@ class Invites(SnapshotKind):
         invite = self._ledger.find(named_invite(untrusted_request))
         if invite and invite.not_before_ms < self._last_theft_ms():
             return refusal_reply(invite, "the invite was cancelled, because a standby was stolen")
+        if invite is None:
+            return None
         try:
-            if invite is None or await self._makers.should_answer(self._maker_of(invite.id)):
+            if await self._makers.should_answer(self._maker_of(invite.id), invite.not_before_ms):
                 return None
         except StateError as error:
             return refusal_reply(invite, f"{error}; {error.hint}")
@@ -81,6 +84,9 @@ class Invites(SnapshotKind):
         await commit_in_order(self._node.store, [PutMeta(LEDGER_META, encode(after))])
         self.publish()
         return after != before
+
+    def ended_credentials(self) -> Iterable[bytes]:
+        return [ended_digest(invite.secret) for invite in self._ledger.ended(record_time_ms())]
 
     def _last_theft_ms(self) -> int:
         """A thief may have every earlier invite, also one that the revoking node never received.

@@ -16,6 +16,7 @@ from hive.node.standbys.kind import VALUE_BYTES_MAX, Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, SnapshotKind
 from hive.node.standbys.kinds.invite_makers import InviteMakers
 from hive.trust.capability import NAME_BYTES_MAX
+from hive.trust.identity.invite import ended_digest
 from hive.wire.codec import Fields, Integer, Octets, Text, decode_untrusted, encode
 
 _BODY: Final = Octets(0, REQUEST_BYTES_MAX)
@@ -39,6 +40,10 @@ class OrgRequests(SnapshotKind):
         if ended:
             await self._ledger.update(lambda entries: merged_entries([*entries, *ended]))
         return bool(ended)
+
+    def ended_credentials(self) -> Iterable[bytes]:
+        ended = (entry.invite for entry in self._ledger.stored() if not entry.unused_invite)
+        return [ended_digest(invite.secret) for invite in ended if invite]
 
     def _compute_rows(self) -> Iterable[Row]:
         for entry in self._ledger.stored():

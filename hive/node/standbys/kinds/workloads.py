@@ -34,6 +34,9 @@ class WorkloadRules(SnapshotKind):
         await self._rules.change(lambda rules: with_removals(rules, theirs.rules))
         return True
 
+    def ended_credentials(self) -> Iterable[bytes]:
+        return self._rules.ended_digests()
+
     def _compute_rows(self) -> Iterable[Row]:
         if self._rules.signed and self._rules.version:
             yield Row(b"rules", self._rules.seed + self._rules.signed.to_body())

@@ -1,0 +1,83 @@
+"""Notices that this node's disk was reverted to a snapshot, and marks it as a restored node.
+
+A node stores an entry before it sends it. So if it admits an entry of its own that it lacks, its
+disk has gone back in time. Four kinds of entries prove nothing:
+
+- those that repair a damaged entry, or supply a missing body;
+- those that the node erased itself when it lost their namespace;
+- those from before the last mark, because the entries of one revert can arrive over days;
+- any entry in a pool, where a successor stores the last writes of a primary that crashed.
+
+The node keeps its identity, because `hive.protocol.recovery` heals its logs.
+"""
+
+from __future__ import annotations
+
+from typing import Final, Protocol
+
+import trio
+
+from hive.errors import StoreError
+from hive.memory.deltas.run import Run
+from hive.node.concurrency.committing import commit_in_order
+from hive.node.hosts.projects import Projects
+from hive.node.identity.restore import Copy, restore_marks
+from hive.node.standbys.service import Standbys
+from hive.node.trust import signing
+from hive.protocol.events import Admitted
+from hive.protocol.ports import PutMeta
+
+RETRY_S: Final = 1
+
+
+class Reverted(Copy, Protocol):
+    """The parts of a node that a revert concerns."""
+
+    nursery: trio.Nursery
+    projects: Projects
+    standbys: Standbys
+
+
+class RevertWatch:
+    def __init__(self, node: Reverted) -> None:
+        self._node = node
+
+    def notice(self, admitted: Admitted) -> None:
+        """Marks the node if these entries show a revert. The marks are in force on return."""
+        node = self._node
+        if admitted.sender is None or admitted.was_held or node.settings.http_pool:
+            return
+        if not any(map(self._was_lost, admitted.runs)):
+            return
+        node.log.write(
+            "warning",
+            "reverted",
+            reason="this node lacked entries that it had written, so its disk was reverted",
+            hint="see `hive doctor`",
+        )
+        newest_ms = max(run.stamps[-1] >> 16 for run in admitted.runs)
+        now_ms = max(signing.record_time_ms(), newest_ms + 1)
+        node.projects.restored_ms = now_ms
+        node.standbys.revocations.doubt(now_ms)
+        node.nursery.start_soon(self._save, restore_marks(node, now_ms))
+
+    def _was_lost(self, run: Run) -> bool:
+        node = self._node
+        if run.first.writer != node.own.inception:
+            return False
+        last_sequence = run.first.sequence + run.count - 1
+        was_erased = last_sequence <= node.peer.core.holding.erased_length(run.chain)
+        return not was_erased and run.stamps[-1] >> 16 >= node.projects.restored_ms
+
+    async def _save(self, marks: list[PutMeta]) -> None:
+        """Retries until the disk takes the marks, because the same entries will not come again."""
+        node = self._node
+        while True:
+            try:
+                with trio.CancelScope(shield=True):
+                    await commit_in_order(node.store, [*marks, node.standbys.revocations.mark()])
+                break
+            except StoreError as error:
+                node.log.write("error", "revert_not_saved", reason=str(error), hint=error.hint)
+                await trio.sleep(RETRY_S)
+        node.peer.core.access.confirmation.load(node.store)
