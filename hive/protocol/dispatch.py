@@ -192,7 +192,7 @@ class Dispatcher(Component):
                 self.ingress.early.admitted(output.runs)
                 self._admitted(output.runs, output.sender)
                 pushed = self.replication.push(output, now)
-                return [*pushed, Admitted(output.runs, output.sender)]
+                return [*pushed, Admitted(output.runs, output.sender, output.was_held)]
             case DeltaRefused():
                 return [RefusedNews(output.refusal, output.sender, output.delta, output.count)]
             case NotTaken():

@@ -142,6 +142,7 @@ def test_a_node_erases_a_lost_namespace_and_extends_no_log_before_it_is_back(in_
         after = own_heads(world, node, at=HOLDER)
         assert all(after[chain] > length for chain, length in before.items())
         assert not any(world.node(name).store.forks() for name in world.running)
+        assert "reverted" not in [line["event"] for line in world.log(node)]
 
     in_world(scenario, names=NAMES, setup=share_and_audit)
 
