@@ -32,9 +32,9 @@ def findings(node: Node) -> Iterator[Finding]:
         )
     if node.identity.removal.own:  # its standbys are right to refuse it
         return
-    for kind, error in list(node.standbys.errors.items()):
+    for kind, error in (node.standbys.errors | node.standbys.digests.replica.errors).items():
         yield Code.STANDBY_STATE_FAILED.finding(
-            "This node cannot read or store some of the state that it shares with its standbys.",
+            "This node cannot read or store some of the state that its organisation shares.",
             "Remove the cause. The node tries again within a minute.",
             f"{kind}: {error}",
         )
