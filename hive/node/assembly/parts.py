@@ -33,7 +33,6 @@ from hive.node.hosts.projects import Projects
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.renewer import Renewer
-from hive.node.identity.reverts import RevertWatch
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.seal_replication import secure_copy
@@ -46,6 +45,7 @@ from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
 from hive.node.retirement.holdings import HoldingsService
 from hive.node.retirement.service import RetirementService
+from hive.node.reverts import RevertWatch
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer

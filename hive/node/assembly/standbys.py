@@ -8,9 +8,9 @@ from functools import partial
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
 from hive.node.identity.records import REVOCATIONS_KEPT
-from hive.node.identity.reverts import RevertWatch
 from hive.node.retirement.holdings import HoldingsService
 from hive.node.retirement.service import RetirementService
+from hive.node.reverts import RevertWatch
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
 from hive.node.standbys.agents.reports import AgentReports

@@ -1,11 +1,15 @@
 """A reverted node is a restored node: what had ended since its snapshot stays ended."""
 
+from dataclasses import replace
+
 import pytest
 
 from hive.errors import HiveError, NotPermitted, ResourceError, Unauthenticated
 from hive.federation.requests import PENDING
+from hive.memory.deltas.run import alone
 from hive.node.credentials.tokens import token_hash
 from hive.node.monitoring import health
+from hive.protocol.events import Admitted
 from simulations.nodes import homes, operators
 from tests.node.standbys.kinds.helpers import newcomer
 from tests.node.workloads.oidc_issuer import FileIssuer
@@ -280,6 +284,23 @@ def test_a_restart_or_a_crash_is_no_revert(with_partner):
             await world.settle()
         assert revert_count(world) == 0
         assert await works(world, FIRST, token)
+
+
+def test_an_own_entry_shows_no_revert_if_it_is_a_repair_or_the_node_is_in_a_pool(with_partner):
+    @with_partner
+    async def scenario(world):
+        id = (await world.call(FIRST, "remember", text=LATER, namespace="commons"))["id"]
+        node = world.node(FIRST)
+        runs = (alone(node.store.delta(bytes.fromhex(id)).delta),)
+        sender = world.node(PARTNER).own.peer
+        node.reverts.notice(Admitted(runs, sender, was_held=True))
+        settings = node.settings
+        node.settings = replace(settings, http_pool="web")
+        node.reverts.notice(Admitted(runs, sender))
+        node.settings = settings
+        assert revert_count(world) == 0
+        node.reverts.notice(Admitted(runs, sender))
+        assert node.projects.restored_ms
 
 
 def test_a_restored_standby_accepts_no_token_while_it_awaits_its_identity(monkeypatch):
