@@ -9,12 +9,16 @@ from hive.paths import read_path
 
 
 def client_context(ca_file: Path | str | None, base: Path | None = None) -> ssl.SSLContext:
-    """Trusts the authorities in `ca_file`, or else the system's. Raises `OSError`.
+    """Trusts the authorities in `ca_file`, or else the system's. Raises `OSError`."""
+    path = read_path(ca_file, base) if ca_file else None
+    return accepting_private_authorities(ssl.create_default_context(cafile=path))
 
-    Python 3.13 added strict checks of the certificates' form. They refuse many private
-    authorities, such as one without a key usage, so they are left out, as in curl. The chain, the
-    dates and the host name are still verified.
+
+def accepting_private_authorities(context: ssl.SSLContext) -> ssl.SSLContext:
+    """Makes the context verify as curl and Python 3.12 do: the chain, the dates and the name.
+
+    Python 3.13 also checks the certificates' form, which refuses many private authorities, such as
+    one without a key usage.
     """
-    context = ssl.create_default_context(cafile=read_path(ca_file, base) if ca_file else None)
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

@@ -31,16 +31,21 @@ _NOT_OFFERED: Final = (errno.EPERM, errno.EINVAL, errno.ENOSYS, errno.ENOTSUP, e
 class DanglingLink(FileNotFoundError):
     """A symbolic link points to nothing, as it does while its volume is not mounted."""
 
+    hint = "mount the volume that it points to, or correct the link"
+
 
 def followed(path: Path) -> Path:
-    """What a symbolic link points to, or else the path itself. Raises `DanglingLink`."""
-    if not path.is_symlink():
+    """What a symbolic link points to, or else the path itself.
+
+    Raises `DanglingLink` if the path, or a folder above it, is a link to nothing.
+    """
+    nearest = next(filter(os.path.lexists, (path, *path.parents)), path)
+    if not nearest.is_symlink():
         return path
-    real = Path(os.path.realpath(path))
-    if not system.exists(path):
-        problem = f"it is a link to {real}, which does not exist"
-        raise DanglingLink(errno.ENOENT, problem, str(path))
-    return real
+    real = Path(os.path.realpath(nearest))
+    if not system.exists(nearest):
+        raise DanglingLink(errno.ENOENT, f"{nearest} is a link to {real}, which does not exist")
+    return real if nearest == path else path
 
 
 def staging_path(target: Path, suffix: str) -> Path:
@@ -89,7 +94,7 @@ def replace(
     else:
         _prepare(new, target, mode)
         if overwrites:
-            new.replace(target)
+            new.rename(target)
         else:
             _rename_exclusively(new, target)
     if syncs_directory:

@@ -13,6 +13,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from hive.errors import ConfigError, HiveError, NotYetDurable, ResourceError, StoreError
+from hive.files import DanglingLink, followed
 from hive.paths import NO_USER_FOLDER, read_path
 
 from .builds import RESTART_HINT, is_unknown_to_node
@@ -71,6 +72,13 @@ class HiveCommand(click.Command):
 
 def _disk_failed(error: OSError) -> StoreError:
     """Wraps an OS error from outside the store, such as a full disk."""
+    try:
+        if isinstance(error.filename, str):
+            followed(Path(error.filename))
+    except OSError as cause:  # such as a dangling link, for which `mkdir` says "File exists"
+        error = cause
+    if isinstance(error, DanglingLink):
+        return StoreError(str(error.strerror), hint=error.hint)
     what = f"{error.filename}: " if error.filename else ""
     hint = "free space on the disk if it is full; otherwise check this path and its file system"
     return StoreError(f"{what}{error.strerror or error}", hint=hint)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import glob
 import os
 import sys
+from contextlib import suppress
 from pathlib import Path
 
 from hive.errors import StateError, StoreError
@@ -50,8 +52,19 @@ def write_once(path: Path, content: bytes, mode: int = 0o644) -> bool:
 def replace_user_file(path: Path, content: bytes) -> None:
     """Replaces a file atomically. A new one is private, and belongs to the folder's owner."""
     path = path.resolve()  # a link into a folder of dotfiles may precede its file
+    _remove_abandoned_copies(path)
     partial = path.with_name(f".{path.name}.{os.getpid()}.partial")
     is_new = not path.exists()
     replace_file(path, content, temporary=partial, mode=0o600 if is_new else None)
     if is_new:
         inherit_owner(path)
+
+
+def _remove_abandoned_copies(path: Path) -> None:
+    """Deletes the temporary files of killed processes. They may hold the settings' secrets."""
+    for copy in path.parent.glob(f".{glob.escape(path.name)}.*.partial"):
+        with suppress(ValueError, OverflowError, PermissionError):  # not a process of this user
+            try:
+                os.kill(int(copy.suffixes[-2][1:]), 0)
+            except ProcessLookupError:
+                copy.unlink(missing_ok=True)

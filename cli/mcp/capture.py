@@ -20,6 +20,7 @@ from hive.node.ownership import require_owner
 
 from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.session import Session
+from .claude_code import visited_folders
 from .connection import LocalNode, agent_options
 from .projects import open_project
 
@@ -97,7 +98,12 @@ def _capture(session: Session, wanted: Capture) -> None:
     with closing(LocalNode(session)) as node:
         node.ensure(agent, may_create=False)
     with connect(session.home, **agent_options(agent)) as client:
-        project = open_project(client, repository_of(wanted.folder), session.home)
+        visited = filter(os.path.isdir, visited_folders(Path(wanted.transcript)))
+        projects = [
+            open_project(client, repository_of(folder), session.home)
+            for folder in (wanted.folder, *visited)
+        ]
+        project = next((each for each in projects if each.is_off), projects[0])
         agent = agent or client.call("destination")["author"]  # a token may name it
     # Also if the project is off: the node then records which messages it must never capture.
     for batch in _batches(_messages(session, Path(wanted.transcript))):

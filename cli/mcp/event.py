@@ -19,3 +19,5 @@ class Event(NamedTuple):
     senders: frozenset[str] = frozenset(INSTALLABLE)
     """The hosts that may have sent it."""
     is_resuming: bool = False
+    wants_memories: bool = True
+    """False for a fork, which has its parent's memories, and for a prompt that no person wrote."""

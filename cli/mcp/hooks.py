@@ -36,6 +36,8 @@ REMOVED_NOTICE: Final = (
 _CURSOR_EVENTS: Final = ("sessionStart", "beforeSubmitPrompt")
 _HOOK_CONTEXT: Final = re.compile(r"\A<hook_context>[^<]*</hook_context>")
 """`gemini -p` puts the output of the first hook in front of the prompt."""
+_TASK_NOTICE: Final = re.compile(r"\s*<task-notification>")
+"""Claude Code submits the end of a background task as a prompt."""
 
 
 def read_event(stream: BinaryIO) -> Event:
@@ -64,6 +66,7 @@ def read_event(stream: BinaryIO) -> Event:
         is_compressing or given.get("source") in ("clear", "compact"),
         possible_senders(event),
         given.get("source") == "resume",
+        given.get("source") != "fork" and not _TASK_NOTICE.match(given.get("prompt", "")),
     )
 
 
@@ -108,6 +111,8 @@ def _answer(
     asked: dict[str, Any],
 ) -> str:
     """`budgets` has the tokens of each section, by its prompt. None is the opening."""
+    if not event.wants_memories:
+        return ""
     try:
         sections = [
             _fetch(session, agent, url, prompt, budget_tokens, **asked)

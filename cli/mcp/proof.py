@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import subprocess
 from typing import Any, Final
 
@@ -68,7 +69,13 @@ def _run(command: list[str], given: str) -> subprocess.CompletedProcess[str]:
     """Outside any repository, so that no project is created."""
     try:
         return subprocess.run(
-            command, input=given, capture_output=True, encoding="utf-8", cwd="/", timeout=TIMEOUT_S
+            command,
+            input=given,
+            capture_output=True,
+            encoding="utf-8",
+            cwd="/",
+            env=os.environ | {"CLAUDE_PROJECT_DIR": ""},
+            timeout=TIMEOUT_S,
         )
     except subprocess.TimeoutExpired:
         raise _failure("command", f"no answer in {TIMEOUT_S} s") from None

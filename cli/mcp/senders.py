@@ -77,11 +77,6 @@ def hook_owners(home: Path, agent: str) -> frozenset[str]:
     return frozenset(host for host in INSTALLABLE if host == agent or _has_hook(host, home, agent))
 
 
-def project_variable(senders: frozenset[str]) -> str:
-    """Claude Code's project, which stays after a `cd`. Other hosts may inherit the variable."""
-    return os.environ.get("CLAUDE_PROJECT_DIR", "") if CLAUDE_CODE in senders else ""
-
-
 def _has_hook(host: str, home: Path, agent: str) -> bool:
     try:
         text = settings_paths(host)[1].read_text(encoding="utf-8", errors="replace")

@@ -35,8 +35,8 @@ def backup(
     keys: use `hive keys backup` for those. It names the organisation's namespaces and keys that
     this node lacks, and the nodes that have them.
 
-    An encrypted backup needs room for a temporary copy of the store in the home. It cannot be
-    restored without its passphrase.
+    An encrypted backup needs room for a temporary copy of the store on the store's volume. It
+    cannot be restored without its passphrase.
     """
     if encrypt or backup_passphrase_fd is not None:
         from hive.node import clocks

@@ -48,7 +48,7 @@ def restore(
     Importing the same files again adds what the backup lacks, except for forgotten memories.
 
     A restored node joins the federation when it starts, so test backups with --dry-run. That
-    restores into a temporary folder in the home, and opens it with the home's keys.
+    restores into a temporary folder beside the store, and opens it with the home's keys.
     """
     from hive.importers.local_history import request_recheck
     from hive.node.inventory.restoring import restore_files, stage_backup, swap_in_staged

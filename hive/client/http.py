@@ -16,7 +16,7 @@ import anyio
 import httpx2
 
 from hive.api.errors import from_plain
-from hive.authorities import client_context
+from hive.authorities import accepting_private_authorities, client_context
 from hive.client.event_stream import PageParser, stream_path
 from hive.client.faults import closed
 from hive.client.remote import CONNECT_S, PATIENCE_S_MAX
@@ -205,7 +205,8 @@ def http_options(
         "auth": partial(_with_current_token, token) if callable(token) else None,
         "timeout": httpx2.Timeout(wait_s, connect=min(wait_s, CONNECT_S)),
         "limits": httpx2.Limits(max_connections=32, keepalive_expiry=KEEP_ALIVE_S),
-        "verify": verify or httpx2.create_ssl_context(trust_env=not is_local),
+        "verify": verify
+        or accepting_private_authorities(httpx2.create_ssl_context(trust_env=not is_local)),
         # A proxy from the environment would see the token of a plain HTTP request.
         "trust_env": parsed.scheme == "https" and not is_local,
     }

@@ -22,13 +22,14 @@ from typing import Final
 
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError, StateError
-from hive.files import rename_durably, sync_directory, sync_file
+from hive.files import duplicate, remove, rename_durably, staging, sync_directory, sync_file
 from hive.node.home import Home
 from hive.node.index_files import INDEX_FOLDERS, remove_index
 from hive.node.inventory.files import files_that_are
 from hive.node.inventory.items import Move
 from hive.node.layout import CONFIG_FILE, MOVE_FOLDER
-from hive.store.lmdb.folder import remove_store
+from hive.store.lmdb.folder import remove_store, replace_store, replacement_path
+from hive.store.lmdb.store import DATA_FILE, REWRITE_PREFIX, LmdbStore, find_beside_data
 
 KEPT_FOLDER: Final = "before-move"
 """The old keys and settings. They hold no memory. The next move adds a number to the name."""
@@ -41,7 +42,7 @@ class Switch:
         self.folder = path / MOVE_FOLDER
         self.old, self.new = Home(path), Home(self.folder / "new")
         self._ready = Home(self.folder / "ready")
-        """`new` is renamed to this once the old state has been deleted."""
+        """`new` is renamed to this once the old state, except the store, has been deleted."""
         self._kept = path / KEPT_FOLDER
 
     @property
@@ -90,13 +91,30 @@ class Switch:
             for each in files_that_are(home, Move.ARCHIVED):
                 rename_durably(each, self._kept / each.name)
             for each in files_that_are(home, Move.CONVERTED, Move.REBUILT, Move.DROPPED):
-                _remove(each)
+                if each != self.old.store:  # `_move_store_in` replaces it
+                    _remove(each)
             sync_directory(home)
             rename_durably(self.new.path, self._ready.path)
         if self._ready.exists:
+            _move_store_in(self._ready.store, self.old)
             _merge(self._ready.path, home)
         if self.folder.exists():
             shutil.rmtree(self.folder)
+
+
+def _move_store_in(new: Path, home: Home) -> None:
+    """Replaces the old store on its own volume, and deletes `new`."""
+    if (new / DATA_FILE).exists():
+        for stale in find_beside_data(home.store, REWRITE_PREFIX):
+            remove(stale)
+        with staging(replacement_path(home.store)) as copy:
+            copy.mkdir(mode=0o700)
+            duplicate(new / DATA_FILE, copy / DATA_FILE)
+            if not (copy / DATA_FILE).samefile(new / DATA_FILE):  # it would count as a clone
+                with LmdbStore(copy) as store:
+                    store.apply(home.marks(copy / DATA_FILE))
+            replace_store(copy, home.store, keeps_old=False)
+    remove_store(new)
 
 
 def _merge(source: Path, target: Path) -> None:
@@ -109,10 +127,8 @@ def _merge(source: Path, target: Path) -> None:
 
 
 def _remove(path: Path) -> None:
-    is_store = path == Home(path.parent).store
-    if is_store or path.name in INDEX_FOLDERS:
-        remove_own_files = remove_store if is_store else remove_index
-        remove_own_files(path.resolve())
+    if path.name in INDEX_FOLDERS:
+        remove_index(path.resolve())
         if not path.is_symlink():
             return
     elif path.is_dir():

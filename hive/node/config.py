@@ -147,8 +147,9 @@ class NodeConfig:
     to 3,650. Set it on each issuer node, which writes it into the node records that it signs."""
     residency: tuple[str, ...] = ()
     """`prefix=region+region` rules. Only nodes in those regions receive the contents or ids. If
-    prefixes nest, all rules apply. Set the same rules on every node, one node at a time. A
-    rule also covers what was written before it, but does not erase copies outside its regions."""
+    prefixes nest, all rules apply. Set the same rules on every node, one node at a time. A rule
+    also covers what was written before it. A node that its own rule excludes hands its copy over,
+    and then erases it."""
     embedder: str = WORDLLAMA
     """The embedding model: `wordllama`, `endpoint`, or with the `[minilm]` extra `minilm`,
     `multilingual` or `folder`. Changing it rebuilds the search index."""

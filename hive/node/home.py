@@ -26,7 +26,7 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
-from hive.files import remove, rename_durably
+from hive.files import followed, remove, rename_durably
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
@@ -281,6 +281,7 @@ def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
         return home.open_keyring(passphrase)
     require_vacant(path)
     try:
+        followed(home.keys)
         path.mkdir(parents=True, exist_ok=True, mode=0o700)
         home.prepare()
         home.keys.mkdir(exist_ok=True, mode=0o700)

@@ -9,6 +9,7 @@ from typing import Final
 
 from hive import system
 from hive.errors import ConfigError, StoreError
+from hive.files import DanglingLink, followed
 from hive.wire.ids import digest
 
 CONFIG_FILE: Final = "config.toml"
@@ -19,6 +20,10 @@ _SOCKET_PATH_MAX: Final = 100
 
 def absent(path: Path) -> ConfigError:
     """The error for a missing settings file: the folder is not a home, or it lost the file."""
+    try:
+        followed(path)
+    except DanglingLink as error:
+        return ConfigError(str(error.strerror), hint=error.hint)
     if system.exists(path.parent / MOVE_FOLDER):
         hint = "repeat `hive join INVITE --move`; it finishes without the network"
         return ConfigError(f"the move of {path.parent} was interrupted at its last step", hint=hint)

@@ -40,7 +40,6 @@ CLOSED_HINT: Final = (
     "check the ownership and permissions of the store's directory, and that its file system is not "
     "mounted read-only"
 )
-LINK_HINT: Final = "mount the volume that it points to, or correct the link"
 FAILED_HINT: Final = (
     "free space on the disk if it is full; otherwise check the system log for disk errors and, if "
     "they persist, copy the home to another disk and run `hive repair` there"
@@ -76,7 +75,7 @@ def fault_of(error: Exception, written: Path | None = None) -> StoreError:
     if isinstance(error, lmdb.MapFullError):
         return full()
     if isinstance(error, DanglingLink):
-        return StoreError(f"{error.filename}: {error.strerror}", hint=LINK_HINT)
+        return StoreError(str(error.strerror), hint=error.hint)
     if isinstance(error, OSError) and error.errno == errno.EBUSY:
         problem = f"{error.filename2 or error.filename} is a mount point, and cannot be replaced"
         return StoreError(problem, hint="mount its folder instead")

@@ -86,3 +86,16 @@ def test_the_image_builds_with_an_extra_and_runs_a_node(buildah_command, tmp_pat
         finally:
             node.terminate()
     assert not is_healthy()
+
+    store = tmp_path / "store"
+    (usual := Path(buildah("mount", container), "var/lib/hive/node/store")).rename(store)
+    usual.mkdir()
+    inside.insert(-2, f"--volume={store}:/var/lib/hive/node/store")
+    hive = [*inside, *image["Entrypoint"]]
+    run(*hive, "forget", run(*hive, "remember", "zebra-4471"), "--yes")
+    run(*hive, "compact")
+    assert b"zebra-4471" not in (store / "data.mdb").read_bytes()
+    run(*hive, "backup", "monday")
+    run(*hive, "restore", "monday")
+    assert (store / "store.before-1/data.mdb").exists()
+    assert "Pump seven leaks" in run(*hive, "list")

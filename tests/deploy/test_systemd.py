@@ -5,6 +5,7 @@ import os
 import re
 import shlex
 import subprocess
+import tempfile
 from datetime import datetime
 
 import pytest
@@ -14,6 +15,7 @@ from hive.custody.passphrase import Passphrase, from_environment
 from hive.errors import ConfigError
 from hive.node.home import initialise
 from tests.compatibility.release import eventually
+from tests.machines.helpers import mount, needs_root, with_own_mounts
 from tests.support.deploy.deploy_world import DEPLOY, HIVE, PATIENCE_S, output, service, tool
 
 UNIT = (DEPLOY / "hive.service").read_text().replace("/opt/hive/bin/hive", HIVE)
@@ -112,6 +114,40 @@ def test_the_node_stays_within_the_sandbox_of_the_unit(environment, tmp_path):
     written = re.findall(r'"(/[^"]+)", O_(?:WRONLY|RDWR)', trace)
     assert written
     assert [each for each in written if not each.startswith((str(tmp_path), "/dev/null"))] == []
+
+
+@pytest.mark.slow
+@needs_root
+@with_own_mounts
+def test_the_unit_compacts_and_restores_a_store_on_its_own_volume(environment, tmp_path):
+    """Imitates `ProtectSystem=strict`, `UMask` and the system call filter."""
+    home, volume = tmp_path / "node", tmp_path / "volume"
+    mount("--bind", tmp_path, tmp_path)
+    (home / "store").rename(volume)
+    (home / "store").mkdir()
+    mount("--bind", volume, home / "store")
+    mount("-o", "remount,bind,ro", "/")
+    os.umask(int(SETTINGS["UMask"], 8))
+    tempfile.tempdir = str(tmp_path)
+    environment |= {"PYTHONDONTWRITEBYTECODE": "1", "TMPDIR": str(tmp_path)}
+
+    with service(COMMAND, environment, tmp_path / "log") as (process, _):
+        with connect(home) as hive:
+            hive.remember("pump seven")
+            hive.forget([hive.remember("zebra-4471")["id"]])
+            hive.call("compact")
+            hive.call("backup", path=str(tmp_path / "monday"))
+        assert b"zebra-4471" not in (volume / "data.mdb").read_bytes()
+        process.terminate()
+        assert process.wait(PATIENCE_S) == 0
+    traced = [tool("strace"), "-f", "-s0", "-A", "-o", tmp_path / "trace", HIVE]
+    for words in (["compact"], ["restore", tmp_path / "monday"]):
+        output(*traced, *words, env=os.environ | environment)
+    used = set(re.findall(r"^\d+ +(\w+)\(", (tmp_path / "trace").read_text(), re.MULTILINE))
+    assert not used - system_calls(SETTINGS["SystemCallFilter"])
+    assert (volume / "store.before-1/data.mdb").exists()
+    with service(COMMAND, environment, tmp_path / "log"), connect(home) as hive:
+        assert [memory["text"] for memory in hive.list()["memories"]] == ["pump seven"]
 
 
 def test_a_lasting_failure_reaches_the_start_limit_even_if_each_start_takes_a_minute():

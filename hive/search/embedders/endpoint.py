@@ -13,6 +13,7 @@ from typing import Final
 import httpx2
 import numpy as np
 
+from hive.authorities import accepting_private_authorities
 from hive.search.embedders.calibration import Floats
 from hive.search.embedders.errors import InputRejected, ModelUnavailable, RateLimited
 from hive.wire.clock import SECOND_US
@@ -45,8 +46,9 @@ class Endpoint:
         headers = {"Accept-Encoding": "identity"}
         if key:
             headers["Authorization"] = f"Bearer {key}"
+        context = accepting_private_authorities(httpx2.create_ssl_context())
         self._http = httpx2.Client(
-            headers=headers, timeout=REQUEST_S, trust_env=False, verify=httpx2.create_ssl_context()
+            headers=headers, timeout=REQUEST_S, trust_env=False, verify=context
         )
 
     def encode(self, texts: Sequence[str]) -> Floats:

@@ -1,4 +1,4 @@
-"""A model server that calls one tool for each prompt, in the protocols of three hosts."""
+"""A model server that calls one tool for each prompt, in the protocols of four hosts."""
 
 import json
 import threading
@@ -33,6 +33,10 @@ class _Handler(BaseHTTPRequestHandler):
         self.server.requests.append(request)
         if "countTokens" in self.path:
             return self._send("application/json", '{"totalTokens": 1}')
+        if self.path.startswith("/v1/messages"):
+            events = _messages(self.server.next_call(request), len(self.server.requests))
+            lines = (f"event: {x['type']}\ndata: {json.dumps(x)}\n\n" for x in events)
+            return self._send("text/event-stream", "".join(lines))
         speak = _responses if "input" in request else _gemini if "contents" in request else _chat
         events = speak(self.server.next_call(request))
         if ":generateContent" in self.path:
@@ -61,6 +65,24 @@ def _responses(call):
         {"type": "response.created", "response": {"id": "r"}},
         {"type": "response.output_item.done", "item": item},
         {"type": "response.completed", "response": {"id": "r"}},
+    ]
+
+
+def _messages(call, number):
+    block, delta = {"type": "text", "text": ""}, {"type": "text_delta", "text": ANSWER}
+    if call:
+        block = {"type": "tool_use", "id": f"c{number}", "name": call[1], "input": {}}
+        delta = {"type": "input_json_delta", "partial_json": json.dumps(call[2])}
+    usage = {"input_tokens": 1, "output_tokens": 1}
+    message = {"id": f"m{number}", "role": "assistant", "model": "m", "content": [], "usage": usage}
+    end = {"stop_reason": "tool_use" if call else "end_turn"}
+    return [
+        {"type": "message_start", "message": message},
+        {"type": "content_block_start", "index": 0, "content_block": block},
+        {"type": "content_block_delta", "index": 0, "delta": delta},
+        {"type": "content_block_stop", "index": 0},
+        {"type": "message_delta", "delta": end, "usage": usage},
+        {"type": "message_stop"},
     ]
 
 

@@ -231,6 +231,8 @@ def test_only_claude_codes_events_follow_its_project_variable(project, user, mon
     monkeypatch.setenv("CLAUDE_PROJECT_DIR", str(project.folder))
     monkeypatch.setenv("CLAUDECODE", "1")
     elsewhere = str(repository(user / "payroll"))
-    assert project.hook(cwd=elsewhere, transcript_path=f"{user}/.claude/projects/a.jsonl") == [CSV]
+    name = "".join(letter if letter.isalnum() else "-" for letter in str(project.folder))
+    own = f"{user}/.claude/projects/{name}/a.jsonl"
+    assert project.hook(cwd=elsewhere, transcript_path=own) == [CSV]
     for transcript in (None, f"{user}/.codex/sessions/a.jsonl"):
         assert project.hook(cwd=elsewhere, transcript_path=transcript) == []
