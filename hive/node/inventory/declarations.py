@@ -457,7 +457,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.ERASED,
         files=("imports/taken.marks", "imports/history.log"),
-        kinds=("imports",),
+        kinds=("imports", "erased-passages"),
         place="ImportHistory",
         retire=Retire.HISTORY,
     ),
