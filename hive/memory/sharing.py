@@ -124,13 +124,15 @@ TRANSITIONS: Final[Mapping[State, Mapping[Event, tuple[State, ...]]]] = {
 """The states to which an event can lead. Any other event leaves the state as it is."""
 
 _PAUSE_CAUSES: Final = {
-    State.PAUSED_RESTORED: "this home was restored, and sharing may have been stopped since",
+    State.PAUSED_RESTORED: (
+        "this home was restored or reverted, and sharing may have been stopped since"
+    ),
     State.PAUSED_UNCONFIRMED: "others receive {namespace}, and you have not confirmed that here",
     State.PAUSED_AWAITING_MACHINES: (
         "this machine has yet to hear from your others whether it is still shared"
     ),
     State.PAUSED_AWAITING_PARTNER: (
-        "this home was restored, and no partner has yet told it what was shared since"
+        "this home was restored or reverted, and no partner has yet told it what was shared since"
     ),
     State.PAUSED_DEPARTED: "you are no longer in its federation: see `hive doctor`",
 }
@@ -638,7 +640,8 @@ def unmarked_stops(
         if name != sharing.chosen(personal) and at_ms < sharing.changed_ms
     }
     is_unmarked = marked.stops.get(sharing.stopped, 0) < sharing.changed_ms
-    if sharing.is_decided_here and sharing.stopped and is_unmarked and has_server(sharing.stopped):
+    is_due = sharing.is_decided_here and sharing.stopped and is_unmarked
+    if is_due and (sharing.decision != Decision.SHARED or has_server(sharing.stopped)):
         ended.add(sharing.stopped)
     return sorted(ended)
 

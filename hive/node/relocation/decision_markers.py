@@ -2,7 +2,8 @@
 
 Announcements are private, so no server has them. The machine that decides therefore also writes a
 marker in the shared namespace, with a target that is derived from the project's name. Holders learn
-only that the person has started or stopped, and when.
+only that the person has started or stopped, and when. A return to private is marked without a
+server too, because the partners then bring it back to a machine that was restored or reverted.
 
 A marker counts only in the organisation that signed it. A start exposes later writes, so it also
 needs an author that could read the person's private memories anyway. It approves no copies.

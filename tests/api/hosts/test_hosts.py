@@ -53,6 +53,7 @@ def test_a_home_on_a_new_disk_writes_privately_until_it_is_confirmed(team, is_fo
         await partner.store("theirs")
         await world.settle()
         await person.back_up()
+        await world.stop(partner.node)  # so that only the lost disk has the stop
         await person.call("project_unshare")
         await person.restore(lost_disk=True)
         await come_to_rest(world)
