@@ -10,6 +10,7 @@ versions in a namespace that it has left are also reissued privately. Nothing is
 - A version and its reissues have one *value*, which is dated by its first signature.
 - A value that is replaced, forgotten or expired in one namespace is so in all.
 - The newest remaining value is current. If several namespaces have it, the project's own counts.
+- Only edits that were made in one namespace are concurrent. Otherwise the newer one wins.
 
 A *withdrawal* is a forget that erases only the copies which a memory has left behind.
 """
@@ -102,6 +103,7 @@ class Relocated:
             version
             for version in (lives[self.namespace].heads if self.namespace else ())
             if Placed(self.namespace, version) in latest and not self._is_expired(version)
+            if newest and self._are_from_one_namespace(version, newest.version)
         ]
         """The current version comes last, after any concurrent ones."""
 
@@ -113,6 +115,15 @@ class Relocated:
 
     def _rank(self, placed: Placed) -> tuple[_Value, int]:
         return self._values[placed.version.id], self._preference(placed.namespace)
+
+    def _are_from_one_namespace(self, one: Version, other: Version) -> bool:
+        return one is other or self._written_in(one) == self._written_in(other)
+
+    def _written_in(self, version: Version) -> str:
+        """The namespace in which a value was first written; empty if this node has only copies."""
+        first_id = self._values[version.id].id
+        originals = (placed for placed in self.versions if not placed.version.is_relocated)
+        return next((name for name, original in originals if original.id == first_id), "")
 
     def _is_expired(self, version: Version) -> bool:
         return self._values[version.id] in self._expired
@@ -182,17 +193,27 @@ class Relocated:
         ]
         if missing := self.missing_from(namespace):
             return HistoryCopy(earlier, missing[-1], life) if earlier else None
-        current = [head for head in life.heads if self.is_current(head.id)] if life else []
-        if not (life and current):
-            return None
-        last = current[-1]
-        ends = [
+        last = self.current_in(namespace)
+        return HistoryCopy(earlier, last, None) if earlier and last else None
+
+    def current_in(self, namespace: str) -> Version | None:
+        """The version with which a namespace has the current value."""
+        heads = self.lives[namespace].heads if namespace in self.lives else []
+        return next((head for head in reversed(heads) if self.is_current(head.id)), None)
+
+    def outdated_in(self, namespace: str) -> list[Version]:
+        """The versions that nothing replaces in a namespace, although that has the current value.
+
+        Two machines can relocate different values while they are apart. Readers who lack the other
+        namespaces would then see both.
+        """
+        if (current := self.current_in(namespace)) is None:
+            return []
+        return [
             version
-            for version in life.unreplaced
-            if version.is_relocated and version > last and not self.is_current(version.id)
+            for version in self.lives[namespace].unreplaced
+            if (version.is_relocated or current.is_relocated) and not self.is_current(version.id)
         ]
-        interrupted = life.having([max(ends)]) if ends else None
-        return HistoryCopy(earlier, last, interrupted) if earlier or ends else None
 
     def first_version(self, hints: Iterable[bytes]) -> bytes:
         """An id prefix of the first version in any namespace, which this node may lack.

@@ -43,6 +43,7 @@ from hive.memory.deltas.expiry import expires_at_ms, expiry_marker, markers_of
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import with_hints
 from hive.memory.reissue import (
+    ELSEWHERE,
     first_signed_ms,
     origin_parents,
     origins_in,
@@ -68,8 +69,12 @@ _HIDDEN: Final = "it was forgotten, and this node has not stored that forget yet
 
 
 def restored_as(call: Call, delta: Delta) -> DeltaId | None:
-    """The delta in a log that stands for a cut-off one: a reissue of it or of its original."""
-    for id in (delta.id, *(origin.id for origin in origins_of(delta.header))):
+    """The delta in a log that stands for a cut-off one: a reissue of it or of its original.
+
+    An original in another namespace does not count, because later versions build on the copy.
+    """
+    origins = (origin.id for origin in origins_of(delta.header) if origin.author != ELSEWHERE)
+    for id in (delta.id, *origins):
         if id != delta.id and call.node.store.has(id):
             return id
         if reissues := call.node.history.restored_reissues(id, delta.header):

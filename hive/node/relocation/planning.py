@@ -131,7 +131,7 @@ def plan_history(
         for version in history.earlier
         if not why_it_stays(node, layout, copies.deltas[version.id])
     ]
-    return history._replace(earlier=earlier) if earlier or history.base else None
+    return history._replace(earlier=earlier) if earlier else None
 
 
 def is_by_person(node: Finding, finder: CopyFinder, header: Header) -> bool:

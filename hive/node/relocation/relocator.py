@@ -3,14 +3,14 @@
 All work is one idempotent step, the *review* of a memory. It finds the memory's copies and then:
 
 1. copies privately all versions that only a left namespace has, and then reissues the current one
-   in a shared home, if that is approved and missing;
+   in a shared home, if that is approved and missing. It replaces an outdated copy in either;
 2. forgets the copies that a forget or an expiry in another namespace has ended;
 3. records which copies listings leave out.
 
 A memory is reviewed when this organisation writes to it, when its project's namespaces change, and
 when it is due to expire. That also covers a crash, an outage and a second machine's late write.
 
-Only `relocate` approves a write into a shared namespace. A private one needs no approval.
+Only `relocate` approves a new text for a shared namespace. A private one needs no approval.
 """
 
 from __future__ import annotations
@@ -451,6 +451,8 @@ class Relocator:
         for layout in self.layouts:
             for destination in _destinations(layout):
                 is_due |= await self._copy_due(finder, writer, copies, layout, destination)
+                if layout == copies.layout and not erased:
+                    is_due |= await writer.replace_outdated(copies, destination)
         return is_due
 
     async def _copy_due(
@@ -567,7 +569,7 @@ class Relocator:
             if layout.is_offered_from(namespace) and memory.is_current(version.id):
                 is_obsolete = False  # a script or an agent may read only that namespace
             beside = namespace if is_obsolete or not memory.heads else memory.namespace
-            if shown and memory.heads and beside != namespace != shown and layout.reads(namespace):
+            if shown and memory.heads and beside != namespace != shown:
                 beside = shown  # hosts do not read the namespace with the current version
             kind = int(copies.deltas[version.id].delta.header.kind)
             state.hidden[version.id] = Hidden(namespace, beside, kind)

@@ -13,7 +13,7 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBo
 from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, version_of
-from hive.memory.reissue import cited_parents, original_id
+from hive.memory.reissue import cited_parents
 from hive.memory.relocation import HistoryCopy, relocation_draft
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
@@ -21,7 +21,7 @@ from hive.node.memories.admission import Admitting, error_of, require_admissible
 from hive.node.presentation import views
 from hive.node.relocation.copies import Copies, CopyFinder, Finding
 from hive.node.relocation.layouts import Layout
-from hive.node.relocation.planning import partners_entry, plan_history, subjects_of
+from hive.node.relocation.planning import is_by_person, partners_entry, plan_history, subjects_of
 from hive.node.reporting.logs import Log
 from hive.policy.decisions import ALLOW
 from hive.policy.model import CLIENT_CUSTODY
@@ -66,6 +66,26 @@ class RelocationWriter:
             life = copies.memory.lives.get(layout.in_home(original.delta.header.namespace))
             await self._reissue_after(life, copies, original, layout)
 
+    async def replace_outdated(self, copies: Copies, layout: Layout) -> bool:
+        """Replaces what is `outdated_in` the home. Returns whether anything was.
+
+        A duplicate of the current version does that, so no reader gets a new text or id.
+        """
+        memory = copies.memory
+        namespace = layout.in_home(memory.namespace)
+        outdated = memory.outdated_in(namespace)
+        current = memory.current_in(namespace) if outdated else None
+        if current is None:
+            return False
+        held = copies.deltas[current.id]
+        if not is_by_person(self._node, self._finder, held.delta.header):
+            return False
+        for version in outdated:
+            await self._reissue_after(
+                memory.lives[namespace].having([version]), copies, held, layout
+            )
+        return True
+
     async def restore(self, cut_off: Held, layout: Layout) -> DeltaId | None:
         """Copies a cut-off entry to a private home, as history if its memory has a newer version.
 
@@ -74,20 +94,22 @@ class RelocationWriter:
         """
         delta = cut_off.delta
         namespace = layout.in_home(delta.header.namespace)
-        for id in (delta.id, original_id(delta)):
-            for copy in filter(None, map(self._finder.get, self._node.store.reissues_of(id))):
-                if copy.delta.header.namespace == namespace:
-                    return copy.delta.id
+        for copy in filter(None, map(self._finder.get, self._node.store.reissues_of(delta.id))):
+            if copy.delta.header.namespace == namespace:
+                return copy.delta.id
         copies = await self._finder.of_cut_off(cut_off)
         life = copies.memory.lives.get(namespace)
         version = version_of(delta, views.body_of(delta))
         current = copies.memory.heads[-1] if copies.memory.heads else None
-        if current and current.signed_ms > version.signed_ms:
+        names = {id for old in (life.versions if life else ()) for id in (old.id, *old.origins)}
+        if not names.isdisjoint(version.origins):  # a duplicate, to which the old id leads
+            await self._reissue_after(None, copies, cut_off, layout)
+        elif current and current.signed_ms > version.signed_ms:
             base = life if copies.memory.missing_from(namespace) else None
             await self.copy_history(copies, HistoryCopy([version], current, base), layout)
         else:
             await self._reissue_after(life, copies, cut_off, layout)
-            await self.flush()
+        await self.flush()
         if failure := next(iter(self.failures.values()), None):
             raise failure
         return self.reissued.get(delta.id)

@@ -245,3 +245,48 @@ def test_a_partners_copies_and_markers_make_a_node_copy_and_share_nothing(team):
         assert await ann.namespace() == private
         assert await ann.seen() == await ann.texts(private) == ["Shared", "zqprivate"]
         assert not world.files_containing(bob.node, "zqprivate")
+
+
+def test_partners_get_one_version_when_two_machines_share_different_ones(team):
+    @team
+    async def scenario(world, ann, bob, desk):
+        first = await ann.store("v1")
+        await come_to_rest(world)
+        world.partition(desk.node, bob.node)
+        await desk.call("project_bind", namespace=OTHER)
+        outdated = await desk.id_of("v1")
+        await ann.call("update", id=first, text="v2")
+        await ann.call("project_bind", namespace=OTHER)
+        await come_to_rest(world)
+        for person in (ann, desk, bob):
+            assert await person.texts() == ["v2"]
+            assert (await person.call("get", id=outdated))["text"] == "v2"
+
+
+def test_a_copy_finds_its_memory_although_a_restore_lost_the_versions_between(team):
+    @team
+    async def scenario(world, ann, bob):
+        await bob.call("project_bind", namespace=OTHER)
+        first = await bob.store("v1")
+        await world.settle()
+        await bob.back_up()
+        await bob.call("project_unshare")
+        await bob.call("update", id=first, text="v2")
+        await bob.call("project_bind", namespace="commons/other")
+        await world.settle()
+        await bob.restore()
+        await come_to_rest(world)
+        await bob.call("project_bind", namespace="commons/other")
+        assert await bob.seen() == ["v2"]
+        assert (await bob.read("get", id=first))["text"] == "v2"
+
+
+def test_a_queued_write_goes_to_the_new_partners_and_not_to_the_former_ones(team):
+    @team
+    async def scenario(world, ann, bob):
+        await go_offline(world, bob)
+        await bob.call("project_bind", namespace="commons/old")
+        await bob.store("Queued")
+        await bob.call("project_bind", namespace=OTHER)
+        await come_to_rest(world)
+        assert await ann.texts() == await ann.texts(OTHER) == await bob.seen() == ["Queued"]
