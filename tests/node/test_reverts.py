@@ -353,3 +353,21 @@ def test_a_reverted_laptop_pauses_its_sharing(team, is_founder):  # noqa: F811
         await world.settle()
         await person.store("Shared again")
         await partner.gets("Shared again")
+
+
+@pytest.mark.parametrize("is_founder", [True, False])
+def test_a_stop_returns_to_a_reverted_laptop_that_wrote_nothing_else(team, is_founder):  # noqa: F811
+    @team
+    async def scenario(world, ann, bob):
+        await ann.share_with(bob)
+        person, partner = (ann, bob) if is_founder else (bob, ann)
+        await come_to_rest(world)
+        await world.snapshot(person.node)
+        await person.call("project_unshare")
+        await come_to_rest(world)
+        await world.revert(person.node)
+        await come_to_rest(world)
+        await person.store("We are ending the contract")
+        await come_to_rest(world)
+        assert await person.seen() == ["We are ending the contract"]
+        assert await partner.texts() == []

@@ -89,15 +89,15 @@ def test_another_organisation_cannot_revoke_a_token_with_its_hash(in_world):
 
 
 def test_a_writer_adds_only_whole_hashes_and_only_up_to_a_limit(in_world, monkeypatch):
-    monkeypatch.setattr(revoked_tokens, "TOKEN_COUNT_MAX", 1)
-
     async def scenario(world):
+        before = set(world.node(FIRST).tokens.revoked())
+        monkeypatch.setattr(revoked_tokens, "TOKEN_COUNT_MAX", len(before) + 1)
         token = await issue(world, FIRST, "bot")
         with pytest.raises(HiveError):
             await send_revocation(world, WRITER, FIRST, b"short")
         held = bytes.fromhex(token_hash(token))
         for key in (b"a" * 32, b"b" * 32, held):
             await send_revocation(world, WRITER, FIRST, key)
-        assert set(world.node(FIRST).tokens.revoked()) == {"61" * 32, held.hex()}
+        assert set(world.node(FIRST).tokens.revoked()) == before | {"61" * 32, held.hex()}
 
     in_world(scenario, names=(FIRST, WRITER))
