@@ -38,8 +38,10 @@ def report(calls: ForgetCalls, done: dict[str, Any]) -> None:
     session.warn({"warnings": warnings})
     if "warnings" in done:
         done = done | {"warnings": warnings}
-    if copies := done.get("copies"):
-        words = ["hive", "forget", *(copy["id"][:12] for copy in copies)]
+    copies = done.get("copies", ())
+    denied = set(done.get("copies_denied", ()))
+    if allowed := [copy["id"][:12] for copy in copies if copy["id"] not in denied]:
+        words = ["hive", "forget", *allowed]
         words += ["-a", agent] if agent else []
         words += ["--home", str(session.home)] if typed_flags("--home") else []
         done = done | {"copies_command": shlex.join(words)}
@@ -69,7 +71,12 @@ def _lines(calls: ForgetCalls, done: dict[str, Any]) -> list[str]:
     if copies := done.get("copies"):
         lines.append(f"Other memories keep the same or a similar text ({len(copies):,}):")
         lines += _listed(copies, calls.texts)
-        lines.append(f"If they are about the same thing, erase them: {done['copies_command']}")
+    if denied := done.get("copies_denied"):
+        ids = " ".join(id[:12] for id in denied)
+        lines.append(f"This agent may not forget these; ask one with `forget_any`: {ids}")
+    if command := done.get("copies_command"):
+        which = "the others" if denied else "them"
+        lines.append(f"If they are about the same thing, erase {which}: {command}")
     return lines
 
 

@@ -1,23 +1,10 @@
-"""A *passage* is a memory's own text, without the headings or entity name that its reader added."""
+"""Separates a memory's own text from the headings that its reader added."""
 
 from __future__ import annotations
 
-import re
 import unicodedata
-from typing import Final
 
 from hive.importers.model import HEADING_SEPARATOR, Item
-
-_ITEM_START: Final = re.compile(r"^[ \t]*(?:(?:[-*+]|\d{1,9}[.)])[ \t]+(?:\[[ xX]\] )?|\|)", re.M)
-_TABLE_HEAD: Final = re.compile(r"\|.*\n[ \t]*\|[-:| \t]+$", re.M)
-
-
-def list_items(passage: str) -> list[str]:
-    """Its list items and table rows, without bullets, numbers and checkboxes."""
-    if not _ITEM_START.search(passage):
-        return []
-    items = _ITEM_START.split(_TABLE_HEAD.sub("", passage))[1:]
-    return list(filter(None, map(canonical, items)))
 
 
 def canonical(passage: str) -> str:

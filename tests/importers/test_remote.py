@@ -149,6 +149,6 @@ def test_an_export_returns_to_its_namespaces_or_is_refused(served, words, monkey
         assert (
             "kg import" in CliRunner().invoke(main, ["import", name, "--home", served.home]).stderr
         )
-    run(served.home, *group, "import", name)
+    run(served.home, *group, "import", name, "--again")
     found = client.kg_query(text)["links"] if group else list(client.memories())
     assert sorted(x["namespace"] for x in found if text in x.values()) == spaces

@@ -26,7 +26,7 @@ from hive.api.calls.arguments import (
     Prefix,
 )
 from hive.api.calls.call import Call
-from hive.api.calls.drafts import forgetting, require_forgettable
+from hive.api.calls.drafts import forgetting
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.mistakes import null_warnings
 from hive.api.calls.operation import operation
@@ -58,7 +58,9 @@ from hive.api.erasure.filtering import (
 )
 from hive.api.erasure.filtering import SCAN_COUNT as SCAN_COUNT
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
+from hive.api.erasure.passages import ErasedPassages
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
+from hive.api.erasure.rights import forgettable, require_task_may_forget
 from hive.api.erasure.selection import match_of
 from hive.api.lookup import current_in, lives_by_key, require_value
 from hive.api.memories.versions import live_memory
@@ -141,7 +143,7 @@ async def forget(
         for held in named:
             if held.delta.id not in versions:
                 versions |= {each.delta.id: each for each in await stored_versions(call, held)}
-        plan.targets = _forgettable(call, await _with_whole_items(call, [*versions.values()]))
+        plan.targets = forgettable(call, await _with_whole_items(call, [*versions.values()]))
         return await _erase(call, plan, reason, dry_run)
 
 
@@ -182,7 +184,7 @@ async def _forget_key(
             if is_scope or not call.may_read(namespace)
             else [Item(namespace, call.node.own.org, key)]
         )
-        targets = _forgettable(call, await _with_whole_items(call, versions, item))
+        targets = forgettable(call, await _with_whole_items(call, versions, item))
         plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
         plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
         if not (ordered or targets) and is_offline(call, namespace):
@@ -235,7 +237,7 @@ async def forget_matching(
     def is_allowed(group: list[Held]) -> bool:
         nonlocal skipped
         try:
-            _forgettable(call, group)
+            forgettable(call, group)
         except NotPermitted:
             skipped += 1
             plan.left.add([match_of(call, group[-1])])
@@ -278,21 +280,6 @@ async def forget_matching(
 async def _with_whole_items(call: Call, some: list[Held], also: Sequence[Item] = ()) -> list[Held]:
     pieces = (x for each in (await call.memories.pieces_of(some, also)).values() for x in each)
     return list({held.delta.id: held for held in (*some, *pieces)}.values())
-
-
-def _forgettable(call: Call, versions: list[Held]) -> list[Held]:
-    """Raises `NotPermitted` unless the agent may forget all of them."""
-    for each in versions:
-        require_forgettable(call.node, call.agent, call.chain.leaf, each)
-        _require_task_may_forget(call, each)
-    return versions
-
-
-def _require_task_may_forget(call: Call, held: Held) -> None:
-    task, header = call.caller.task, held.delta.header
-    action = FORGET_OWN if header.author == call.agent else FORGET_ANY
-    if task and not task.allows(action, header.namespace):
-        raise task.refusal(f"forget {held.delta.id.hex()[:12]}")
 
 
 def _key_of(held: Held) -> tuple[str, str] | None:
@@ -360,7 +347,7 @@ async def _queued_writes(call: Call, plan: _Plan, targets: Sequence[Held]) -> li
         lambda x: x.id if _key_of(x.held) in keys else b"", reach.writes.values()
     )
     found = await reach.writes_of([*named, *filter(None, keyed)])
-    return _forgettable(call, [each for each in found if each.delta.id not in named])
+    return forgettable(call, [each for each in found if each.delta.id not in named])
 
 
 async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgotten:
@@ -378,7 +365,7 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
             if held.delta.header.hlc < first_hlc and held.delta.id not in erased_before
         ]
     for each in targets:
-        _require_task_may_forget(call, each)
+        require_task_may_forget(call, each)
     writes = _droppable(call, [*plan.pending_writes, *await _pending_puts(call, plan)])
     queued = {x.delta.id: x for x in targets if x.delta.id in node.outbox.entries}
     earlier = {x.delta.id: found for x in targets if (found := queued_forget_of(call, x))}
@@ -398,13 +385,18 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     done = Forgotten(dry_run=dry_run, targets=entries, forgets=[], left=left)
     gone = {held.delta.id for held in targets}
     not_withdrawn = [held for held in targets if held.delta.id not in plan.withdrawn]
-    if copies := await plan.left.report_copies(not_withdrawn, gone):
+    passages = await ErasedPassages.of(call, not_withdrawn, gone)
+    copies, denied = await plan.left.report_copies(not_withdrawn, gone, passages.holders)
+    if copies:
         done["copies"] = copies
+    if denied:
+        done["copies_denied"] = denied
     if writes:
         done["pending_writes"] = [each.delta.id.hex() for each in writes]
     if dry_run:
         return done
     await call.check_all(drafts)
+    await passages.record()
     call.queued |= {each.id: each for each in earlier.values()}
     async with plan.removal:
         done["forgets"], awaiting_approval = await _write(call, drafts, plan.on_conflict)

@@ -9,7 +9,9 @@ from typing import Final
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import COPIES_LEFT, Entry, SubjectEntry
+from hive.api.erasure.filtering import stored_versions
 from hive.api.erasure.pending import own_open_writes
+from hive.api.erasure.rights import may_forget
 from hive.api.erasure.selection import (
     Match,
     Selection,
@@ -107,21 +109,22 @@ class Leftovers:
         return left
 
     async def report_copies(
-        self, targets: Sequence[Held], gone: Collection[DeltaId]
-    ) -> list[Entry]:
-        """The other memories that keep a target's text. It also adds a warning."""
+        self, targets: Sequence[Held], gone: Collection[DeltaId], holders: Sequence[Held]
+    ) -> tuple[list[Entry], list[str]]:
+        """The other memories that keep a target's text, and the ids of those that the agent may
+        not forget. It also adds a warning."""
         call = self._call
-        found = await copies_left(call, targets, gone)
+        found = await copies_left(call, targets, gone, holders)
+        allowed: list[str] = []
+        denied: list[str] = []
         for held in found:
             call.disclose(held.delta.header.namespace, [held.delta.id])
+            versions = await stored_versions(call, held)
+            (allowed if may_forget(call, versions) else denied).append(held.delta.id.hex())
         if found:
-            ids = " ".join(held.delta.id.hex()[:12] for held in found[:LEFT_COUNT_MAX])
-            which = "them" if len(found) <= LEFT_COUNT_MAX else f"the first {LEFT_COUNT_MAX}"
-            call.warnings.append(
-                f"{COPIES_LEFT} other memories ({len(found):,}), listed in `copies`. If they are "
-                f"about the same thing, erase {which} with `hive forget {ids}`"
-            )
-        return await paced_map(lambda held: with_link_text(call, entry(call, held), held), found)
+            call.warnings.append(_copies_warning(allowed, denied))
+        entries = await paced_map(lambda held: with_link_text(call, entry(call, held), held), found)
+        return entries, denied
 
     async def _add_referring(self, targets: Sequence[Held]) -> None:
         ids = [each.delta.id for each in targets]
@@ -151,6 +154,18 @@ class Leftovers:
         for each in call.memories.writes.values():
             if not targeted.isdisjoint(map(real_id, named_by(each))):
                 self.add([match_of(call, each.held)])
+
+
+def _copies_warning(allowed: Sequence[str], denied: Sequence[str]) -> str:
+    text = f"{COPIES_LEFT} other memories ({len(allowed) + len(denied):,}), listed in `copies`"
+    if denied:
+        text += f". This agent may not forget those in `copies_denied` ({len(denied):,})"
+    if allowed:
+        ids = " ".join(id[:12] for id in allowed[:LEFT_COUNT_MAX])
+        which = "the others" if denied else "them"
+        which = which if len(allowed) <= LEFT_COUNT_MAX else f"the first {LEFT_COUNT_MAX}"
+        text += f". If they are about the same thing, erase {which} with `hive forget {ids}`"
+    return text
 
 
 def _places(entries: Iterable[SubjectEntry]) -> str:

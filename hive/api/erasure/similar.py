@@ -1,16 +1,11 @@
-"""Finds other memories that have the text of a forget's targets, so that the forget can name them.
+"""Lists the entries that a forget names as copies. It erases none of them: equal text can be about
+two people, and erasure is final.
 
-An import cannot always tell that a paragraph was moved or reworded. It then removes one memory and
-adds another, and the removed one keeps the text in its history. Equal text can also be about two
-people, and erasure is final. So these memories are only reported, and the comparison is generous.
+Most are the memories in which `passages` finds an erased passage. Two kinds of ended entries are
+added, because an import leaves them behind when it cannot tell that something was only corrected:
 
-Three kinds are found, among the own organisation's entries in the targets' namespaces:
-
-- Removed memories with similar words in any version. The graph index lists them.
-- Memories with exactly the text of an imported target. That takes a scan of the stored bodies.
-- Invalidated links with a target's subject, relation and object. An edited link leaves one.
-
-Memories are also compared in the other namespaces that a target's project has had.
+- Removed memories whose prose has most words of a target, as after a corrected name.
+- Invalidated links with a target's subject, relation and object.
 """
 
 from __future__ import annotations
@@ -19,7 +14,7 @@ import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from functools import cache
-from itertools import chain, compress, islice
+from itertools import chain, islice
 from typing import Final
 
 import trio
@@ -27,7 +22,7 @@ import trio
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.erasure.filtering import queued_forget_of
-from hive.api.erasure.selection import MATCH_COUNT_MAX, PAGE_COUNT
+from hive.api.erasure.selection import MATCH_COUNT_MAX
 from hive.api.memories.import_lookups import project_counterparts
 from hive.api.memories.versions import version_ids
 from hive.errors import StoreError
@@ -35,19 +30,15 @@ from hive.graph.removals import invalidated_like, removed_versions
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
-from hive.memory.erasure.terms import text_in
+from hive.memory.erasure.passages import is_prose
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
-from hive.store.import_log import ImportLog
-from hive.store.lmdb.erasure.body_scan import scan_bodies
-from hive.store.lmdb.row_search import entries_at, rows_with
-from hive.store.lmdb.store import LmdbStore
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId
 
 COMPARISON_COUNT_MAX: Final = 64
 """A text is compared with this many targets: those that share its rarest words."""
-_FEW_TEXTS: Final = 64
-"""Up to this many texts, searching a body's bytes for each is faster than decoding it."""
+SHARED_COUNT_MIN: Final = 3
+"""Texts share fewer words by chance."""
 _UNSPACED: Final = "\u0e00-\u0e7f\u3040-\u9fff"
 """Thai, Japanese and Chinese have no spaces, so each of their characters counts as a word."""
 _WORD: Final = re.compile(rf"[{_UNSPACED}]|[^\W{_UNSPACED}]+")
@@ -60,17 +51,14 @@ def _words(text: str) -> frozenset[str]:
 
 
 def _are_similar(one: frozenset[str], other: frozenset[str]) -> bool:
-    """They share most of their words, or one is nearly part of the other, as after a split."""
     shared_count = len(one & other)
-    fewer, more = sorted((len(one), len(other)))
-    return 2 * shared_count > more or (shared_count > 2 and 5 * shared_count >= 4 * fewer)
+    return shared_count >= SHARED_COUNT_MIN and 2 * shared_count > max(len(one), len(other))
 
 
 class SimilarTexts:
     """Compares a text with many, at a bounded cost."""
 
     def __init__(self, texts: Collection[str]) -> None:
-        self._texts = texts
         self._by_word: dict[str, list[frozenset[str]]] = defaultdict(list)
         for words in dict.fromkeys(map(_words, texts)):
             for word in words:
@@ -80,11 +68,13 @@ class SimilarTexts:
         words = _words(text)
         rarest_first = sorted((self._by_word.get(word, []) for word in sorted(words)), key=len)
         candidates = islice(chain.from_iterable(rarest_first), COMPARISON_COUNT_MAX)
-        return text in self._texts or any(_are_similar(words, other) for other in candidates)
+        return any(_are_similar(words, other) for other in candidates)
 
 
-async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[DeltaId]) -> list[Held]:
-    """One version of each memory that keeps a target's text. `gone` is all that is being erased."""
+async def copies_left(
+    call: Call, targets: Sequence[Held], gone: Collection[DeltaId], holders: Sequence[Held]
+) -> list[Held]:
+    """One version of each copy. `gone` is all that is being erased; `holders` have a passage."""
 
     @cache
     def searched(namespace: str) -> list[str]:
@@ -95,8 +85,8 @@ async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[Delt
         if content and call.may_read(namespace := held.delta.header.namespace):
             for name in searched(namespace):
                 contents[name].append(content)
-    found = await _removed_with_similar_text(call, contents, gone) if contents else []
-    found += await _with_imported_text(call, contents, gone)
+    found = [held for held in holders if call.may_read(held.delta.header.namespace)]
+    found += await _removed_with_similar_text(call, contents, gone) if contents else []
     found += await _invalidated_links(call, targets, gone)
     covered: set[DeltaId] = set()
     copies: list[Held] = []
@@ -112,8 +102,9 @@ async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[Delt
 
 
 def _content(held: Held) -> Content | None:
+    """None unless it is prose. The rows of a table have most of their words in common."""
     content = views.content_in(held.delta)
-    return content if content and content.text and not content.is_removal else None
+    return content if content and not content.is_removal and is_prose(content) else None
 
 
 def _readable_text(call: Call, held: Held | None) -> str:
@@ -172,57 +163,3 @@ async def _invalidated_links(
         return []
     stored = await paced_map(node.store.delta, [id for id in ids if id not in gone])
     return [held for held in stored if held and node.retention.as_of_now(held).delta.body]
-
-
-async def _with_imported_text(
-    call: Call, contents: dict[str, list[Content]], gone: Collection[DeltaId]
-) -> list[Held]:
-    """Such copies come from a second file, or from a folder that was moved or cloned."""
-    node = call.node
-    wanted = {
-        (namespace, content.text)
-        for namespace, in_namespace in contents.items()
-        for content in in_namespace
-        if content.source
-    }
-    if not (wanted and ImportLog(node.home.path).size_bytes()):
-        return []
-
-    def is_copy(held: Held) -> bool:
-        header = held.delta.header
-        is_own = node.trust.org_of(RecordId(header.leaf)) == node.own.org
-        return is_own and (header.namespace, _readable_text(call, held)) in wanted
-
-    try:
-        texts = {text for _, text in wanted}
-        hits = await trio.to_thread.run_sync(_with_any_of, node.store, texts, gone)
-    except StoreError as error:
-        call.warnings.append(f"the store was not searched for copies: {error}")
-        return []
-    return list(compress(hits, await paced_map(is_copy, hits)))
-
-
-def _with_any_of(store: LmdbStore, texts: set[str], gone: Collection[DeltaId]) -> list[Held]:
-    """The entries that may have one of the texts. It blocks."""
-    last_row = store.last_row()
-    if len(texts) <= _FEW_TEXTS:
-        needles = [text.encode() for text in texts]
-
-        def has_needle(content: bytes) -> bool:
-            return any(needle in content for needle in needles)
-
-        rows = rows_with(store, has_needle, range(1, last_row + 1), last_row)
-        return [held for held in entries_at(store, rows) if held.delta.id not in gone]
-    first_fields = {text.partition("\0")[0] for text in texts}
-
-    def has_field(body: bytes) -> bool:
-        return not first_fields.isdisjoint(text_in(body).split("\0"))
-
-    found: list[Held] = []
-    row = 0
-    while (page := scan_bodies(store, row, PAGE_COUNT, has_field)).last_row > row:
-        row = page.last_row
-        found += (held for held in page.hits if held.delta.id not in gone)
-        if row >= last_row:
-            break
-    return found

@@ -133,6 +133,7 @@ async def import_history(
     call.disclose(name)
     if not cursor:
         await call.node.standbys.settled()
+        await call.node.standbys.digests.settled()
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
     position = open_cursor(key, cursor) if cursor else b""
     own = call.node.own.peer  # each node of a pool has the blocks in its own order

@@ -26,10 +26,18 @@ from hive.importers.rows.identities import (
     text_rows,
 )
 from hive.importers.rows.missing import MissingSources
-from hive.importers.rows.planning import Action, Event, Reason, Record, Row, State, plan_rows
+from hive.importers.rows.planning import (
+    NO_MARK,
+    Action,
+    Reason,
+    Record,
+    Row,
+    State,
+    plan_rows,
+)
 from hive.importers.rows.renames import file_id, keeps_words
 from hive.importers.rows.sharing import SharedRecords
-from hive.importers.rows.sketches import event_for, lacks_items, sketch_of
+from hive.importers.rows.sketches import event_for, sketch_of
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.scope import Scope
@@ -385,27 +393,18 @@ class Changes:
         plan.updated = updated
 
     def note_unwritten(self, change: Change) -> None:
-        """Records what needs no write: withheld rows, released ones, and new ids and sketches."""
+        """Records what needs no write: withheld rows, released ones, and new ids."""
         plan = change.plan
         events = [event_for(Action.LEFT_OUT, row) for row in self._newly_withheld(change)]
+        if not change.source.kind.has_links:
+            events = [event._replace(erasure_mark=NO_MARK) for event in events]
         events += [record.event(Action.RELEASED) for record in change.released]
         events += [
             record.last._replace(identity=row.identity, sketch=sketch_of(row))
             for row, record in plan.known
-            if record.last.identity != row.identity or lacks_items(record.last, row)
+            if record.last.identity != row.identity
         ]
-        events += self._items_of_erased_lists(change)
         self._history.note(change.source.id, change.document.name, events)
-
-    def _items_of_erased_lists(self, change: Change) -> list[Event]:
-        """Releases before 0.11 recorded no items. A file that still has the list supplies them."""
-        withheld = {row.content: row for row, _ in change.plan.withheld}
-        return [
-            record.last._replace(sketch=sketch_of(row))
-            for record in (self._history.records(change.source.id) if withheld else ())
-            if record.state is State.ERASED and record.last.id
-            if (row := withheld.get(record.last.content)) and lacks_items(record.last, row)
-        ]
 
     def _newly_withheld(self, change: Change) -> list[Row]:
         """The rows that get an erased record, so that they stay out when they change further.
@@ -418,6 +417,6 @@ class Changes:
         return [
             row
             for row, reason in change.plan.withheld
-            if reason not in (Reason.EXPIRED, Reason.SAME_ITEM)
+            if reason not in (Reason.EXPIRED, Reason.SAME_PASSAGE)
             if row.identity not in erased and row.content not in ended
         ]

@@ -1,43 +1,37 @@
 """Decides which new or changed rows an erasure or an expiry keeps out, and why.
 
-a row with an id    stays out if its table or a related one has erased that id, in any of its
-                    `spellings`. Its text counts only against records with incomparable ids
-any other row       stays out if its text or one of its list items was erased, or if `sketches`
-                    finds it alike
-a link              stays out if its subject, relation and object were erased
-an expired entry    keeps out only an identical one
+    any text            stays out if it has an erased passage (`hive.memory.erasure.passages`)
+    an erased record    stays out of its own file and of related ones: by its id in any of its
+                        `spellings`, or if it has none, by its exact content. A whole paragraph
+                        stays out of every file, however short it is
+    a link              stays out if its subject, relation and object were erased
+    an expired entry    keeps out only an identical one
 
-Some of these rules are guesses. That is harmless, because the import names every row that they
-withhold. A text that was erased in one place is allowed while a current record still has it. A
-record that the user admitted with `--again` allows it only in its own file.
+The import names every row that it withholds. A record that the user admitted with `--again` keeps
+its passages through its own edits, and allows them nowhere else.
+
+What a release before 0.12 erased has no passages. It stays out by its exact text, unless a current
+record still has that, and by `earlier.sketches`.
 """
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 
+from hive.importers.earlier.sketches import ErasedSketches
 from hive.importers.model import Edits, Item
 from hive.importers.rows.change import Change
 from hive.importers.rows.edits import find_edits
-from hive.importers.rows.history import History, Kind, Source
+from hive.importers.rows.history import History, Source
 from hive.importers.rows.identities import id_digests, id_kind, with_erased_ids
 from hive.importers.rows.planning import Event, Reason, Record, Row, State, erased_keys, key_part
-from hive.importers.rows.sketches import (
-    CELLS,
-    PARAGRAPH,
-    ErasedSketches,
-    Sketch,
-    continued_paragraphs,
-    items_in,
-    items_of,
-    shorter_lists,
-    sketch_of,
-)
+from hive.importers.rows.sketches import spellings_in
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.spellings import earlier_forms
 from hive.importers.scope import Scope
+from hive.memory.erasure.passages import PassageFinder
 
 
 class Erasures:
@@ -77,7 +71,31 @@ class Erasures:
                 reasons.setdefault(row.content, reason)
         for row in self._edited_to_erased_text(change):
             reasons.setdefault(row.content, Reason.SAME_TEXT)
+        for row in self._with_erased_passages(change):
+            reasons.setdefault(row.content, Reason.SAME_PASSAGE)
         return reasons
+
+    @cached_property
+    def _finders(self) -> list[PassageFinder]:
+        return [] if self._has_links else self._history.passage_finders()
+
+    def _with_erased_passages(self, change: Change) -> Iterator[Row]:
+        for finder in self._finders:
+            if found := [(row, some) for row in change.new_rows if (some := finder.find(row.item))]:
+                allowed = {x for item in self._admitted_items(change) for x in finder.find(item)}
+                back = {
+                    row.content for row, old in change.plan.added if self._was_admitted(row, old)
+                }
+                for row, passages in found:
+                    if not (passages <= allowed or row.content in back):
+                        yield row
+
+    def _admitted_items(self, change: Change) -> Iterable[Item]:
+        """What the import replaces in a file with admitted rows. An edit may have a new record."""
+        if not any(record.admitted_marks for record in self._history.records(change.source.id)):
+            return ()
+        plan = change.plan
+        return self._items_of_records([*plan.outdated, *(old for _, old in plan.updated)])
 
     def _by_own_records(self, change: Change) -> Iterator[tuple[Row, Reason]]:
         records = self._history.records(change.source.id)
@@ -133,7 +151,7 @@ class Erasures:
                     yield row, Reason.SAME_TRIPLE
             return
         related = self._related(change)
-        for row in self._with_new_text(change, new):
+        for row in self._with_new_text(change, new) if self._by_text else ():
             if self._has_erased_text(row, related):
                 yield row, Reason.SAME_TEXT
         # A returning paragraph has its own record, whatever was erased from an equal note.
@@ -144,14 +162,20 @@ class Erasures:
         ]
         for row in self._by_id(change, unknown, related):
             yield row, Reason.SAME_ID if row.has_id else Reason.SAME_TEXT
-        yield from ((row, Reason.SIMILAR) for row in self._changed(change, related))
-        yield from ((row, Reason.SAME_ITEM) for row in self._with_erased_items(change, new))
+        for row in self._with_new_text(change, new) if not change.document.records else ():
+            if not row.has_id and row.erasure_mark in self._erased_texts:
+                yield row, Reason.SAME_TEXT
+        yield from ((row, Reason.SAME_ID) for row in self._under_former_key(change, related))
+        if self._sketches:
+            yield from ((row, Reason.SIMILAR) for row in self._sketches.find(new, change.rows))
 
     def _edited_to_erased_text(self, change: Change) -> Iterator[Row]:
         """The rows of current records that now have the text of an erased one.
 
         An erased id alone does not count here, because the source has a current record for it.
         """
+        if not (change.plan.updated and self._by_text):
+            return
         edited = self._with_new_text(change, [row for row, _ in change.plan.updated])
         rows = [row for row in edited if row.erasure_mark in self._by_text]
         related = self._related(change) if rows else set()
@@ -197,31 +221,27 @@ class Erasures:
 
     @cached_property
     def _by_text(self) -> dict[str, list[tuple[str, Event]]]:
-        """The source and last event of each record with an erased text that none still has."""
+        """By erasure mark, the source and last event of each record that has no passages."""
         stated = {record.last.erasure_mark for record in self._still_stated}
         found = defaultdict(list)
         for id, records in self._erased.items():
             for record in records:
-                last = [record.last.erasure_mark] if record.state is State.ERASED else []
-                for mark in {*last, *record.erased_marks} - stated:
+                for mark in {event.erasure_mark for event in record.without_passages} - stated:
                     found[mark].append((id, record.last))
         return found
 
-    def _with_erased_items(self, change: Change, new: Sequence[Row]) -> Iterator[Row]:
-        lists = [(row, items) for row in new if (items := items_of(row))]
-        if not lists:
-            return
-        own = self._history.records(change.source.id)
-        erased = _erased_items(own)
-        stated = _stated_items(_current(own))
-        for row, items in lists:
-            marks = {*items, *shorter_lists(row)} - stated
-            if not (marks.isdisjoint(erased) and marks.isdisjoint(self._items)):
-                yield row
+    @cached_property
+    def _erased_texts(self) -> set[str]:
+        """The marks of erased texts that no record still has. One word is too short a passage."""
+        records = (record for records in self._erased.values() for record in records)
+        marks = {mark for record in records for mark in record.erased_marks}
+        return marks - {record.last.erasure_mark for record in self._still_stated}
 
     @cached_property
-    def _items(self) -> set[str]:
-        return _erased_items(self._records) - _stated_items(self._still_stated)
+    def _sketches(self) -> ErasedSketches | None:
+        records = (record for records in self._erased.values() for record in records)
+        erased = [event for record in records for event in record.without_passages]
+        return ErasedSketches(erased, [old.last for old in self._still_stated]) if erased else None
 
     def _related(self, change: Change) -> set[str]:
         return {id for id in self._erased if self._is_related(change, self._all[id])}
@@ -269,7 +289,7 @@ class Erasures:
         respelt: set[str] = set()
         for event in (record.last for record in records):
             if id_kind(event.identity) and key_part(event.identity) not in present:
-                respelt |= {key_part(event.identity), *Sketch.parse(event.sketch).parts}
+                respelt |= {key_part(event.identity), *spellings_in(event)}
         for row in new:
             erased = self._all_keys if row.has_id and not row.key else exact
             is_respelt = respelt and not respelt.isdisjoint(id_digests(row, earlier_forms))
@@ -289,86 +309,14 @@ class Erasures:
 
         return not all(has_other_id(*found) for found in self._by_text.get(row.erasure_mark, ()))
 
-    def _changed(self, change: Change, related: set[str]) -> list[Row]:
-        """The erased rows that neither their identity nor their text reveals."""
-        plan = change.plan
-        new = [row for row, _ in plan.added]
-        ids = related | {change.source.id}
-        if change.document.records:
-            ids.update(id for id in self._erased if self._scope.covers(self._all[id].location))
-        if passages := self._sources.known(Kind.PASSAGES, change.document):
-            ids.add(passages.id)
-        records = self._history.records(*sorted(ids))
-        if change.is_note:
-            records = [record for record in records if record.state is State.ERASED]
-            records += continued_paragraphs(plan.outdated, new)
-        found = self._alike(new, change.rows, records)
+    def _under_former_key(self, change: Change, related: set[str]) -> list[Row]:
+        """The rows that have an erased id in a column that is no longer the key."""
         before = self._history.sources.get(change.source.id)
-        if (
-            before
-            and change.document.records
-            and (before.key != change.source.key or not before.key)
-        ):
-            own = self._history.records(*sorted(related))
-            found += with_erased_ids(change.document, change.rows, own, before.key)
-        return found
-
-    def _alike(self, new: Sequence[Row], rows: Sequence[Row], own: Sequence[Record]) -> list[Row]:
-        """`rows` are all that the file has, and `own` are the records of its source."""
-        present = {row.erasure_mark for row in rows}
-        found = ErasedSketches(own).find(new, present)
-        if any(row.cells for row in new):
-            return found + ErasedSketches(self._records_of_copies(present)).find(new, present)
-        if known := [row for row in new if self._has_known_passage(row)]:
-            found += self._paragraphs.find(known, present)
-        return found
-
-    def _records_of_copies(self, present: set[str]) -> list[Record]:
-        counts = Counter(id for mark in present for id in self._tables_by_mark.get(mark, ()))
-        copies = (id for id, count in counts.items() if 2 * count > len(present))
-        return self._history.records(*sorted(copies))
-
-    def _has_known_passage(self, row: Row) -> bool:
-        return not self._passages.isdisjoint(Sketch.parse(sketch_of(row)).main)
-
-    def _events(self, kind: str) -> Iterator[tuple[str, Event]]:
-        """Those with this kind of sketch, and the ids of their sources."""
-        for id in self._all:
-            yield from (
-                (id, event) for event in self._history.events(id) if event.sketch[:1] == kind
-            )
-
-    @cached_property
-    def _tables_by_mark(self) -> dict[str, set[str]]:
-        tables = defaultdict(set)
-        for id, event in self._events(CELLS):
-            tables[event.erasure_mark].add(id)
-        return tables
-
-    @cached_property
-    def _passages(self) -> set[str]:
-        sketches = (Sketch.parse(event.sketch) for _, event in self._events(PARAGRAPH))
-        return {passage for sketch in sketches for passage in sketch.main}
-
-    @cached_property
-    def _paragraphs(self) -> ErasedSketches:
-        sources = dict.fromkeys(id for id, _ in self._events(PARAGRAPH))
-        return ErasedSketches(self._history.records(*sources))
+        if not (before and change.document.records) or (before.key == change.source.key != []):
+            return []
+        own = self._history.records(*sorted(related))
+        return with_erased_ids(change.document, change.rows, own, before.key)
 
 
 def _current(records: Iterable[Record]) -> list[Record]:
     return [record for record in records if record.state is State.CURRENT]
-
-
-def _erased_items(records: Iterable[Record]) -> set[str]:
-    """A list that was only withheld marks none of its items, because some of them are new."""
-    return _items_and_passages(sketch for record in records for sketch in record.erased_sketches)
-
-
-def _stated_items(records: Iterable[Record]) -> set[str]:
-    return _items_and_passages(record.last.sketch for record in records)
-
-
-def _items_and_passages(sketches: Iterable[str]) -> set[str]:
-    paragraphs = (sketch for sketch in sketches if sketch.startswith(PARAGRAPH))
-    return {mark for text in paragraphs for mark in (*items_in(text), *Sketch.parse(text).main)}

@@ -4,6 +4,7 @@
     events   what an import is about to do to a source's records (`rows.planning.Event`)
     ids      the deltas that those events wrote; null for an event that did not happen
     erased   ids that were erased before a restore or a move dropped their deltas
+    erasure, erasure-key  the erased passages (`hive.store.erased_passages`)
     recheck  the history came from a backup: the store may have imports that the history lacks
     marks    lines of `marks`, the history of releases before 0.10
     columns  digests of a table's column names
@@ -35,6 +36,8 @@ from hive.importers.model import Caller
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
+from hive.memory.erasure.passages import PassageFinder
+from hive.store.erased_passages import ERASURE, ERASURE_KEY, Erasure, key_name, parse_entry
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     COLUMNS,
@@ -155,6 +158,8 @@ class History:
         self._ids: dict[str, list[str | None]] = {}
         self._events: dict[str, list[Event]] = {}
         self._records: dict[str, list[Record]] = {}
+        self._keys: dict[str, bytes] = {}
+        self._erasures: dict[str, list[Erasure]] = defaultdict(list)
         self._losses: dict[str, Loss] = {}
         self._reissued: dict[str, str] = {}
         self._asked: set[str] = set()
@@ -260,6 +265,8 @@ class History:
         elif kind == ERASED:
             loss, *ids = values
             self._losses.update(dict.fromkeys(ids, Loss(loss)))
+        elif kind in (ERASURE, ERASURE_KEY):
+            self._apply_erasures(parse_entry(entry))
         elif kind == COLUMNS:
             self.columns[values[0]] = list(map(str, values[1:]))
         elif kind == FILE:
@@ -278,6 +285,25 @@ class History:
         elif kind == MARKS:
             (lines,) = values
             self._marks.append(SharedLines(entry.id, entry.stamp.agent, str(lines)))
+
+    def _apply_erasures(self, found: bytes | list[Erasure]) -> None:
+        if isinstance(found, bytes):
+            self._keys[key_name(found)] = found
+        else:
+            for erasure in found:
+                self._erasures[erasure.id].append(erasure)
+
+    def passage_finders(self) -> list[PassageFinder]:
+        """One for each key. A version that is still readable may be waiting for an approval."""
+        self._fetch_losses(dict.fromkeys(self._erasures, self.now_ms), changes=False)
+        erased = [
+            part for id in self._erasures if id in self._losses for part in self._erasures[id]
+        ]
+        return [
+            PassageFinder(key, passages)
+            for name, key in self._keys.items()
+            if (passages := [part.passages for part in erased if part.key_name == name])
+        ]
 
     def _apply_ids(self, batch: str, ids: list[Any]) -> None:
         """Another import may have found the batch unfinished. An id wins over its null."""
@@ -317,7 +343,7 @@ class History:
         missing = [source for source in sources if source not in self._records]
         self._fetch_states(batch for source in missing for batch in self._batches[source])
         for source in missing:
-            self._records[source] = records_of(self.events(source), self._losses)
+            self._records[source] = records_of(self.events(source), self._losses, self._erasures)
         return [record for source in sources for record in self._records[source]]
 
     def stored_contents(self, source: str) -> set[str]:
@@ -353,17 +379,16 @@ class History:
         return digests
 
     def _fetch_states(self, batches: Iterable[Batch], *, changes: bool = True) -> None:
+        ids = ((id, batch.clock) for batch in batches for id in self._ids.get(batch.id, ()) if id)
+        self._fetch_losses(dict(ids), changes=changes)
+
+    def _fetch_losses(self, written_ms: Mapping[str, int], *, changes: bool) -> None:
         if self.unsupported:
             return
-        written_ms = {
-            id: batch.clock
-            for batch in batches
-            for id in self._ids.get(batch.id, ())
-            if id and id not in self._asked and id not in self._losses
-        }
-        self._asked.update(written_ms)
+        new = [id for id in written_ms if id not in self._asked and id not in self._losses]
+        self._asked.update(new)
         options = {"changes": True} if changes and self._reports_changes else {}
-        for ids in chunks(list(written_ms), VERSION_ID_COUNT_MAX):
+        for ids in chunks(new, VERSION_ID_COUNT_MAX):
             found = self._client.call(
                 "import_states",
                 versions=ids,

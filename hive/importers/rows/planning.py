@@ -23,13 +23,17 @@ from collections import defaultdict
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import field
 from enum import Enum, StrEnum, auto
-from typing import TYPE_CHECKING, NamedTuple, cast
+from typing import TYPE_CHECKING, Final, NamedTuple, cast
 
 from hive.lazy_dataclass import dataclass
 
 if TYPE_CHECKING:
     from hive.graph.model import Fact
     from hive.importers.model import Item
+
+
+NO_MARK: Final = "-"
+"""The erasure mark of a text that was withheld for its id. That text itself was not erased."""
 
 
 class Row(NamedTuple):
@@ -107,7 +111,7 @@ class Reason(StrEnum):
     EXPIRED = "expired"
     SAME_ID = "has the id of an erased record"
     SAME_TEXT = "has the text of an erased record"
-    SAME_ITEM = "has an item of an erased list or table"
+    SAME_PASSAGE = "has an erased passage"
     SAME_TRIPLE = "has the subject, relation and object of an erased link"
     LACKS_MEMORY = "links a memory that is missing or withheld"
     SIMILAR = "resembles an erased record"
@@ -119,8 +123,8 @@ class Record(NamedTuple):
     """The last event that gave it content."""
     erased_marks: tuple[str, ...]
     """Of its versions that must not return."""
-    erased_sketches: tuple[str, ...] = ()
-    """Of the same versions."""
+    without_passages: tuple[Event, ...] = ()
+    """Those of the same versions that a release before 0.12 erased; see `earlier.sketches`."""
     admitted_marks: tuple[str, ...] = ()
     """Of its versions that were stored on request."""
 
@@ -155,7 +159,9 @@ def join_records(events: Iterable[Event]) -> list[Event]:
     return joined
 
 
-def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Record]:
+def records_of(
+    events: Iterable[Event], losses: Mapping[str, Loss], with_passages: Container[str] = ()
+) -> list[Record]:
     """The state after `events`, oldest first. `losses` has the ids that are not readable."""
     records: dict[str, Record] = {}
     for event in events:
@@ -166,17 +172,18 @@ def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Reco
                 state = State.ENDED if event.action == Action.ENDED else State.RELEASED
                 records[event.record] = before._replace(state=state)
         elif loss is not Loss.ABSENT:
-            _, _, marks, sketches, admitted = before or Record(State.CURRENT, event, ())
+            _, _, marks, earlier, admitted = before or Record(State.CURRENT, event, ())
             if event.action == Action.STORED_AGAIN:
                 admitted += (event.erasure_mark,)
             if loss is Loss.FORGOTTEN:
-                sketches += (event.sketch,)
                 marks += (event.erasure_mark,)
             if loss is Loss.FORGOTTEN or event.action == Action.LEFT_OUT:
                 state = State.ERASED
+                if event.id not in with_passages and event.erasure_mark != NO_MARK:
+                    earlier += (event,)
             else:
                 state = State.EXPIRED if loss else State.CURRENT
-            records[event.record] = Record(state, event, marks, sketches, admitted)
+            records[event.record] = Record(state, event, marks, earlier, admitted)
     return list(records.values())
 
 

@@ -126,12 +126,13 @@ def test_a_forget_names_a_current_copy_of_imported_text_and_does_not_erase_it(
     (imported,) = _readable(laptop, "peanuts")
     equal = laptop.ask("remember", "Allergic to peanuts.")["id"]
     laptop.ask("remember", "Allergic to peanuts.", "--namespace", "home/other")
-    laptop.ask("remember", "Allergic to peanuts. And to cats.")
+    longer = laptop.ask("remember", "Allergic to peanuts. And to cats.")["id"]
+    laptop.ask("remember", "Allergic to cats.")
     planned = laptop.ask("forget", imported, "--dry-run")
     done = laptop.ask("forget", imported)
     assert planned["copies"] == done["copies"]
-    assert [copy["id"] for copy in done["copies"]] == [equal]
-    assert done["copies_command"] == f"hive forget {equal[:12]}"
+    assert [copy["id"] for copy in done["copies"]] == [longer, equal]
+    assert done["copies_command"] == f"hive forget {longer[:12]} {equal[:12]}"
     assert equal in _readable(laptop, "peanuts")
 
 

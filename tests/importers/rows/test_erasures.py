@@ -57,7 +57,7 @@ def check_stays_out(space, name):
 @pytest.mark.parametrize("edit", first_by_default(2, EDITS))
 def test_an_erased_text_stays_out_of_an_edited_or_moved_file(space, edit, stem):
     suffix, before, after = EDITS[edit]
-    space.load(f"notes.{suffix}", before)
+    space.load(f"notes.{suffix}", before, "--sync")
     erase(space)
     Path(f"notes.{suffix}").unlink()
     write(f"{stem}.{suffix}", after)
@@ -133,9 +133,8 @@ def test_an_edit_does_not_bring_back_a_text_that_was_erased_in_another_source(sp
     assert space.texts() == [SECRET, "Use tabs", "Water the roses"]
 
 
-def test_an_edit_may_give_a_row_the_erased_text_of_another_row_of_its_table(space):
+def test_an_edit_may_not_give_a_row_the_erased_text_of_another_row_of_its_table(space):
     space.load("tickets.csv", f"id,text\n1,{SECRET}\n2,Use tabs\n")
     erase(space)
     report = space.load("tickets.csv", f"id,text\n2,{SECRET}\n", "--sync", "--yes")
-    assert report["withheld"] == []
-    assert space.texts() == [SECRET]
+    assert report["withheld"] == ["tickets.csv:2"]

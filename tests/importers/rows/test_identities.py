@@ -7,6 +7,7 @@ and a link. All come from one template, and the forms differ only in their file 
 import re
 import shutil
 from dataclasses import dataclass, replace
+from pathlib import Path
 
 import pytest
 
@@ -85,11 +86,11 @@ class Folder:
             write(f"d/{form}", terms)
             write(f"d/{own[0][0]}", "\n\n".join(text for _, text in own))
         for place in self.space.load("d", None, "--sync", "--yes")["withheld"]:
-            # A section with an erased one's words may be that one under a new heading.
+            # Others have the sentences of an erased person too.
             file, _, line = place.partition(":")
-            # A new form may likewise be a copy of an erased one.
             names = [people[int(line) // 4].name] if file.endswith("team.md") else []
-            names += NAME.findall(file) if "form " in file else []
+            text = Path("d", Path(file).name).read_text().split("\n")[int(line) - 1]
+            names += NAME.findall(f"{file} {text}")
             if set(names) - self.erased:
                 assert self.erased
                 self.space.load("d", None, "--again", place)

@@ -8,7 +8,6 @@ import pytest
 from hive.errors import StateError
 from hive.importers.files import read
 from hive.importers.marks import Marks
-from hive.importers.rows import sketches
 from hive.importers.rows.planning import Reason
 from hive.importers.rows.writing import RowWriter
 from hive.importers.writing import Importer
@@ -109,7 +108,7 @@ def test_the_items_of_an_erased_list_stay_out(space, edited):
     space.load("a.md", f"# Allergies\n\n{GUESTS}")
     erase(space, "peanuts")
     for name in ("a.md", "b.md"):
-        assert withheld(space.load(name, edited)) == {f"{name}:1": Reason.SAME_ITEM}
+        assert withheld(space.load(name, edited)) == {f"{name}:1": Reason.SAME_PASSAGE}
     assert space.load("a.md", "- Cleo: milk")["imported"] == 1
 
 
@@ -119,30 +118,6 @@ def test_the_rows_of_an_erased_markdown_table_stay_out(space):
     erase(space, "Ann")
     assert space.load("a.md", f"{head}| Cleo | milk |\n| Ann | nuts |")["forgotten"] == 1
     assert space.load("a.md", f"{head}| Cleo | milk |")["imported"] == 1
-
-
-@pytest.mark.parametrize("is_erased_first", [True, False])
-def test_a_list_that_was_recorded_without_its_items_stays_out(space, monkeypatch, is_erased_first):
-    with monkeypatch.context() as release_0_10:
-        release_0_10.setattr(sketches, "items_of", lambda row: [])
-        space.load("a.md", GUESTS, *SYNC)
-    if not is_erased_first:
-        assert space.load("a.md", None, *SYNC)["known"] == 1
-    erase(space, "peanuts")
-    edited = GUESTS.replace("\n" if is_erased_first else "\n- Bob", "\n- Cleo: milk\n")
-    assert withheld(space.load("a.md", edited)) == {"a.md:1": Reason.SAME_ITEM}
-
-
-def test_a_sync_records_the_items_of_a_list_that_an_earlier_release_erased(space, monkeypatch):
-    with monkeypatch.context() as release_0_10:
-        release_0_10.setattr(sketches, "items_of", lambda row: [])
-        space.load("a.md", GUESTS, *SYNC)
-    erase(space, "peanuts")
-    for _ in range(2):
-        assert withheld(space.load("a.md", None, *SYNC)) == {"a.md:1": Reason.ERASED}
-    edited = f"- Al: eggs\n{GUESTS}\n- Cleo: milk"
-    assert withheld(space.load("a.md", edited)) == {"a.md:1": Reason.SAME_ITEM}
-    assert space.load("a.md", "- Al: eggs\n- Cleo: milk")["imported"] == 1
 
 
 def test_an_expiry_keeps_out_only_the_identical_row(space):

@@ -6,6 +6,7 @@ from hive.node.orgs.ledger import RequestLedger
 from hive.node.standbys.kinds.base import SharingNode
 from hive.node.standbys.kinds.captures import Captures, LegacyCaptures
 from hive.node.standbys.kinds.cases import SubjectCases
+from hive.node.standbys.kinds.erasures import ErasedPassages
 from hive.node.standbys.kinds.imports import ImportHistory
 from hive.node.standbys.kinds.invites import Invites
 from hive.node.standbys.kinds.org_requests import OrgRequests
@@ -46,3 +47,5 @@ class SharedKinds:
             self.imports,
         ):
             node.standbys.add(kind)
+        self.erasures = ErasedPassages(node)
+        node.standbys.digests.add(self.erasures)

@@ -1,0 +1,76 @@
+"""What releases before 0.12 erased stays out, although they recorded no passages."""
+
+from contextlib import contextmanager
+from unittest.mock import AsyncMock, patch
+
+import pytest
+
+from hive.api.erasure.passages import ErasedPassages
+from hive.importers.rows import sketches
+from hive.importers.rows.identities import digest_of
+
+pytestmark = pytest.mark.integration
+GUESTS = "- Ann Weller: peanuts\n- Bob Tanaka: shellfish"
+PEOPLE = "name,city,visits\nAnn,Linz,1\nBo,Linz,7\nCy,Wien,8\n"
+ALLERGIES = "# Allergies\n\n## Ann\n\nNone\n\n## Bo\n\nNone\n"
+
+
+@pytest.fixture
+def is_named():
+    return False
+
+
+@contextmanager
+def earlier_release(*, has_items=True):
+    """Writes the sketches of 0.11, or without list items those of 0.10."""
+    present = sketches.sketch_of
+
+    def sketch_of(row):
+        if row.passages:
+            lines = row.passages[0].split("\n") if has_items else ()
+            return ",-".join([present(row), *(digest_of(x[2:]) for x in lines if x[0] == "-")])
+        values = [value.casefold() for name, value in row.cells.items() if name not in row.key]
+        if row.key:
+            return f"k{digest_of(*sorted(values))}"
+        main, *others = (digest_of(value)[:8] for value in values)
+        return f"c{main};{','.join(others)}"
+
+    with (
+        patch.object(sketches, "sketch_of", sketch_of),
+        patch.object(ErasedPassages, "record", AsyncMock()),
+    ):
+        yield
+
+
+def erase_earlier(space, name, content, **release):
+    with earlier_release(**release):
+        space.load(name, content)
+        space.client.forget([x["id"] for x in space.memories() if "Ann" in x["text"]])
+
+
+@pytest.mark.parametrize(
+    ("name", "before", "after", "line"),
+    [
+        ("a.md", "# A\n\nAnn is ill.", "# B\n\nAnn is ill.", 3),
+        ("a.md", ALLERGIES, ALLERGIES.replace("Allergies", "Food"), 5),
+        ("a.md", GUESTS, "1. Cleo: milk\n2. [x] Ann Weller:\n   peanuts", 1),
+        ("a.csv", PEOPLE, PEOPLE.replace("Linz,1", "Linz,2\nMax,Linz,1"), 2),
+        ("a.csv", "id,name,city\n1,Ann,Linz\n2,Bo,Ulm", "name,city\nAnn,Linz\nBo,Ulm", 2),
+    ],
+    ids=["paragraph", "short paragraph", "list item", "cells", "lost ids"],
+)
+@pytest.mark.parametrize("prefix", ["", "copy-"])
+def test_a_changed_entry_stays_out(space, name, before, after, line, prefix):
+    erase_earlier(space, name, before)
+    assert space.load(prefix + name, after)["withheld"] == [f"{prefix}{name}:{line}"]
+    assert "Ann" not in str(space.texts())
+
+
+def test_a_list_that_was_recorded_without_its_items_stays_out(space):
+    erase_earlier(space, "a.md", GUESTS, has_items=False)
+    assert space.load("a.md", GUESTS.replace("\n", "\n- Cleo: milk\n"))["withheld"] == ["a.md:1"]
+
+
+def test_the_edit_of_another_row_is_imported(space):
+    erase_earlier(space, "a.csv", PEOPLE)
+    assert space.load("a.csv", PEOPLE + "Max,Linz,1")["withheld"] == ["a.csv:2"]

@@ -1,0 +1,77 @@
+"""What counts as a passage, and where it is found."""
+
+import json
+
+import pytest
+
+from hive.memory.deltas.bodies import Content
+from hive.memory.erasure.passages import Census, PassageFinder
+
+KEY = bytes(32)
+SENTENCE = "Søren Müller is treated for diabetes."
+
+
+def row(**cells):
+    text = "\n".join(f"{name}: {value}" for name, value in cells.items())
+    return Content(text, "a.csv:2", metadata=json.dumps(cells))
+
+
+def passages_of(erased, others=(), key=KEY):
+    census = Census(key, [erased])
+    for content in (erased, *others):
+        census.count(content, census.digests_in(content), remains=content is not erased)
+    return census.passages()
+
+
+def is_found(erased, entry, others=()):
+    erased, entry = (Content(x) if isinstance(x, str) else x for x in (erased, entry))
+    return bool(PassageFinder(KEY, passages_of(erased, others)).find(entry))
+
+
+@pytest.mark.parametrize(
+    ("erased", "entry"),
+    [
+        (SENTENCE, "SOREN MULLER IS TREATED FOR DIABETES"),
+        (SENTENCE, "So\u0338ren Mu\u0308ller\u00a0is trea\u00adted\r\n  for **diabetes**!"),
+        (SENTENCE, "As søren_müller is-treated for diabetes, he rests."),
+        (f"Lunch is at noon. {SENTENCE} Dr. No agrees", f"- {SENTENCE}"),
+        ("1. Buy milk\n2. Ann Weller", "* ann weller\n* Bo"),
+        ("| Who | What |\n|---|---|\n| Ann | nuts |\n| Bo | fish |", "Ann;nuts"),
+        ("安娜患有糖尿病。今天休息", "据说安娜患有糖尿病需要休息"),
+        (row(name="Ann", mail="ann@example.org"), "Write to Ann@Example.org today"),
+        (row(name="Ann", phone="+43 660 1234567"), "Call +436601234567"),
+        (row(id="2", name="Dora Vogel", city="Linz"), "| Dora Vogel | Graz | 2 |"),
+    ],
+)
+def test_a_passage_is_found(erased, entry):
+    assert is_found(erased, entry)
+
+
+@pytest.mark.parametrize(
+    ("erased", "entry"),
+    [
+        ("Active", "Active"),
+        (SENTENCE, "Søren Müller has diabetes."),
+        ("The gate closes at 9.", "The gate closes at 90."),
+        ("| Who | What | When |\n|---|---|---|\n| Ann | nuts | 1 |", "| Who | What | When |"),
+        (row(name="Ann Weller", city="New York City"), "We met in New York City."),
+        (row(name="Ann Weller", at="2026-05-17 10:30:00"), row(name="Bo", at="2026-05-18")),
+        (row(name="Ann Weller", state="On hold"), row(name="Bo", state="On hold")),
+    ],
+)
+def test_other_text_is_not(erased, entry):
+    assert not is_found(erased, entry)
+
+
+def test_a_short_sentence_counts_only_if_it_is_rare_and_a_long_one_always():
+    for sentence, counts in (("Pays by invoice.", False), (SENTENCE, True)):
+        others = [Content(f"{name} has signed. {sentence}") for name in ("Bo", "Cy", "Di")]
+        assert is_found(f"Ann has signed. {sentence}", others[0], others[:2])
+        assert is_found(f"Ann has signed. {sentence}", others[0], others) == counts
+
+
+def test_digests_cannot_be_tested_without_their_key():
+    content = Content(f"{SENTENCE}\n- Ann Weller")
+    (one,), (other,) = (passages_of(content, key=key) for key in (KEY, b"k" * 32))
+    assert not PassageFinder(KEY, [other]).find(content)
+    assert {phrase.start for phrase in one.phrases}.isdisjoint(x.start for x in other.phrases)
