@@ -17,6 +17,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.memories.import_lookups import project_counterparts
 from hive.errors import StoreError
 from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.erasure.passages import Census, PassageFinder, Passages
 from hive.node.presentation import views
@@ -91,7 +92,7 @@ class ErasedPassages:
         replaced: set[DeltaId | None] = set()
         ended: set[DeltaId | None] = set()
         sharing: list[tuple[Held, Content, set[str]]] = []
-        for held, content in self._readable(logs):
+        for held, content in self._readable(logs, census):
             (ended if content.is_removal else replaced).add(content.supersedes)
             if not content.is_removal and (digests := census.digests_in(content)):
                 sharing.append((held, content, digests))
@@ -103,10 +104,15 @@ class ErasedPassages:
         remaining = (found for found in sharing if found[0].delta.id not in self._gone)
         return passages, [held for held, _, digests in remaining if finder.matches(digests)]
 
-    def _readable(self, logs: Sequence[Head]) -> Iterator[tuple[Held, Content]]:
+    def _readable(self, logs: Sequence[Head], census: Census) -> Iterator[tuple[Held, Content]]:
+        """The updates, and the first versions that may share something with the erased ones."""
         node = self._call.node
-        for head in logs:
-            for held in views.log_of(node.store, head):
-                is_live = held.state is State.LIVE
-                if is_live and (content := views.content_in(node.retention.as_of_now(held).delta)):
-                    yield held, content
+        for held in (held for head in logs for held in views.log_of(node.store, head)):
+            kind = held.delta.header.kind
+            is_wanted = kind == Kind.SUPERSEDE or (
+                kind == Kind.MEMORY and census.may_share(held.delta.body)
+            )
+            if not is_wanted or held.state is not State.LIVE:
+                continue
+            if content := views.content_in(node.retention.as_of_now(held).delta):
+                yield held, content

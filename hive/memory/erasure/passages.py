@@ -49,6 +49,7 @@ WRAPPED_LENGTH_MIN: Final = 40
 """A shorter line does not continue in the next one, unless that is indented."""
 _START_BYTES: Final = 6
 _START_MASK: Final = 0xFFFF
+_FILTERED_COUNT_MAX: Final = 128
 
 _UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3040-\u9fff]")
 """Thai, Japanese and Chinese have no spaces, so a word can start at each character."""
@@ -71,6 +72,7 @@ _SENTENCE_END: Final = re.compile(r"((?<=[.!?;])[\"')\]*_\u201d]*\s+|[|\u3002\uf
 _ABBREVIATION: Final = re.compile(r"\b(?:[^\W\d]|[A-Z][a-z])\.\Z")
 """An initial, or a title such as "Dr."."""
 _TOKEN: Final = re.compile(r"\b(?=\w{0,64}\d)[0-9A-Za-z]{16,}")
+_JSON_ESCAPE: Final = re.compile(rb"\\[bfnrtu]")
 _POSITION: Final = re.compile(r"[:#]\d+\Z")
 
 K = TypeVar("K")
@@ -283,6 +285,7 @@ class Census:
 
     def __init__(self, key: bytes, erased: Collection[Content]) -> None:
         self._key = key
+        self._letters: dict[bytes, None] = {}
         self._files = {_POSITION.sub("", content.source) for content in erased}
         self._candidates = [self._candidates_of(content) for content in erased]
         everything = [
@@ -303,6 +306,13 @@ class Census:
         self._remaining_in_files: Counter[str] = Counter()
         self._remaining: Counter[str] = Counter()
         self._remaining_in_context: Counter[str] = Counter()
+
+    def may_share(self, untrusted_body: bytes) -> bool:
+        """A fast filter. It accepts every encoded body for which `digests_in` finds something."""
+        if len(self._letters) > _FILTERED_COUNT_MAX or _JSON_ESCAPE.search(untrusted_body):
+            return True
+        letters = _fold(untrusted_body.decode(errors="ignore")).translate(None, _BETWEEN_WORDS)
+        return any(map(letters.__contains__, self._letters))
 
     def digests_in(self, content: Content) -> set[str]:
         """What an entry shares with the erased versions, for `count` and a finder's `matches`."""
@@ -380,6 +390,7 @@ class Census:
             count = _word_count(sentence)
             is_enough = count >= word_count_min or _is_identifier(sentence)
             if is_enough and len(letters) >= _START_BYTES:
+                self._letters[letters] = None
                 start = _start_digest(self._key, crc32(letters[:_START_BYTES]) & _START_MASK)
                 phrase = Phrase(start, len(letters), _digest(self._key, letters))
                 is_path = sentence.isascii() and len(sentence.split()) == 1
@@ -392,6 +403,7 @@ class Census:
             for value in separated.split(b"\n"):
                 letters = b"".join(_words(value))
                 if letters and letters not in cells and len(cells) < CELL_COUNT_MAX:
+                    self._letters[letters] = None
                     is_long = len(letters) >= LONE_CELL_BYTES_MIN
                     cells[letters] = Cell(
                         _digest(self._key, letters),

@@ -4,7 +4,9 @@ import json
 
 import pytest
 
-from hive.memory.deltas.bodies import Content
+from hive.memory.deltas.bodies import Content, body_for
+from hive.memory.deltas.delta import SALT_BYTES
+from hive.memory.deltas.metadata import encode_metadata
 from hive.memory.erasure.passages import Census, PassageFinder
 
 KEY = bytes(32)
@@ -45,6 +47,9 @@ def is_found(erased, entry, others=()):
 )
 def test_a_passage_is_found(erased, entry):
     assert is_found(erased, entry)
+    erased, entry = (Content(x) if isinstance(x, str) else x for x in (erased, entry))
+    for content in (entry, Content("a", metadata=encode_metadata({"a": entry.text}))):
+        assert Census(KEY, [erased]).may_share(body_for(content, b"\xc3" * SALT_BYTES).to_body())
 
 
 @pytest.mark.parametrize(
