@@ -5,6 +5,7 @@ import subprocess
 
 from cli.mcp.briefing import HEADING, NOTICE_PREFIX
 from hive.memory import sharing
+from hive.node.network.first_catch_up import FirstCatchUp
 
 
 def hook_lines(project, **event):
@@ -45,3 +46,11 @@ def test_the_opening_hook_reports_a_changed_origin_until_it_is_dismissed(project
     assert lines_with("newco") == [notice]
     project.ask("mcp", "share", "--undo")
     assert hook_lines(project) == []
+
+
+def test_a_hook_says_that_its_memories_may_be_outdated(project, monkeypatch):
+    project.remember("Use tabs")
+    monkeypatch.setattr(FirstCatchUp, "is_pending", lambda self: True)
+    notice, heading, *_ = hook_lines(project)
+    assert "may be outdated. This node has not finished its first catch-up" in notice
+    assert heading == HEADING
