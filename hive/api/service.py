@@ -88,9 +88,11 @@ class Api:
             node.api_state = SharedState(node)
             node.storage.questions.is_current = partial(currency.is_ready_for_reads, node)
             if node.address:
+                from hive.api.erasure.late_edits import LateEdits
                 from hive.api.late_writes import LateWrites
 
                 node.nursery.start_soon(LateWrites(node, self.call).run)
+                node.nursery.start_soon(LateEdits(node, self.call).run)
         self._shared: SharedState = node.api_state
         self.router: Router | None = None
         if node.pool:
