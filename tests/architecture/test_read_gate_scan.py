@@ -70,6 +70,7 @@ EXEMPTIONS = {
         *("hive/api/erasure/filtering.py", "hive/api/erasure/forgetting.py"),
         *("hive/api/erasure/matching.py", "hive/api/erasure/selection.py"),
         *("hive/api/erasure/similar.py", "hive/api/cut_off/lookup.py"),
+        *("hive/api/erasure/passages.py", "hive/api/erasure/late_edits.py"),
         "hive/node/erasure/split_items.py",
     ],
     "It composes a write from a version that the life cycle calls current, so it is not hidden.": [
