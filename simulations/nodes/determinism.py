@@ -10,7 +10,8 @@ from __future__ import annotations
 import heapq
 import itertools
 import math
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
+from contextlib import contextmanager
 from contextvars import ContextVar, copy_context
 from functools import partial
 from queue import SimpleQueue
@@ -120,6 +121,22 @@ def _refuse_real_socket(socket: trio.socket.SocketType, address: object) -> NoRe
 
 _CALL_LOOP: Final = ContextVar[Callable[[Callable[[], Awaitable[Any]]], Any]]("call_loop")
 _RESULT_DELAYS: Final = ContextVar[list[trio.Event]]("result_delays")
+_SLOW_WORKERS: Final = ContextVar[list[float]]("slow_workers")
+
+
+@contextmanager
+def slow_workers(delay_s: float) -> Iterator[None]:
+    """Each worker thread that this task starts in the block takes `delay_s`, as under load.
+
+    A task that the block starts inherits the list, so emptying it ends that task's delays too.
+    """
+    delays_s = [delay_s]
+    token = _SLOW_WORKERS.set(delays_s)
+    try:
+        yield
+    finally:
+        delays_s.clear()
+        _SLOW_WORKERS.reset(token)
 
 
 def block_thread(event: trio.Event) -> None:
@@ -178,5 +195,8 @@ async def _run_in_thread(
         await trio.lowlevel.cancel_shielded_checkpoint()
     finally:
         limiter.release_on_behalf_of(requests)
+    if delays_s := _SLOW_WORKERS.get(None):
+        with trio.CancelScope(shield=True):
+            await trio.sleep(delays_s[0])
     result: T = message.unwrap()
     return result

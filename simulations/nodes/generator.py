@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 from hive.wire.randomness import Stream
 
 from .deployment_shapes import Deployment, draw_deployment
-from .deployments.generator import add_obstacles
+from .deployments.generator import add_last_steps, add_obstacles
 from .features import FAULTS, FEATURES, SHARING, ClientSettings
 from .life_cycle.rare_pairs import draw_ending
 from .script import (
@@ -247,8 +247,10 @@ def draw_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:
         script = draw_sharing_script(seed, settings.length, settings.without)
     else:
         script = _draw_memory_script(seed, settings)
-    has_all_features = set(settings.without) <= {SHARING}
-    return add_obstacles(Stream(seed, "obstacles"), script) if has_all_features else script
+    if not set(settings.without) <= {SHARING}:
+        return script
+    script = add_obstacles(Stream(seed, "obstacles"), script)
+    return add_last_steps(Stream(seed, "last steps"), script)
 
 
 def _draw_memory_script(seed: bytes, settings: ClientSettings) -> tuple[Step, ...]:

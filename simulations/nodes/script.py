@@ -93,6 +93,8 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "amid": ("crash", "partition"),
     "rule": ("residency",),
     "regional": ("in-use",),
+    "end": ("agent", "token", "text"),
+    "way": ("regions", "holders", "residency", "peer-residency", "interest"),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
 
@@ -116,6 +118,9 @@ DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "disrupt": ("outage victim ms seconds", "files"),
     "obstructed-forget": ("obstacle peer", "files match"),
     "obstructed-revoke": ("obstacle peer", "files"),
+    "interrupt-reads": ("end peer ms", ""),
+    "lose-namespace": ("way peer", ""),
+    "revert-beside": ("peer", ""),
 }
 ADDED_OPTIONS: Final = ("amid", "rule", "regional")
 """Only `simulations.nodes.deployments.generator` draws these."""

@@ -1,6 +1,6 @@
 """Adds steps and options to a drawn script that meet nodes while they are full, behind or restored.
 
-It has its own random stream, so the other steps of a seed do not depend on it.
+Each function has its own random stream, so the other steps of a seed do not depend on it.
 """
 
 from __future__ import annotations
@@ -13,12 +13,16 @@ from hive.wire.randomness import Stream
 
 from ..deployment_shapes import Deployment
 from ..script import CHOICES, FOUNDER, Step, is_sharing
+from .losses import possible_losses
 
 T = TypeVar("T")
 
 FORGET_PERCENT: Final = 60
 REVOCATION_PERCENT: Final = 45
 RESTORE_PERCENT: Final = 30
+INTERRUPTION_PERCENT: Final = 40
+LOSS_PERCENT: Final = 40
+REVERT_PERCENT: Final = 50
 OPTION_OF: Final = {
     "deploy": "regional",
     "roll-setting": "rule",
@@ -32,6 +36,14 @@ OPENING_COUNT: Final = 6
 
 def add_obstacles(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
     return _Generator(stream, script).draw()
+
+
+def add_last_steps(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
+    """Appends steps that interrupt reads, take a namespace away, or revert a node beside a writer.
+
+    They come last, because the models could not follow a restore to a time before their policies.
+    """
+    return _Generator(stream, script).draw_last()
 
 
 class _Generator:
@@ -62,6 +74,31 @@ class _Generator:
         if len(deployment.issuers) > 1 and self._chance(RESTORE_PERCENT):
             self._restore_to_before_rotation(self._choose(deployment.issuers[1:]))
         return tuple(map(self._with_option, self._steps))
+
+    def draw_last(self) -> tuple[Step, ...]:
+        deployment = self._deployment
+        if len(self._steps) < 3 * OPENING_COUNT:
+            return tuple(self._steps)
+        last = []
+        if self._chance(INTERRUPTION_PERCENT):
+            options = {
+                "end": self._choose(CHOICES["end"]),
+                "peer": self._choose(deployment.issuers),
+                "ms": str(self._stream.below(1_000)),
+            }
+            last.append(Step(0, self._choose(deployment.issuers), "interrupt-reads", options))
+        if (losses := possible_losses(deployment)) and self._chance(LOSS_PERCENT):
+            way = self._choose(list(losses))
+            node, peer = self._choose(losses[way])
+            last.append(Step(0, node, "lose-namespace", {"way": way, "peer": peer}))
+        # A revert pauses sharing, which the model of a sharing script would have to be told.
+        can_revert = deployment.writers and not deployment.pool and not is_sharing(self._steps)
+        if can_revert and self._chance(REVERT_PERCENT):
+            options = {"peer": deployment.writers[0]}
+            last.append(Step(0, self._choose(deployment.issuers), "revert-beside", options))
+        first_number = max(step.number for step in self._steps) + 1
+        numbered = enumerate(self._stream.sample(last, len(last)), first_number)
+        return (*self._steps, *(replace(step, number=number) for number, step in numbered))
 
     def _obstacle(self, node: str, peer: str) -> dict[str, str]:
         obstacles = ["full-disk", "full-disk", "hung-disk"]

@@ -1,21 +1,20 @@
 """Forgets a memory or revokes a token while an obstacle keeps writes from reaching one node.
 
-Guarantee P11: within ten seconds of its contact with a holder of the forget, no read on that node
-shows the text. Guarantee P4: within the same time, the token fails on every connected node.
+Guarantee P11: within ten seconds of its contact with a holder of the forget, no surface of that
+node shows the text. Guarantee P4: within the same time, the token fails on every connected node.
 
 The step's `peer` has the obstacle, which ends with the step.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final
 
 import trio
 
-from hive.errors import HiveError, NotFound, StoreError
+from hive.errors import HiveError, StoreError
 from hive.wire.ids import DeltaId
 
 from ..pools.templates import reconfigure
@@ -25,6 +24,7 @@ from .application import Application
 from .faults import DISK_OUTAGES, strike
 from .guarantees import EFFECT_S_MAX, RESUME_S_MAX, Guarantees, Order, Token, retry
 from .http_calls import post
+from .surfaces import Surfaces
 
 ARRIVAL_S_MAX: Final = 2
 POLL_S: Final = 0.5
@@ -126,11 +126,8 @@ class Obstacles:
         self._guarantees.orders[step.number] = order
         text = {"text": order.text, "namespace": order.namespace}
         id = (await self._session.call(step.node, "remember", **text))["id"]
-
-        async def arrive() -> str:
-            return "" if (await self._read(peer, order, id))[0] else "not served"
-
-        if await retry(arrive, ARRIVAL_S_MAX):
+        surfaces = Surfaces(self._session, peer, order, id)
+        if not await surfaces.await_shown(ARRIVAL_S_MAX):
             return "unavailable"
         was_calm = self._session.is_calm
         async with self._obstructing(step), self._limiting_a_hang(peer):
@@ -142,7 +139,10 @@ class Obstacles:
             order.erasure_copies = 1
             await self._world.restart(peer)
             if await self._guarantees.await_contact(step.node, peer):
-                await self._check_hidden(peer, order, id)
+                await surfaces.check_hidden("forgotten text behind an obstacle")
+                held = self._world.node(peer).store.delta(DeltaId(bytes.fromhex(id)))
+                if held and held.delta.body:
+                    self._session.report.counts["forgets ahead of their log"] += 1
         return "done"
 
     async def _erase(self, step: Step, order: Order, id: str) -> str:
@@ -158,44 +158,6 @@ class Obstacles:
         except HiveError as error:
             return str(error)
         return ""
-
-    async def _read(self, node: str, order: Order, id: str) -> tuple[list[str], bool]:
-        """The operations that show the order, and whether the node answered all of them."""
-        place = {"prefix": order.namespace}
-        reads: dict[str, dict[str, Any]] = {
-            "get": {"id": id},
-            "history": {"id": id},
-            "show": {"id": id},
-            "list": place,
-            "context": place,
-            "log": {"namespace": order.namespace},
-            "recall": {"text": order.customer, **place},
-            "search": {"text": order.customer, **place},
-        }
-        showing = []
-        has_answered = True
-        for operation, arguments in reads.items():
-            try:
-                result = await self._session.call(node, operation, **arguments)
-            except HiveError as error:
-                has_answered &= isinstance(error, NotFound)
-            else:
-                showing += [operation] if order.marker in json.dumps(result) else []
-        return showing, has_answered
-
-    async def _check_hidden(self, node: str, order: Order, id: str) -> None:
-        """A node may refuse reads instead. It is then watched for the whole time."""
-        deadline = trio.current_time() + EFFECT_S_MAX
-        while True:
-            is_last = trio.current_time() >= deadline
-            showing, has_answered = await self._read(node, order, id)
-            if is_last or (has_answered and not showing):
-                break
-            await trio.sleep(POLL_S)
-        self._session.expect("P11", node, "forgotten text behind an obstacle", showing, [])
-        held = self._world.node(node).store.delta(DeltaId(bytes.fromhex(id)))
-        if held and held.delta.body:
-            self._session.report.counts["forgets ahead of their log"] += 1
 
     async def revoke(self, step: Step) -> str:
         """The peer may be the step's own node, if the obstacle is its disk."""

@@ -17,7 +17,10 @@ from .application import Application
 from .disruptions import Disruptions
 from .faults import LEASE_S, strike
 from .guarantees import REGIONAL_APP, Guarantees, Order
+from .losses import Losses
 from .obstacles import Obstacles
+from .reverts import revert_beside_writer
+from .slow_reads import interrupt_reads
 
 _OLDEST_TOKEN: Final = Step(0, FOUNDER, "token-revoke")
 HANDOVER_S_MAX: Final = 60
@@ -41,6 +44,11 @@ class DeploymentSteps:
         self._application = Application(session, self.guarantees)
         self._disruptions = Disruptions(session, self.guarantees)
         self._obstacles = Obstacles(session, self.guarantees, self._application)
+        self._last_steps: dict[str, Callable[[Step], Awaitable[str]]] = {
+            "interrupt-reads": partial(interrupt_reads, session),
+            "lose-namespace": Losses(session, self.guarantees).run,
+            "revert-beside": partial(revert_beside_writer, session, self.guarantees),
+        }
         self._is_region_in_use = False
         self.invite_restored_standbys = self._disruptions.invite_restored_standbys
 
@@ -61,6 +69,8 @@ class DeploymentSteps:
             await self._settle()
         elif "obstacle" in step.options:
             return await self._obstruct(step)
+        elif step.verb in self._last_steps:
+            return await self._run_settled(step)
         else:
             return await self._call(step)
         return "done"
@@ -82,6 +92,16 @@ class DeploymentSteps:
                 raise
             return "unavailable"
         if was_calm:
+            await self._settle()
+        return outcome
+
+    async def _run_settled(self, step: Step) -> str:
+        session = self._session
+        await self._settle()
+        if step.options["peer"] not in session.world.members:
+            return "skipped"
+        if (outcome := await self._last_steps[step.verb](step)) == "done":
+            session.note_fault(step.verb)
             await self._settle()
         return outcome
 

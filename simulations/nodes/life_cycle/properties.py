@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import base64
 import json
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
@@ -27,6 +27,7 @@ from ..reference.model import REMOVED, Write
 from ..reference.ordered_keys import Key
 from ..script import Step, agent_name
 from ..session import Session
+from ..world_link import WorldLink
 from .proofs import markers_in
 from .reads import (
     PAGE_COUNT,
@@ -87,22 +88,6 @@ async def check_unchanged(session: Session, step: Step, before: Reads) -> None:
         for name in sorted(before.answers.keys() & after.answers.keys()):
             check = f"{name} after a refusal: {step.verb}"
             session.expect("L1", step.node, check, after.answers[name], before.answers[name])
-
-
-class WorldLink:
-    """Lets the synchronous client, in a worker thread, call a simulated node as its operator."""
-
-    def __init__(self, session: Session, node: str) -> None:
-        self._report = session.report
-        self._machine = session.world.machines[node]
-
-    def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
-        self._report.call_count += 1
-        self._report.operations.add(verb)
-        return trio.from_thread.run(self._machine.call, verb, None, arguments)
-
-    def close(self) -> None:
-        pass
 
 
 async def check_agreement(session: Session, node: str) -> None:

@@ -24,8 +24,8 @@ from ..deployments.setup import APP_AGENT
 from ..reference.model import Model
 from ..script import Step
 from ..session import Session
+from ..world_link import WorldLink
 from .clients import Clients
-from .properties import WorldLink
 from .reads import Reader
 
 

@@ -19,8 +19,8 @@ from hive.node.hosts.repositories import digest_of
 from hive.trust.crypto.keys import Ed25519Key
 
 from .. import operators
-from ..life_cycle.properties import WorldLink
 from ..session import Session
+from ..world_link import WorldLink
 
 DAY_MS: Final = 86_400_000
 RIGHTS: Final = [{"prefix": "acme", "actions": ["remember", "recall"]}]

@@ -76,11 +76,12 @@ def test_every_shape_is_drawn_with_and_without_a_writer():
 def test_a_drawn_script_finds_that(monkeypatch, name):
     """The planned endings are left out, so that only random steps can find the fault.
 
-    So are the obstacles, which these faults do not need.
+    So are the obstacles and the last steps, which these faults do not need.
     """
     patches, seed, check = MUTANTS[name]
     monkeypatch.setattr("simulations.nodes.generator.draw_ending", lambda *_: [])
-    monkeypatch.setattr("simulations.nodes.generator.add_obstacles", lambda _, script: script)
+    for name in ("add_obstacles", "add_last_steps"):
+        monkeypatch.setattr(f"simulations.nodes.generator.{name}", lambda _, script: script)
     case = case_of(SCENARIO, seed)
     assert run(case).violations == ()
     for target, mutant in patches.items():

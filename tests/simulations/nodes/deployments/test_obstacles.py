@@ -1,4 +1,4 @@
-"""Drawn seeds find the faults of 0.10 in which a forget or a revocation missed a connected node."""
+"""Drawn seeds find the faults in which a forget or a revocation missed a node or a surface."""
 
 from dataclasses import replace
 
@@ -7,13 +7,16 @@ import trio
 
 from hive.node.credentials.tokens import TokenTable
 from hive.node.standbys.replica import Replica
+from hive.protocol.state.holding import Holding
 from simulations.nodes.script import ADDED_OPTIONS, CHOICES
 from simulations.sweeps.scenario import load, with_settings
 from simulations.sweeps.trial import case_of, run
 
 SCENARIO = load("life-cycle")
-REVOKED_TOKENS = "hive.node.standbys.revoked_tokens"
-NO_HIDING = {"hive.protocol.ingress.early_forgets.EarlyForgets.add": lambda *_: None}
+STANDBYS = "hive.node.standbys"
+GATE = "hive.api.read_gate.ReadGate"
+HOLDING = "hive.protocol.state.holding.Holding"
+NO_HIDING = {"hive.protocol.ingress.early_forgets.EarlyForgets.add": lambda *_, **__: None}
 SERVED = "forgotten text behind an obstacle"
 ACCEPTED = "a revoked token"
 
@@ -24,6 +27,10 @@ def saved_revocations(table, revoked=TokenTable.revoked):
 
 async def never_save(table):
     await trio.sleep_forever()
+
+
+def is_lost_by_policy(holding, namespace, is_lost=Holding.is_lost):
+    return bool(holding._access.policies.of(namespace)) and is_lost(holding, namespace)
 
 
 MUTANTS = {
@@ -49,10 +56,45 @@ MUTANTS = {
     ),
     "a restored standby without the rotated key gets no revocation": (
         {
-            f"{REVOKED_TOKENS}.RevocationReplica.require_peer": Replica.require_standby,
-            f"{REVOKED_TOKENS}.RevocationExchange.obstacle": lambda _: None,
+            f"{STANDBYS}.digests.DigestReplica.require_peer": Replica.require_standby,
+            f"{STANDBYS}.revocation_state.RevocationState.obstacle": lambda _: None,
         },
         707,
+        ACCEPTED,
+    ),
+    "an agent that is revoked during a read gets the answer": (
+        {f"{GATE}.require_caller": lambda _: None},
+        103,
+        "text in a slow answer: agent",
+    ),
+    "an answer has text that was forgotten during the read": (
+        {f"{GATE}._lost_ids": lambda *_: set()},
+        1413,
+        "text in a slow answer: text",
+    ),
+    "a new backup has hidden text": (
+        {"hive.node.facades.retention.Retention.hidden_ids": lambda _: frozenset()},
+        759,
+        f"{SERVED}: found ['backup']",
+    ),
+    "a node keeps what its own residency setting excludes": (
+        {f"{HOLDING}.is_lost": is_lost_by_policy},
+        1125,
+        "text on the disk of a node that lost its namespace",
+    ),
+    "a node that its peers exclude gets no forget": (
+        {f"{HOLDING}.is_owed": lambda *_: False},
+        1028,
+        "forgotten text in a lost namespace",
+    ),
+    "a returning holder forks its read log": (
+        {f"{HOLDING}.lacks_end": lambda *_: False},
+        1310,
+        "forks after a namespace returned",
+    ),
+    "a writer returns no revocation to a reverted node": (
+        {f"{STANDBYS}.digests.DigestExchange.members": lambda exchange: exchange._standbys()},
+        548,
         ACCEPTED,
     ),
 }
@@ -65,6 +107,13 @@ def test_every_obstacle_is_drawn_for_forgets_and_for_revocations():
     drawn = {(step.verb, step.options["obstacle"]) for step in steps if "obstacle" in step.options}
     assert len(drawn) == 2 * len(CHOICES["obstacle"])
     assert {name for step in steps for name in step.options} >= set(ADDED_OPTIONS)
+
+
+@pytest.mark.integration
+def test_every_way_to_interrupt_a_read_or_lose_a_namespace_is_drawn():
+    steps = [step for seed in range(100) for step in case_of(SCENARIO, seed).script]
+    for option in ("end", "way"):
+        assert {step.options.get(option) for step in steps} == {None, *CHOICES[option]}
 
 
 def test_a_script_that_leaves_out_a_feature_has_no_obstacles():
