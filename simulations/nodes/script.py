@@ -20,6 +20,8 @@ from hive.errors import ConfigError
 NODES: Final = ("acme-1", "acme-2", "bell-1", "cora-1")
 """The nodes of a script without a `deploy` step."""
 ALL_NODES: Final = (*NODES, "acme-3", "acme-4")
+MEMBERS_SECOND: Final = "bell-2"
+"""It joins in the step `second-machine` of a sharing script."""
 FOUNDER: Final = NODES[0]
 BACKED_UP: Final = NODES[1]
 """acme's second node, which is the writer of a script without a `deploy` step."""
@@ -66,6 +68,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "to": ("acme", "bell", "cora"),
     "id": ("first", "middle", "last"),
     "proof": ("yes",),
+    "apart": ("yes",),
     "outage": ("crash", "partition", "cut", "stop", "full-disk", "hung-disk"),
     "strike": ("crash", "partition", "cut-and-crash", "full-disk", "hung-disk"),
     "files": ("sqlite", "store"),
@@ -127,22 +130,25 @@ ADDED_OPTIONS: Final = ("amid", "rule", "regional")
 
 SHARING_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "host-store": ("", "project key ttl about"),
-    "host-update": ("of", "id"),
+    "host-update": ("of", "id apart"),
     "host-dispute": ("of", "id"),
     "host-forget": ("of", "id proof"),
     "host-import": ("project", "about"),
     "host-capture": ("project", ""),
-    "project-offer": ("project to", ""),
+    "project-offer": ("project to", "apart"),
     "project-accept": ("project", "strike ms"),
-    "project-publish": ("project", "strike ms"),
+    "project-publish": ("project", "strike ms apart"),
     "project-resume": ("project", "strike ms"),
     "project-transfer": ("project", ""),
-    "project-undo": ("project", "strike ms"),
+    "project-undo": ("project", "strike ms apart"),
     "project-withdraw": ("project", ""),
     "project-off": ("project", "strike ms"),
     "project-on": ("project", "strike ms"),
     "new-disk": ("", ""),
     "new-machine": ("", "cut"),
+    "second-machine": ("", ""),
+    "second-lost": ("", ""),
+    "home-move": ("", ""),
     "person-leaves": ("", ""),
     "person-expelled": ("", ""),
     "person-cut-off": ("project", ""),
@@ -326,7 +332,7 @@ def parse_step(line: str) -> Step:
     if len(words) < 3 or not _NUMBER.fullmatch(words[0]):
         raise wrong("not a step", "write NUMBER NODE VERB, then any OPTION=VALUE")
     number, node, verb, *rest = words
-    if node not in ALL_NODES:
+    if node not in (*ALL_NODES, MEMBERS_SECOND):
         raise wrong("unknown node", f"one of: {', '.join(ALL_NODES)}")
     if verb not in VERBS:
         raise wrong("unknown verb", f"one of: {', '.join(VERBS)}")
