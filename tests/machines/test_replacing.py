@@ -13,6 +13,7 @@ import pytest
 
 from hive.node.home import Home
 from hive.store.backups.backup import verify_backup
+from hive.store.lmdb.folder import previous_stores
 from tests.machines.helpers import (
     CALLERS,
     KEPT,
@@ -219,6 +220,8 @@ def test_a_kill_at_any_step_leaves_the_old_state_or_the_new(machine, name, layou
         if run_until_step(caller, machine, step):
             break
         assert machine.texts() == [KEPT]
+        for previous in previous_stores(machine.home / "store").values():
+            assert verify_backup(previous).delta_count == 3
         assert "dark" in machine.settings.read_text()
         if name.endswith("backup"):
             if (volume / "data.mdb").exists():

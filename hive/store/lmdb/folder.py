@@ -6,7 +6,6 @@ stays, and one rename replaces the data file: the home has a whole store at ever
 
 from __future__ import annotations
 
-import errno
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -73,10 +72,10 @@ def replace_store(new: Path, store: Path, *, keeps_old: bool = True) -> Path | N
     if not (keeps_old and system.exists(data) and data.stat().st_size):
         files.replace(new / DATA_FILE, data)
         return None
+    (copy := new / name).mkdir(mode=0o700)
+    files.duplicate(files.followed(data), copy / DATA_FILE)
     try:
-        old.mkdir(mode=0o700)
-        files.duplicate(files.followed(data), old / DATA_FILE)
-        files.sync_directory(old.parent)
+        files.replace(copy, old)
         files.replace(new / DATA_FILE, data)
     except BaseException:
         if (new / DATA_FILE).exists():  # the old file is still in place
@@ -89,9 +88,8 @@ def _moved_to_home(old: Path) -> Path:
     """Moves a kept store out of the store's folder, unless that is a mount point."""
     target = old.parent.with_name(old.name)
     try:
-        files.rename_durably(old, target)
-    except OSError as error:
-        if error.errno != errno.EXDEV:
-            raise
+        old.rename(target)
+    except OSError:  # the restore is complete, and the store is as safe where it is
         return old
+    files.sync_directory(target.parent)
     return target
