@@ -65,11 +65,11 @@ class _Lines:
             self._earlier.append((now, self._done))
             if done_before < self._done < self._total:
                 left_us = (now - since) * (self._total - self._done) / (self._done - done_before)
-                line += f", about {_duration_text(left_us / SECOND_US)} left"
+                line += f", about {duration_text(left_us / SECOND_US)} left"
             print(line, file=sys.stderr, flush=True)
 
 
-def _duration_text(seconds: float) -> str:
+def duration_text(seconds: float) -> str:
     if seconds < 90:
         return f"{math.ceil(seconds)} s"
     hours, minutes = divmod(round(seconds / 60), 60)

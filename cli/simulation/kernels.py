@@ -18,6 +18,7 @@ from .options import (
     expect_rows,
     module,
     rows_option,
+    say_estimate,
     seed_option,
     workers_option,
 )
@@ -131,6 +132,8 @@ def membership(
         liar_every=liar_every,
     )
     runs = module("sweeps.experiments.membership_kernel")
+    estimate_of = module("sweeps.estimates").estimate_of_kernel
+    say_estimate(session, estimate_of(peers * seconds, workers, is_beside_real=beside_real))
     _end(session, runs.run_twin(config, seed, seconds, workers, is_beside_real=beside_real), rows)
 
 

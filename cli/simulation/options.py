@@ -14,6 +14,7 @@ import click
 from hive.errors import ConfigError
 
 from ..common.flags import typed_flags, warn
+from ..common.progress import duration_text
 from ..common.session import Session
 
 SEED_END: Final = 1 << 64
@@ -50,6 +51,15 @@ def at_most(session: Session, flag: str, value: int, limit_flag: str, limit: int
     if value > limit and typed_flags(flag):
         session.say(f"Note: {flag} {value} exceeds {limit_flag}, so it acts as {flag} {limit}.")
     return min(value, limit)
+
+
+def say_estimate(session: Session, estimate: Any) -> None:
+    """Prints an `Estimate` of `sweeps.estimates`, if the simulation will be long."""
+    if (elapsed_s := estimate.elapsed_s()) is not None:
+        gigabytes = max(estimate.memory_bytes / 1e9, 0.1)
+        cores = f" on {estimate.worker_count} free cores" * (estimate.worker_count > 1)
+        time = duration_text(float(f"{elapsed_s:.2g}"))
+        session.say(f"Estimate: about {time}{cores}, and {gigabytes:,.1f} GB of memory.")
 
 
 def warn_of_settings(scenario: str, grid: Sequence[tuple[str, tuple[str, ...]]]) -> None:

@@ -27,6 +27,7 @@ from .options import (
     module,
     require_coverage_option,
     rows_option,
+    say_estimate,
     seed_option,
     set_option,
     warn_of_settings,
@@ -211,6 +212,7 @@ def fleet(
         checkpoint=manner["checkpoint"],
     )
     runs.require_room(config, how, module("sweeps.capacity").memory_bytes())
+    say_estimate(session, module("sweeps.estimates").estimate_of_fleet(config, how, seconds))
     with bar("peer-seconds", peers * seconds) as advance:
         report = runs.run_fleet(config, seed, seconds, how, on_progress=advance)
     if rows is not None:
@@ -242,6 +244,7 @@ def _judge(
 ) -> None:
     """Runs a case and prints the outcome. `line` is the command that repeats the run."""
     trials, promises = module("sweeps.trial"), module("peers.invariants.guarantees")
+    say_estimate(session, module("sweeps.estimates").estimate_of([case.scenario]))
     outcome = _run_with_progress(case)
     missed = [name for name in exercises if not outcome.checked[name]]
     standing = {name: trials.standing(name, outcome.checked[name]) for name in promises.PROMISES}

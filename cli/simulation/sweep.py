@@ -18,6 +18,7 @@ from .guarantees import FINDINGS_SHOWN, guarantees_text, missed_text, unshown_te
 from .options import (
     module,
     require_coverage_option,
+    say_estimate,
     set_option,
     warn_of_settings,
     workers_option,
@@ -108,6 +109,7 @@ def sweep(
     running = sweeps.Sweep(tasks, rows)
     if not scheduler:  # remote workers check their own memory
         sweeps.require_runnable(running.waiting, workers)
+        say_estimate(session, sweeps.estimate_of_tasks(running.waiting, workers))
     is_whole = True
     with bar(f"runs of {scenario}", len(running.waiting)) as advance:
         progress = sweeps.SweepProgress(advance)

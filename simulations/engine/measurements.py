@@ -19,6 +19,18 @@ INTERVAL_COUNT_MAX: Final = 60
 KINDS_SHOWN: Final = 6
 NODE_DOWN: Final = "node_down"
 """The reason for a write whose node was not running, or stopped before it answered."""
+CAUSES: Final = {
+    "revoked": "a revocation of its author or node cut it off",
+    "copies_lost": "every copy was lost first, with its disk or node",
+    "forked": "its log was forked",
+    "reissued": "it was signed again, and spread under a new id",
+    "namespace_retired": "its namespace was retired",
+    "no_longer_holder": "a holder lost the namespace first",
+    "malicious_writer": "a malicious node accepted it and kept it",
+    "holder_down": "a holder was not running when the run ended",
+    "in_transit": "a running holder had not fetched it when the run ended",
+}
+"""Why an accepted write did not reach all of its holders."""
 
 _PER_NODE: Final = {
     "bytes_per_node": "bytes sent",
@@ -40,6 +52,21 @@ class WriteResult:
     """Whether some holder had not received the accepted write by the end of the run."""
     is_first: bool = False
     """Whether its author had not yet written to the namespace."""
+    cause: str = ""
+    """For an undelivered write, one of `CAUSES`."""
+
+
+@dataclass(frozen=True, slots=True)
+class RevocationResult:
+    """How one revocation spread, counted from when its issuer had stored it."""
+
+    times_us: Sequence[int] = ()
+    """For each other node that kept running, the time until it had stored the revocation."""
+    restarted_count: int = 0
+    """The nodes that got it only after a restart. They are not timed."""
+    unreached_count: int = 0
+    is_issued: bool = True
+    """False if the issuer was down at the scheduled time."""
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -58,6 +85,7 @@ class Measurements:
     duration_us: int
     """The length of the inject phase."""
     writes: Sequence[WriteResult] | None = None
+    revocations: Sequence[RevocationResult] = ()
     faults: Sequence[FaultSpan] = ()
     converged_us: int | None = None
     """The time from the end of the inject phase until the nodes agreed."""
@@ -78,6 +106,12 @@ class Measurements:
             for key, is_first in (("first", True), ("later", False)):
                 if part := _delivery([each for each in self.writes if each.is_first == is_first]):
                     data["delivery"][key] = part
+            if undelivered := [write for write in self.writes if write.is_undelivered]:
+                data["undelivered"] = [
+                    {"at_s": write.at_us / SECOND_US, "cause": write.cause} for write in undelivered
+                ]
+        if self.revocations:
+            data["revocations"] = _spread(self.revocations)
         if self.converged_us is not None:
             data["converged_s"] = self.converged_us / SECOND_US
         for key in _PER_NODE:
@@ -134,10 +168,27 @@ def _delivery(writes: Sequence[WriteResult]) -> dict[str, Any]:
     times = [write.delivery_us for write in writes if write.delivery_us is not None]
     never_count = sum(write.is_undelivered for write in writes)
     data: dict[str, Any] = {"timed": len(times), "never_delivered": never_count}
-    if times:
-        for key, hundredths in (("p50_ms", 50), ("p99_ms", 99), ("max_ms", 100)):
-            data[key] = percentile(times, hundredths) / MILLISECOND_US
-    return data if times or never_count else {}
+    if causes := Counter(write.cause for write in writes if write.cause):
+        data["never_delivered_by_cause"] = dict(causes.most_common())
+    return data | _percentiles(times) if times or never_count else {}
+
+
+def _spread(revocations: Sequence[RevocationResult]) -> dict[str, Any]:
+    """The counts are of pairs of a revocation and a node."""
+    times = [time_us for revocation in revocations for time_us in revocation.times_us]
+    return {
+        "attempted": len(revocations),
+        "issued": sum(revocation.is_issued for revocation in revocations),
+        "timed": len(times),
+        "after_restart": sum(revocation.restarted_count for revocation in revocations),
+        "never_reached": sum(revocation.unreached_count for revocation in revocations),
+        **_percentiles(times),
+    }
+
+
+def _percentiles(times_us: list[int]) -> dict[str, float]:
+    ranks = {"p50_ms": 50, "p99_ms": 99, "max_ms": 100} if times_us else {}
+    return {key: percentile(times_us, rank) / MILLISECOND_US for key, rank in ranks.items()}
 
 
 def _rates(counts: Mapping[str, int], seconds: float) -> dict[str, Any]:
@@ -147,6 +198,18 @@ def _rates(counts: Mapping[str, int], seconds: float) -> dict[str, Any]:
         "max_per_s": counts[busiest] / seconds,
         "busiest": busiest,
     }
+
+
+def _revocation_rows(spread: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
+    issued = f"{spread['issued']:,} of {spread['attempted']:,} issued"
+    is_short = spread["issued"] < spread["attempted"]
+    yield "revocations", issued + "; the issuer of the others was down" * is_short
+    if spread["timed"]:
+        times = f"p50 {number(spread['p50_ms'])} ms, last {number(spread['max_ms'])} ms"
+        yield "  arrival at a node", f"{times} ({spread['timed']:,} timed)"
+    for key, label in (("after_restart", "after a restart"), ("never_reached", "never arrived")):
+        if spread[key]:
+            yield f"  {label}", f"{spread[key]:,}"
 
 
 def text_rows(data: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
@@ -165,6 +228,10 @@ def text_rows(data: Mapping[str, Any]) -> Iterable[tuple[str, str]]:
                 times = f"p50 {number(part['p50_ms'])} ms, p99 {number(part['p99_ms'])} ms"
                 yield label, f"{times} ({part['timed']:,} timed)"
         yield "never delivered", f"{delivery['never_delivered']:,}"
+        for cause, count in delivery.get("never_delivered_by_cause", {}).items():
+            yield f"  {cause}", f"{count:,}: {CAUSES[cause]}"
+    if spread := data.get("revocations"):
+        yield from _revocation_rows(spread)
     if "converged_s" in data:
         yield "time to converge", f"{number(data['converged_s'])} s"
     for key, label in _PER_NODE.items():

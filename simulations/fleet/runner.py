@@ -56,14 +56,14 @@ class RunOptions:
             )
 
 
-def _peers_at_once(config: FleetConfig, options: RunOptions) -> int:
+def peers_at_once(config: FleetConfig, options: RunOptions) -> int:
     held = -(-options.portion_peers // config.cell_size) * config.cell_size
     return min(config.peer_count, options.worker_count * held) if held else config.peer_count
 
 
 def require_room(config: FleetConfig, options: RunOptions, memory_bytes: int) -> None:
     """Raises `ConfigError` unless the peers that run at the same time fit in this much memory."""
-    count = _peers_at_once(config, options)
+    count = peers_at_once(config, options)
     if count * PEER_BYTES > memory_bytes:
         raise ConfigError(
             f"{count:,} peers need about {count * PEER_BYTES / 1e9:,.1f} GB of memory, and this "
@@ -94,7 +94,7 @@ def run_fleet(
             raise StateError(
                 f"seed {seed}: {error}", hint="use fewer peers to reduce memory use"
             ) from None
-    at_once = _peers_at_once(config, options)
+    at_once = peers_at_once(config, options)
     wall_s = time.perf_counter() - began
     return report_of(shares[0], results, options.worker_count, at_once, wall_s)
 

@@ -24,7 +24,7 @@ WRITE_OPERATIONS: Final = ("remember", "remember_many", "update")
 class Meter:
     def __init__(self, world: World) -> None:
         self._world, self._began_us = world, world.awake_us
-        self._tracker = WriteTracker(self._holders_of)
+        self._tracker = WriteTracker(self._holders_of, self._cause_of)
         self._numbers: dict[Machine, int] = {}
         self._holders: dict[bytes, list[Machine]] = {}
         """By a write's last id, the members that were running and might hold it."""
@@ -89,6 +89,22 @@ class Meter:
             for machine in self._holders[id]
             if machine.name in members or self._tracker.has_reached(id, self._numbers[machine])
         ]
+
+    def _cause_of(self, write: TrackedWrite, missing: Sequence[int]) -> str:
+        """Only running nodes can be read. A missing holder is always one of them."""
+        id = DeltaId(write.last_id)
+        stores = [self._world.node(name).store for name in self._world.running]
+        if any(store.reissues_of(id) for store in stores):
+            return "reissued"
+        if any(store.cut_off(id) for store in stores):
+            return "revoked"
+        nodes = [self._world.node(name) for name in self._world.members]
+        if any(node.access.policies.is_retired(write.namespace) for node in nodes):
+            return "namespace_retired"
+        names = [machine.name for machine, number in self._numbers.items() if number in missing]
+        if not any(self._may_hold(name, write) for name in names):
+            return "no_longer_holder"
+        return "in_transit" if any(store.has(id) for store in stores) else "copies_lost"
 
     def measurements(self, converged_us: int | None) -> Measurements:
         sent = self._world.sent_bytes()

@@ -53,14 +53,20 @@ def estimated_bytes(scenario: Scenario, level: str) -> int:
     return PROCESS_BYTES + _network_bytes(scenario, level) + _workload_bytes(scenario)
 
 
-def _network_bytes(scenario: Scenario, level: str) -> int:
+def contact_count(scenario: Scenario, level: str) -> int:
+    """How many other nodes a node knows."""
     world = scenario.world
     cell_size = world.nodes // (world.clusters * world.cells)
-    contact_count = min(world.nodes, cell_size + (DHT_CONTACT_COUNT if level == "peers" else 0))
-    return world.nodes * (NODE_BYTES[level] + contact_count * CONTACT_BYTES[level])
+    return min(world.nodes, cell_size + (DHT_CONTACT_COUNT if level == "peers" else 0))
 
 
-def _workload_bytes(scenario: Scenario) -> int:
+def _network_bytes(scenario: Scenario, level: str) -> int:
+    contact_bytes = contact_count(scenario, level) * CONTACT_BYTES[level]
+    return scenario.world.nodes * (NODE_BYTES[level] + contact_bytes)
+
+
+def copy_count(scenario: Scenario) -> float:
+    """The memories that all nodes together will store."""
     world, users, agents = scenario.world, scenario.users, scenario.agents
     inject_s = scenario.phases.inject_s
     memory_count = users.writes_in(inject_s * SECOND_US) * (1 + users.batch_count_max) // 2
@@ -68,10 +74,14 @@ def _workload_bytes(scenario: Scenario) -> int:
     private_count = memory_count + agents.population - shared_count
     sizes = Counter(org_numbers(world, b"")).values()
     private_holder_count = sum(size * size for size in sizes) / world.nodes
-    copy_count = shared_count * world.nodes + private_count * private_holder_count
+    return shared_count * world.nodes + private_count * private_holder_count
+
+
+def _workload_bytes(scenario: Scenario) -> int:
+    world, agents, inject_s = scenario.world, scenario.agents, scenario.phases.inject_s
     fault_count = sum(event.per_hour for event in scenario.events) * world.nodes * inject_s / 3_600
     agent_bytes = agents.population * world.nodes * AGENT_BYTES
-    return round(copy_count * COPY_BYTES + agent_bytes + fault_count * FAULT_BYTES)
+    return round(copy_count(scenario) * COPY_BYTES + agent_bytes + fault_count * FAULT_BYTES)
 
 
 def _alternative(scenario: Scenario, room: int) -> str:

@@ -29,8 +29,9 @@ from ..nodes.templates import shared_in
 from ..peers.invariants.guarantees import PROMISES
 from .by_setting import SettingSummary
 from .capacity import require_room
+from .estimates import ESTIMATED_COUNT_MAX, Estimate, estimate_of
 from .scenario import Scenario, digest_of, load, with_settings
-from .shapes import histograms
+from .shapes import histograms, with_drawn_shape
 from .trial import Case, case_of, run, standing
 
 Settings = tuple[tuple[str, str], ...]
@@ -126,6 +127,14 @@ def require_runnable(tasks: Sequence[Task], worker_count: int) -> None:
     for task in {task.world: task for task in tasks}.values():
         case = case_of(task.scenario, task.seed)
         require_room(case.scenario, min(worker_count, len(tasks)))
+
+
+def estimate_of_tasks(tasks: Sequence[Task], worker_count: int) -> Estimate:
+    """Each seed may draw another shape, so it estimates a sample and scales that up."""
+    step = len(tasks) // ESTIMATED_COUNT_MAX + 1
+    sample = [with_drawn_shape(task.scenario, task.seed.to_bytes(8)) for task in tasks[::step]]
+    estimate = estimate_of(sample, worker_count)
+    return estimate._replace(cpu_s=estimate.cpu_s * step)
 
 
 def work(task: Task, report: Callable[[float], None] = lambda _: None) -> Row:

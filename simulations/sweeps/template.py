@@ -104,7 +104,7 @@ COMMENTS: Final[dict[str, str]] = {
     "faults.all": f"Applies to every fault that is not set below, except {_listed(UNDRAWN)}.",
     "events": "Faults that every seed has, at a time or at a rate. Repeat the table for each one. "
     "--set events.1.for_s=60 changes the first.",
-    "events.fault": f"One of: {_listed(EVENT_FAULTS)}.",
+    "events.fault": f"One of: {_listed(EVENT_FAULTS)}. A revocation revokes the nodes' agents.",
     "events.region": "Only the nodes of this region.",
     "events.org": "Only the nodes of this organisation.",
     "events.share": "Only this fraction of those nodes, drawn by the seed. 0 turns the event off.",

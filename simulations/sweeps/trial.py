@@ -47,7 +47,7 @@ from ..nodes.revocations.script import draw_revocation_script
 from ..nodes.script import Step, is_sharing, parse_script
 from ..peers.faults import catalogue as fault_data
 from ..peers.faults.byzantine import ASKED_FOR, LIES, wrap
-from ..peers.faults.catalogue import Absent, Fault, start_again
+from ..peers.faults.catalogue import Absent, Fault, PartialView, start_again
 from ..peers.faults.planned import planned_faults
 from ..peers.faults.replacement import Replacement
 from ..peers.faults.swarm import WRITE_BURST, FaultScope, draw_faults
@@ -386,7 +386,7 @@ class Trial:
         self.promises = Guarantees(self.world, self.liars, dict(scenario.residency))
         self.world.watchers += [self.promises, Coverage(self.world)]
         self.world.listeners.append(self.promises)
-        self.meter = Meter(self.world, self.promises.is_holder)
+        self.meter = Meter(self.world, self.promises)
         self.governance: GovernanceWorkload | None = None
         if scenario.governance.voters:
             self.governance = GovernanceWorkload(self.world, scenario.governance, self.promises)
@@ -604,6 +604,8 @@ class Trial:
         if any(node.is_up and node.machine.core.formats.is_upgraded for node in world.nodes):
             world.note("current formats")
         traffic = world.network.traffic_table()
+        revoked = [fault.node for fault in self.case.faults if isinstance(fault, PartialView)]
+        revoked += [deed.of for deed in self.case.deeds if isinstance(deed, Revoke)]
         return Outcome(
             scenario=self.case.scenario.name,
             seed=self.case.seed,
@@ -620,7 +622,7 @@ class Trial:
             years=tuple(self.years.years) if self.years else (),
             shape=shape_of(self.case.scenario),
             level=self.case.scenario.world.level,
-            measurements=self.meter.measurements(self.case.fault_spans(), converged_us),
+            measurements=self.meter.measurements(self.case.fault_spans(), converged_us, revoked),
         )
 
 

@@ -12,6 +12,7 @@ Record = Mapping[str, Any]
 """The result of `Measurements.to_plain`, or one interval of its timeline."""
 
 _BY_REASON: Final = ("writes", "refused_by_reason")
+_BY_CAUSE: Final = ("delivery", "never_delivered_by_cause")
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,9 +28,9 @@ class Figure:
         parents, name = self.path[:-1], self.path[-1]
         for parent in parents:
             if parent not in record:
-                return None
+                return 0.0 if parent == _BY_CAUSE[-1] else None
             record = record[parent]
-        value = record.get(name, 0 if parents == _BY_REASON else None)
+        value = record.get(name, 0 if parents in (_BY_REASON, _BY_CAUSE) else None)
         return None if value is None else float(value)
 
     def over(self, records: Iterable[Record]) -> Interval | None:
@@ -65,6 +66,11 @@ _OTHER_TOPICS: Final = (
         Figure("converged_s", "converged s", ("converged_s",)),
     ),
     (*_times("first write", "delivery", "first"), *_times("later writes", "delivery", "later")),
+    (
+        Figure("revocations_issued", "revocations issued", ("revocations", "issued")),
+        Figure("revocation_p50_ms", "revocation p50 ms", ("revocations", "p50_ms")),
+        Figure("revocation_max_ms", "revocation, last node ms", ("revocations", "max_ms")),
+    ),
     _rates("bytes", "bytes"),
     (*_rates("signatures_made", "signed"), *_rates("signatures_verified", "verified")),
 )
@@ -84,12 +90,20 @@ def refusals(records: Iterable[Record]) -> list[Figure]:
     ]
 
 
+def _causes(records: Iterable[Record]) -> list[Figure]:
+    """A figure for each cause for which one of the runs did not deliver a write."""
+    causes = {x for record in records for x in record.get("delivery", {}).get(_BY_CAUSE[-1], ())}
+    return [
+        Figure(f"undelivered_{x}", f"undelivered: {x}", (*_BY_CAUSE, x)) for x in sorted(causes)
+    ]
+
+
 def by_topic(records: Iterable[Record]) -> list[list[Figure]]:
     """The figures that at least one run measured, in groups that each suit one table."""
     records = list(records)
     topics = (
         [figure for figure in topic if any(figure.of(record) is not None for record in records)]
-        for topic in ((*_WRITES, *refusals(records)), *_OTHER_TOPICS)
+        for topic in ((*_WRITES, *refusals(records)), *_OTHER_TOPICS, _causes(records))
     )
     return [topic for topic in topics if topic]
 

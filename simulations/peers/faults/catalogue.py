@@ -342,6 +342,19 @@ class PartialView(Fault):
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Revocation(PartialView):
+    """The operator revokes the agent of `node` at once, and nothing isolates the issuer."""
+
+    revokes_after_us: int = 0
+
+    def begin(self, world: World) -> None:
+        """Does nothing: `sweeps.revocations` carries it out."""
+
+    def end(self, world: World) -> None:
+        """Does nothing: a revocation is permanent."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class LyingDisk(NodeFault):
     """The disk acknowledges syncs that it does not perform, and then loses power.
 
@@ -465,6 +478,7 @@ _CLASSES: Final = (
     OtherBuild,
     Surrounded,
     PartialView,
+    Revocation,
 )
 
 

@@ -12,11 +12,11 @@ from hive.wire.randomness import Stream
 
 from ...engine.link_faults import Cut, Delay, Disturbance, Loss
 from ...engine.randomness import MILLION
-from .catalogue import Crash, Fault, NetworkFault
+from .catalogue import Crash, Fault, NetworkFault, Revocation
 from .replacement import Replacement
 from .swarm import FaultScope, Span
 
-EVENT_FAULTS: Final = ("outage", "partition", "loss", "delay", "replacement")
+EVENT_FAULTS: Final = ("outage", "partition", "loss", "delay", "replacement", "revocation")
 PER_HOUR_MAX: Final = 3_600
 
 
@@ -48,8 +48,10 @@ class PlannedEvent:
                 raise ConfigError(f'{key} applies only to fault = "{fault}"')
             if not getattr(self, key) and self.fault == fault:
                 raise ConfigError(f'fault "{fault}" needs {key} above 0')
+        if self.for_s and self.fault == "revocation":
+            raise ConfigError("a revocation is permanent, so it takes no for_s")
         is_everywhere = not (self.region or self.org or self.per_hour or self.share < 1)
-        if is_everywhere and self.fault in ("partition", "replacement"):
+        if is_everywhere and self.fault in ("partition", "replacement", "revocation"):
             raise ConfigError(
                 f'fault "{self.fault}" needs a region, an org, a share or per_hour above 0',
                 hint="share = 0 turns an event off",
@@ -105,6 +107,9 @@ def _faults(
     event: PlannedEvent, nodes: tuple[int, ...], at_us: int, scope: FaultScope
 ) -> Iterator[Fault]:
     name, target = event.fault, " in ".join(filter(None, (event.org, event.region)))
+    if name == "revocation":
+        yield from (Revocation(name=name, target=target, node=x, at_us=at_us) for x in nodes)
+        return
     left_us = scope.until_us - at_us
     for_us = min(event.for_s * SECOND_US, left_us) or (0 if name == "replacement" else left_us)
     span = Span(at_us=at_us, for_us=for_us)

@@ -2,6 +2,8 @@
 
 The checks use ground truth instead of the peers' own logic: they verify signatures again and look
 for acknowledged writes on disk. A guarantee that is not implemented is never counted as kept.
+Neither is one that nothing put at risk: a check that passes counts only if it *exercised* the
+guarantee. For example, a write with fresh revocation information says nothing about revocations.
 """
 
 from __future__ import annotations
@@ -18,7 +20,17 @@ from hive.memory.deltas.receipt import Receipt, parse_receipt_untrusted
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Authored, Recalled
 from hive.protocol.machine import Check
-from hive.protocol.ports import PutDelta, PutForget, PutRecord, PutRun, Row, Write, binding_forgets
+from hive.protocol.ports import (
+    DropBody,
+    PutDelta,
+    PutForget,
+    PutRecord,
+    PutRun,
+    Row,
+    Truncate,
+    Write,
+    binding_forgets,
+)
 from hive.trust.capability import covers_namespace
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.records import FreshnessRecord, IssuerRecord
@@ -102,7 +114,8 @@ class Guarantees:
         self.residency = Residency(table or {})
         self.ownership = Ownership(world.federation.orgs)
         self._world = world
-        self._kept_text = KeptText(world, self.expect)
+        self._kept_text = KeptText(world, self._expect_kept_text)
+        self._has_removed_text = False
         self._bytes_of: dict[DeltaId, bytes] = {}
         self._proven: dict[bytes, None] = {}
         self._acknowledged: dict[tuple[int, DeltaId], int] = {}
@@ -119,12 +132,36 @@ class Guarantees:
         for node in world.nodes:
             self.truth.learn(node)
 
-    def expect(self, promise: str, holds: bool, node: Node | None, text: str) -> None:
+    def expect(
+        self, promise: str, holds: bool, node: Node | None, text: str, *, is_exercised: bool = True
+    ) -> None:
         """Counts one check of a guarantee, and records a violation unless it holds."""
-        self.checked[promise] += 1
+        self.checked[promise] += is_exercised or not holds
         if not holds:
             name = "" if node is None else node.identity.name
             self.violations.append(Violation(promise, self._world.now_us, name, text))
+
+    def _expect_kept_text(self, promise: str, holds: bool, node: Node, text: str) -> None:
+        self.expect(promise, holds, node, text, is_exercised=self._has_removed_text)
+
+    def undelivered_cause(self, id: DeltaId, missing: Sequence[Node]) -> str:
+        """Why the `missing` holders never stored an acknowledged write; see `CAUSES`."""
+        if id not in self._bytes_of:  # only a Byzantine node has stored it
+            return "malicious_writer"
+        header = Header.from_body_untrusted(self._bytes_of[id])
+        stores = [node.disk.store for node in self.honest]
+        if not any(store.has(id) for store in stores):
+            if any(covers_namespace(each, header.namespace) for each in self.truth.retired):
+                return "namespace_retired"
+            if self._is_excused(id):
+                return "revoked"
+        if any(fork.chain == header.chain for store in stores for fork in store.forks()):
+            return "forked"
+        if any(store.reissues_of(id) for store in stores):
+            return "reissued"
+        if not any(store.has(id) for store in stores):
+            return "copies_lost"
+        return "in_transit" if any(node.is_up for node in missing) else "holder_down"
 
     def is_holder(self, node: Node, namespace: str) -> bool:
         """Whether the node is honest, and must receive the writes to a namespace."""
@@ -171,6 +208,9 @@ class Guarantees:
             self._check_residency(node, writes)
         if node.number in self.liars:
             return
+        self._has_removed_text |= any(
+            isinstance(x, Truncate | DropBody | PutForget) for x in writes
+        )
         self._kept_text.committed(node, writes)
         for write in writes:
             match write:
@@ -253,7 +293,10 @@ class Guarantees:
             namespace = delta.header.namespace
             if node.number not in self.liars and self.ownership.owner(namespace):
                 may = self.ownership.may_hold(node.identity.org, namespace)
-                self.expect("P15", may, node, f"stores a delta of {namespace}")
+                is_shared = len(self._world.federation.orgs) > 1
+                self.expect(
+                    "P15", may, node, f"stores a delta of {namespace}", is_exercised=is_shared
+                )
 
     def _check_residency(self, node: Node, writes: Sequence[Write]) -> None:
         for write in writes:
@@ -269,6 +312,7 @@ class Guarantees:
                     not is_kept,
                     node,
                     f"stored {type(write).__name__} in violation of residency",
+                    is_exercised=self.residency.is_at_stake(node.identity.region),
                 )
 
     def _check_stored(self, node: Node, delta: Delta, state: State) -> None:
@@ -364,7 +408,7 @@ class Guarantees:
         decided_us = node.decided_us.get(request, self._world.now_us)
         age_ms = (START_US + decided_us) // MILLISECOND_US - index
         text = f"wrote with revocation information {age_ms} ms old"
-        self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text)
+        self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text, is_exercised=False)
 
     def _own_issuer_heard_ms(self, node: Node) -> int:
         """The last time at which the node knew all revocations of its own organisation (P19)."""
@@ -414,7 +458,8 @@ class Guarantees:
             self._kept_text.check(node)
             if self.residency and node.number not in self._replaced_disks:
                 outside = [n for n in node.store.namespaces() if not self._may_hold(node, n)]
-                self.expect("P7", not outside, node, f"holds {outside}")
+                is_at_stake = self.residency.is_at_stake(node.identity.region)
+                self.expect("P7", not outside, node, f"holds {outside}", is_exercised=is_at_stake)
             if node.changed_count or node.number in self._met_hostile:
                 self._check_table_sizes(node)
         for (number, id), at_us in self._acknowledged.items():

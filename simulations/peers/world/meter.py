@@ -3,18 +3,19 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
 from hive.memory.deltas.delta import Kind
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Author, Authored, Command, Declined
 from hive.protocol.peer import Peer
-from hive.protocol.ports import Write
-from hive.wire.ids import PeerId
+from hive.protocol.ports import PutRecord, Write
+from hive.wire.ids import DeltaId, PeerId
 
-from ...engine.measurements import NODE_DOWN, FaultSpan, Measurements
+from ...engine.measurements import NODE_DOWN, FaultSpan, Measurements, RevocationResult
 from ...engine.write_tracker import TrackedWrite, WriteTracker
+from ..invariants.guarantees import Guarantees
 from .nodes import Node
 from .simulation import World
 from .traffic import OTHER, delta_ids_in
@@ -33,9 +34,12 @@ class _Totals(NamedTuple):
 class Meter:
     """A `Watcher` that measures from `begin` to `end`, and follows deliveries beyond that."""
 
-    def __init__(self, world: World, is_holder: Callable[[Node, str], bool]) -> None:
-        self.tracker = WriteTracker(self._holders_of)
-        self._world, self._is_holder = world, is_holder
+    def __init__(self, world: World, guarantees: Guarantees) -> None:
+        self.tracker = WriteTracker(self._holders_of, self._cause_of)
+        self._world = world
+        self._guarantees = guarantees
+        self._revocations_us: dict[bytes, dict[int, int]] = {}
+        """By a revocation's bytes, when each node stored it."""
         self._holders: dict[str, list[int]] = {}
         self._unanswered: dict[int, dict[int, TrackedWrite]] = {}
         """By node number and request."""
@@ -60,15 +64,16 @@ class Meter:
             self.tracker.writes.append(write)
 
     def measurements(
-        self, faults: Sequence[FaultSpan], converged_us: int | None
+        self, faults: Sequence[FaultSpan], converged_us: int | None, revoked: Iterable[int] = ()
     ) -> Measurements | None:
-        """None if the run ended before `begin`."""
+        """None if the run ended before `begin`. The agents of the nodes `revoked` were due."""
         if self._first is None:
             return None
         first, last = self._first, self._last or self._totals()
         return Measurements(
             duration_us=last.at_us - first.at_us,
             writes=self.tracker.results(first.at_us),
+            revocations=self._revocations(revoked),
             faults=faults,
             converged_us=converged_us,
             bytes_per_node=self._by_name(first.sent_bytes, last.sent_bytes),
@@ -77,6 +82,19 @@ class Meter:
             bytes_by_kind=last.bytes_by_kind - first.bytes_by_kind,
             copies_per_delivery=self._copies_per_delivery(),
         )
+
+    def _revocations(self, due: Iterable[int]) -> list[RevocationResult]:
+        signed = self._guarantees.truth.revocations
+        agents = (self._world.nodes[number].identity.agents[0].record for number in due)
+        unsigned = {agent.inception for agent in agents}.difference(signed)
+        honest = [node.number for node in self._guarantees.honest]
+        arrivals = (self._revocations_us.get(envelope, {}) for envelope in signed.values())
+        spread = [self.tracker.spread(arrivals_us, honest) for arrivals_us in arrivals]
+        return spread + [RevocationResult(is_issued=False)] * len(unsigned)
+
+    def _cause_of(self, write: TrackedWrite, missing: Sequence[int]) -> str:
+        nodes = [self._world.nodes[number] for number in missing]
+        return self._guarantees.undelivered_cause(DeltaId(write.last_id), nodes)
 
     def _copies_per_delivery(self) -> float | None:
         writes = self.tracker.writes
@@ -106,7 +124,8 @@ class Meter:
     def _holders_of(self, write: TrackedWrite) -> list[int]:
         namespace = write.namespace
         if namespace not in self._holders:
-            holders = (node for node in self._world.nodes if self._is_holder(node, namespace))
+            is_holder = self._guarantees.is_holder
+            holders = (node for node in self._world.nodes if is_holder(node, namespace))
             self._holders[namespace] = [node.number for node in holders]
         return self._holders[namespace]
 
@@ -144,6 +163,11 @@ class Meter:
     def committed(self, node: Node, writes: Sequence[Write]) -> None:
         """See `Watcher`."""
         self.tracker.stored(node.number, writes, self._world.now_us)
+        signed = self._guarantees.truth.revocations.values()
+        for write in writes if signed else ():
+            if isinstance(write, PutRecord) and write.envelope in signed:
+                arrivals_us = self._revocations_us.setdefault(write.envelope, {})
+                arrivals_us.setdefault(node.number, self._world.now_us)
 
     def told(self, node: Node, news: ev.Effect) -> None:
         """See `Watcher`."""
