@@ -33,7 +33,7 @@ def duration_s(text: str) -> float | None:
     return next((float(found[1] or 1) * size for size in sizes), None)
 
 
-def time_from_words(argument: str, text: str) -> str | None:
+def time_from_words(argument: str, text: str, now_ms: int = 0) -> str | None:
     """ISO 8601 for one of `TIME_ARGUMENTS`; None unless the text is a time in words.
 
     A period includes all of itself: `since` "yesterday" is its start, and `until` is its end.
@@ -44,7 +44,7 @@ def time_from_words(argument: str, text: str) -> str | None:
     words = " ".join(text.lower().replace("_", " ").split())
     if words == "now" or not re.search("[a-su-y]", words):  # ISO 8601 has only "T" and "Z"
         return None
-    now_ms = clocks.read().wall_us // 1_000
+    now_ms = now_ms or clocks.read().wall_us // 1_000
     if (period := _period(words, now_ms, looks_ahead=argument in _ENDS)) is None:
         return None
     first_ms, last_ms = period
