@@ -64,11 +64,11 @@ from ..peers.invariants.guarantees import (
 )
 from ..peers.invariants.reach import ReachWorkload
 from ..peers.invariants.residency import law_of
+from ..peers.meter import Meter
 from ..peers.world import workload as deed_data
 from ..peers.world.case_fields import nodes_of
 from ..peers.world.federation import found
 from ..peers.world.livelock import StormError
-from ..peers.world.meter import Meter
 from ..peers.world.nodes import Identity
 from ..peers.world.simulation import PeerFactory, World
 from ..peers.world.workload import (

@@ -13,12 +13,12 @@ from hive.protocol.peer import Peer
 from hive.protocol.ports import PutRecord, Write
 from hive.wire.ids import DeltaId, PeerId
 
-from ...engine.measurements import NODE_DOWN, FaultSpan, Measurements, RevocationResult
-from ...engine.write_tracker import TrackedWrite, WriteTracker
-from ..invariants.guarantees import Guarantees
-from .nodes import Node
-from .simulation import World
-from .traffic import OTHER, delta_ids_in
+from ..engine.measurements import NODE_DOWN, FaultSpan, Measurements, RevocationResult
+from ..engine.write_tracker import TrackedWrite, WriteTracker
+from .invariants.guarantees import Guarantees
+from .world.nodes import Node
+from .world.simulation import World
+from .world.traffic import OTHER, delta_ids_in
 
 
 class _Totals(NamedTuple):
