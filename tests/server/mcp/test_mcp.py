@@ -108,7 +108,7 @@ def test_errors_name_the_argument_as_the_client_knows_it(served):
                 ("store", {"text": "x"}, "did you mean 'content'"),
                 ("store", {"content": "x", "tier": "short"}, "'tier'"),
                 ("store", {"content": "x", "agent": "me"}, "'agent'"),
-                ("store", {"content": "x", "tags": [1]}, "tags[0] is not"),
+                ("store", {"content": "x", "tags": [1.5]}, "tags[0] is not"),
                 ("store", {"content": "x" * 70_000}, "DeltaTooLarge"),
                 (
                     "store",
@@ -116,7 +116,7 @@ def test_errors_name_the_argument_as_the_client_knows_it(served):
                     "deep",
                 ),
                 ("recall", {"context": "x", "limit": 0}, "limit is out of range"),
-                ("delete", {"id": ["abcdef"]}, "id is not"),
+                ("delete", {"id": ["abcdef", "abcdee"]}, "id is not"),
                 ("forget", {}, "no filter"),
                 ("list", {"cursor": "foreign"}, "cursor"),
                 ("list", {"max_bytes": 10}, "max_bytes is out of range"),
