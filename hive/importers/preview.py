@@ -154,6 +154,8 @@ class Preview:
         """
         contents = change.contents_at([f"{change.document.name}:{last.line}"])
         updated = [record for row, record in change.plan.updated if row.content in contents]
+        if any(row.content in contents for row, _ in change.plan.known):
+            return False
         if last.is_cut or not change.ended:
             return last.is_cut and bool(updated or change.ended)
         rows = [row.value for row in change.new_rows if row.content in contents]

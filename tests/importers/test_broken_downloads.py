@@ -59,6 +59,11 @@ def test_rows_that_omit_their_empty_cells_are_not_cut(space):
     assert (report["removed"], report.get("warnings")) == (1, None)
 
 
+def test_a_short_last_row_that_is_unchanged_is_not_cut(space):
+    space.load("a.csv", "id,text,site\n1,Fan,Ulm\n2,Pump,Linz\n3,Belt", "--sync")
+    assert space.load("a.csv", "id,text,site\n1,Fan,Ulm\n3,Belt", "--sync")["removed"] == 1
+
+
 def test_a_first_import_names_the_cut_row(space):
     report = space.load("a.csv", "Stock\nid,text,site\n1,Fan,\n2,Pu")
     assert report["warnings"] == ["a.csv:4 ends in the middle of a row"]
