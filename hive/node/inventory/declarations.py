@@ -457,7 +457,7 @@ INVENTORY: Final = (
         Move.KEPT,
         Erasure.ERASED,
         files=("imports/taken.marks", "imports/history.log"),
-        kinds=("imports", "erased-passages"),
+        kinds=("imports",),  # it also has the blocks that the digests of erasures carry
         place="ImportHistory",
         retire=Retire.HISTORY,
     ),
