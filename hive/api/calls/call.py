@@ -368,7 +368,7 @@ class Call:
     def no_longer_granted(self) -> set[str]:
         """Those of `granted` that the caller may not read as of the last `authorise`."""
         allowed = self.node.access.recallable(self.agent_chain, self.granted, self.now_ms)
-        return self.granted - set(filter(self._is_within_window, allowed))
+        return self.granted - {name for name in allowed if self._is_within_window(name)}
 
     def _is_within_window(self, namespace: str) -> bool:
         return self.reads_own_only or not self.node.access.is_past_window(namespace, self.now_ms)
