@@ -16,11 +16,18 @@ from typing import Any, Final, NamedTuple
 
 from hive.client.client import Client
 from hive.errors import ConfigError
+from hive.node import clocks
 from hive.testbed.federation import COMMONS
 from hive.wire.randomness import Stream
 
 from ..fixtures.program import cpu_s, heap_bytes, programs
-from ..fixtures.search_peers import CUSTOMER_COUNT, LANCEDB_CUSTOMERS, SearchPeer, search_peer
+from ..fixtures.search_peers import (
+    CUSTOMER_COUNT,
+    LANCEDB_CUSTOMERS,
+    TAG_COUNT,
+    SearchPeer,
+    search_peer,
+)
 from ..fixtures.shared_store import BATCH_COUNT, SharedStore, repeating
 
 TURN_COUNT: Final = 20
@@ -31,12 +38,10 @@ BULK_DIVISOR: Final = 50
 """The bulk write adds this fraction of the memories."""
 OVERLAP_GOAL: Final = 0.97
 READ_GOAL_S: Final = 1.0
-RATIO_GOALS: Final = {
-    "recall_cpu_ms": 0.7,
-    "context_cpu_ms": 1 / 3,
-    "long_context_cpu_ms": 1 / 6,
-}
-"""The largest ratios to release 0.9, at a million memories."""
+RATIO_GOALS: Final = {"recall_cpu_ms": 0.8, "valid_now_cpu_ms": 0.3, "private_mb": 1.0}
+"""The largest ratios to release 0.11, at a million memories."""
+LANCEDB_TARGET: Final = 0.9
+"""The ratio to LanceDB's CPU time that each recall aims for. It is not required."""
 SENTENCE_COUNT: Final = 6
 """In a long prompt."""
 
@@ -55,6 +60,41 @@ class Cost(NamedTuple):
 
 
 Turn = Callable[[Sequence[Question]], Cost]
+
+
+class Filter(NamedTuple):
+    """One condition, as the arguments of `recall` and as LanceDB's SQL."""
+
+    arguments: dict[str, Any]
+    sql: str
+
+
+def _many_customers(customer: int) -> Filter:
+    """From a quarter to three quarters of them."""
+    end = CUSTOMER_COUNT // 4 + customer // 2
+    return Filter({"where": {"customer": {"$lt": end}}}, f"customer < {end}")
+
+
+def _one_tag(customer: int) -> Filter:
+    tag = f"t{customer % TAG_COUNT}"
+    return Filter({"tags": [tag]}, f"tag = '{tag}'")
+
+
+def _valid_now(customer: int) -> Filter:
+    now_ms = clocks.read().wall_us // 1_000
+    return Filter({"valid_at": "now"}, f"valid_from <= {now_ms} AND valid_until > {now_ms}")
+
+
+RECALLS: Final[dict[str, Callable[[int], Filter]]] = {
+    "recall": lambda customer: Filter({}, ""),
+    "customer_recall": lambda customer: Filter(
+        {"where": {"customer": customer}}, f"customer = {customer}"
+    ),
+    "tag_recall": _one_tag,
+    "broad_recall": _many_customers,
+    "valid_now": _valid_now,
+}
+"""The recalls that LanceDB answers too. A question's customer decides its filter."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,12 +117,19 @@ class LargeStoreReport:
         return missed
 
     @property
+    def lancedb_ratios(self) -> Figures:
+        """hive's CPU time for each recall, divided by LanceDB's."""
+        peer = self.systems.get("lancedb", {})
+        names = [name for name in peer if name.endswith("_cpu_ms")]
+        return {name: self.systems["hive"][name] / peer[name] for name in names}
+
+    @property
     def goal_met(self) -> bool:
         return not self.missed
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
-        return {**asdict(self), "goal_met": self.goal_met}
+        return {**asdict(self), "lancedb_ratios": self.lancedb_ratios, "goal_met": self.goal_met}
 
     def text(self) -> str:
         """The report as a table."""
@@ -91,6 +138,9 @@ class LargeStoreReport:
             values = [figures.get(name) for figures in self.systems.values()]
             cells = [f"{'-':>14}" if value is None else f"{value:14,.2f}" for value in values]
             lines.append(f"{name:30}{''.join(cells)}{'  MISSED' if name in self.missed else ''}")
+        for name, ratio in self.lancedb_ratios.items():
+            verdict = "reached" if ratio <= LANCEDB_TARGET else "not reached"
+            lines.append(f"{name}: {ratio:.2f} of LanceDB; target {LANCEDB_TARGET}, {verdict}")
         return "\n".join(lines)
 
 
@@ -235,16 +285,17 @@ def _node_calls(store: SharedStore, chosen: Chosen) -> dict[str, Turn]:
         memories = call("context", prompt=prompt)["memories"]
         chosen.setdefault(name, []).append({memory["text"] for memory in memories})
 
+    def recall(name: str, text: str, where: dict[str, Any]) -> None:
+        call("recall", text=text, **RECALLS[name](where["customer"]).arguments)
+
     call = store.node.call
     calls: dict[str, Callable[[str, dict[str, Any]], object]] = {
-        "recall": lambda text, where: call("recall", text=text),
-        "customer_recall": lambda text, where: call("recall", text=text, where=where),
+        **{name: partial(recall, name) for name in RECALLS},
         "context": lambda text, where: context("context", text),
         "long_context": lambda text, where: context(
             "long_context", _long_prompt(store.texts, text)
         ),
         "search": lambda text, where: call("search", text=text),
-        "valid_now": lambda text, where: call("recall", text=text, valid_at="now"),
         "page": lambda text, where: call("list"),
         "customer_page": lambda text, where: call("list", where=where),
         "once": lambda text, where: call("remember", text=text, namespace=COMMONS, once=True),
@@ -258,24 +309,24 @@ def _lancedb_calls(
 ) -> dict[str, Turn]:
     """Completes the table, and asks every question once, so that its indexes are loaded."""
 
-    def turn(is_filtered: bool, asked: Sequence[Question]) -> Cost:
-        answers = [peer.query(text, customer if is_filtered else None) for text, customer in asked]
+    def turn(name: str, asked: Sequence[Question]) -> Cost:
+        answers = [peer.query(text, RECALLS[name](customer).sql) for text, customer in asked]
         times_ms = [answer.wall_ms for answer in answers]
         return Cost(times_ms, sum(answer.cpu_ms for answer in answers))
 
     for first in range(peer.count(), len(texts), BATCH_COUNT):
         peer.add(texts[first : first + BATCH_COUNT])
     peer.update_indexes()
-    turn(False, questions)
-    return {"recall": partial(turn, False), "customer_recall": partial(turn, True)}
+    turn("recall", questions)
+    return {name: partial(turn, name) for name in RECALLS}
 
 
 def _in_turns(
     callers: Mapping[str, Mapping[str, Turn]], call: str, questions: Sequence[Question]
 ) -> dict[str, Figures]:
-    """The first turn is a warm-up. Only the two main recalls and `context` get all questions."""
+    """The first turn is a warm-up. Only the recalls and `context` get all questions."""
     turns = [questions[at : at + TURN_COUNT] for at in range(0, len(questions), TURN_COUNT)]
-    if call not in ("recall", "customer_recall", "context"):
+    if call not in (*RECALLS, "context"):
         turns = [turns[0][:1], *([question] for question in turns[1])]
     costs: dict[str, list[Cost]] = {name: [] for name, calls in callers.items() if call in calls}
     for asked in turns:

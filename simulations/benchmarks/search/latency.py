@@ -16,14 +16,17 @@ that work. Private memory is read after them. Fifty answers are compared with ex
 client recalls in a small private namespace during an erasure pass and a backup. `context` gets one
 question as its prompt, and `long_context` six.
 
+Four recalls have a filter: one customer, one of 50 tags, a quarter to three quarters of the
+customers (`broad_recall`), and validity now, which every memory passes. Each call has other values.
+
 Last, the node writes and indexes a fiftieth more, and the partner catches up. The bytes are those
 that Linux charges to each process from its start to its exit, so use a disk and not tmpfs. `--keep`
 reuses the homes, including that fiftieth.
 
 If `HIVE_BENCH_LANCEDB_PYTHON` is set, LanceDB's hybrid search gets the same texts and questions, in
-turns with the node. It has a full-text index, IVF_SQ with up to 256 partitions and a B-tree on the
-customer, and no writer. It answers every question once before it is timed. Its `exact_overlap` is
-with its own hybrid search without the vector index, for twenty questions.
+turns with the node. It has a full-text index, IVF_SQ with up to 256 partitions, a scalar index on
+each filtered column, and no writer. It answers every question once before it is timed. Its
+`exact_overlap` is with its own hybrid search without the vector index, for twenty questions.
 """
 
 from __future__ import annotations

@@ -46,7 +46,8 @@ As advised, `optimize` follows every 20 writes; it is not timed. LanceDB's time 
 the question. chromadb gets ready vectors and searches no keywords.
 
 With `--texts`, the table is instead that of `hive bench latency --texts`, with a column for the
-baseline. The programs take turns, and the goals are relative to release 0.9 at a million memories.
+baseline. The programs take turns, and the goals are relative to release 0.11 at a million
+memories.
 An "agreement" is the share of the prompts for which `context` chose the same memories in both.
 It has no goal, because releases before 0.11 chose by another rule.
 `calls_only=1` leaves out the restarts, the routine jobs and the bulk write. The partner then stops
