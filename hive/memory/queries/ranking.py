@@ -92,6 +92,9 @@ class Candidate(NamedTuple):
     """It belongs to a period that the question names."""
     lacks_identifier: bool = False
     """It has at most parts of the identifiers that the question names, so it is never strong."""
+    is_undistorted: bool = False
+    """A shortlist found that the organisations which fill its page have not made the query's
+    words much more common. Without them, the other candidates would keep about their order."""
 
     @property
     def ids(self) -> list[bytes]:

@@ -5,6 +5,8 @@
   rankings then take turns.
 - *Crowding.* If one or two organisations fill the page, the others' best hits are returned beside
   it. A flood of plausible records looks like an honest list, so the page gives up only one place.
+  The others are ranked again without the crowd. A shortlist spares that second ranking, unless the
+  crowd has distorted the word statistics.
 """
 
 from __future__ import annotations
@@ -27,6 +29,8 @@ PASS_COUNT_MAX: Final = 3
 CROWD_PERCENT: Final = 80
 """One or two organisations that hold this share of the page are a crowd."""
 RELEVANT_CLOSENESS: Final = 60
+DISTORTION_RATIO: Final = 4
+"""A crowd distorts a word's weight if it makes the word so many times as common."""
 
 Candidates = list[Candidate]
 Find = Callable[[set[bytes]], Candidates]
@@ -74,6 +78,16 @@ def crowd_of(page: Sequence[Candidate]) -> set[bytes]:
         if 100 * sum(count for _, count in crowd) >= CROWD_PERCENT * len(page):
             return {org for org, _ in crowd}
     return set()
+
+
+def is_distorted(whole: tuple[int, int], others: tuple[int, int]) -> bool:
+    """Whether a crowd has made one of the others' words much more common.
+
+    Each pair is a number of memories, and how many of them have the word.
+    """
+    count, frequency = whole
+    other_count, other_frequency = others
+    return 0 < DISTORTION_RATIO * other_frequency * count <= frequency * other_count
 
 
 def is_relevant(hit: Candidate) -> bool:

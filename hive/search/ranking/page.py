@@ -84,8 +84,9 @@ class _Builder:
         crowd = crowd_of(honest[: max(self._size, CROWD_PLACES_MIN)])
         outside = [each for each in rest if each.org not in crowd]
         if crowd and any(map(is_relevant, outside)):
-            # So many hits distort the word statistics, so the question is asked again without them.
-            honest = self._arranged(self._find({each.org for each in outside}))
+            if not all(each.is_undistorted for each in outside):
+                outside = self._find({each.org for each in outside})
+            honest = self._arranged(outside)
         elif not floods:
             return ranked, []
         rivals = best_rivals(honest)

@@ -100,6 +100,16 @@ class ScopeSketch:
         ]
         self.has_threads = bool(self._threaded)
 
+    def is_sketch_of(self, namespaces: Sequence[Filtered]) -> bool:
+        """Whether other filters show the same rows, as "the last week" does a moment later."""
+        parts = {part.namespace: part for part in self.parts}
+        return len(parts) == len(namespaces) and all(
+            name in parts
+            and _history(parts[name].filter) == _history(filter)
+            and np.array_equal(parts[name].visible, columns.visible(filter, key))
+            for name, columns, filter, key in namespaces
+        )
+
     def candidates(self, query: Query, question: Question, similarity_min: int) -> list[Candidate]:
         """The query's filter is that of the sketch, perhaps with `orgs` added."""
         estimate = self._estimate(query, question)
@@ -361,10 +371,16 @@ class _Excerpts:
 
 def _part(name: str, columns: AnyColumns, filter: RecallFilter, key: bytes) -> Part:
     """A large namespace needs a layout only for its neighbours."""
+    visible = columns.visible(filter, key)
     if isinstance(columns, SegmentedColumns) and not len(columns.catalogue.reading_order()):
-        return Part(name, columns, columns.searchable(filter), filter)
-    layout = columns.layout(filter, key)
+        return Part(name, columns, visible, filter)
+    layout = columns.layout(filter, key, visible)
     return Part(name, columns, layout.visible, filter, layout)
+
+
+def _history(filter: RecallFilter) -> object:
+    """The conditions that decide when a visible row's validity ends."""
+    return filter.as_of_ms, filter.hidden, filter.snapshot, filter.corrections.ends_ms
 
 
 def _is_segmented(part: Part) -> bool:

@@ -210,6 +210,7 @@ class Estimate:
         """The best slots in order, with at most `limit` of each organisation's statement."""
         sketch = self.sketch
         if with_duplicates:
+            self._words.complete(group)
             pool = self._compared(self._highest(group.few, self._rough_scores(group), depth))
         else:
             pool = self._pool(group, depth)
@@ -228,12 +229,11 @@ class Estimate:
     def _pool(self, group: Allowed, depth: int) -> _Pool:
         """Steps 2 and 3."""
         if group.count <= depth * POOL_RATIO:
-            self._words.add_common_terms(group)
+            self._words.complete(group)
             return self._compared(np.flatnonzero(group.mask) if group.few is None else group.few)
-        best = self._statements(*self._words.among(group), depth)
-        if self._words.common and distinct_count(self.sketch.fingerprints.take(best)) < depth:
-            self._words.add_common_terms(group)
-            best = self._statements(*self._words.among(group), depth)
+        best, least = self._statements(*self._words.among(group), depth)
+        if least <= self._words.skipped_bound and len(self._words.complete(group)):
+            best, _ = self._statements(*self._words.among(group), depth)
         has_all_matches = len(best) < depth * POOL_RATIO
         outside = 0 if has_all_matches else int(self._words.scores.take(best).min())
         # A rare word dominates a vector, so its rows can be far more similar than other matches.
@@ -242,15 +242,29 @@ class Estimate:
         pool = self._compared(matches)
         if self._has_the_best(pool, outside, depth):
             return pool._replace(bound=self._unmatched_score)
-        scores = self._rough_scores(group)
-        scores[matches if group.few is None else group.few.searchsorted(matches)] = 0
-        more = self._compared(self._statements(group.few, scores, depth))
+        more = self._compared(self._roughly_best(group, matches, depth))
         if not len(more.slots):
             return pool
         added = self._words.scores.take(more.slots) / self._words.steps
         added += more.similarities * self._words.gain
         slots = np.concatenate((pool.slots, more.slots))
         return _Pool(slots, np.concatenate((pool.similarities, more.similarities)), added.mean())
+
+    def _roughly_best(self, group: Allowed, known: Integers, depth: int) -> Integers:
+        """Step 3: the best slots by words and signs, apart from the `known` ones."""
+        words = self._words
+        if group.few is not None:
+            words.complete(group)
+        scores = self._rough_scores(group)
+        scores[known if group.few is None else group.few.searchsorted(known)] = 0
+        best, least = self._statements(group.few, scores, depth)
+        while words.skipped_bound and group.few is None:
+            near = Allowed(self.sketch, scores >= max(1, least - words.skipped_bound))
+            if not len(raised := words.complete(near)):
+                break
+            scores[raised] += words.scores.take(raised)
+            best, least = self._statements(None, scores, depth)
+        return best
 
     @property
     def _unmatched_score(self) -> float:
@@ -310,16 +324,22 @@ class Estimate:
             return False
         return self.matches.stored_count >= POOL_RATIO * self.depth
 
-    def _statements(self, slots: Integers | None, scores: Steps, depth: int) -> Integers:
-        """The `_highest` slots, enough for about `POOL_RATIO` times `depth` statements."""
+    def _statements(
+        self, slots: Integers | None, scores: Steps, depth: int
+    ) -> tuple[Integers, int]:
+        """The `_highest` slots, enough for about `POOL_RATIO` times `depth` statements.
+
+        They come with the lowest of their scores, or with 0 if no positive score is left out.
+        """
         wanted = depth * POOL_RATIO
         count = wanted
         while len(found := self._highest(slots, scores, count)) == count:
             statement_count = distinct_count(self.sketch.fingerprints.take(found))
             if statement_count >= (depth if count >= POOL_GROWTH_MAX * wanted else wanted * 2 // 3):
-                break
+                places = found if slots is None else slots.searchsorted(found)
+                return found, int(scores.take(places).min())
             count = min(8 * count, count * wanted // statement_count)
-        return found
+        return found, 0
 
     def _highest(self, slots: Integers | None, scores: Steps, count: int) -> Integers:
         """The slots with the highest positive scores, ascending. None stands for all slots."""

@@ -61,6 +61,8 @@ class WordMatches:
         self.by_term = [slots for slots, _ in postings]
         """The allowed slots with each term, ascending."""
         frequencies = list(map(len, self.by_term))
+        self.present = [number for number, count in enumerate(frequencies) if count]
+        """The terms that some allowed row has."""
         self.statistics = Statistics(allowed.count, allowed.total_length, frequencies)
         self.weights = term_weights(question.words, allowed.count, frequencies)
         self._postings = postings
@@ -145,7 +147,7 @@ class WordMatches:
         ratios += k1 * (1 - b)
         np.divide(occurrences, ratios, out=ratios)
         parts = [(slots, ratios)]
-        if self._context_percent and not self.is_common(number):
+        if self.spreads(number):
             is_linked = self._sketch.is_linked(slots)
             if len(linked := is_linked.nonzero()[0]):
                 parts.append(self._spread(slots.take(linked), ratios.take(linked)))
@@ -155,10 +157,16 @@ class WordMatches:
             amounts *= max(1, self.weights[number])
         return parts
 
-    def is_common(self, number: int) -> bool:
-        """Whether a term is in too many rows to count for their neighbours."""
+    def bound(self, number: int) -> float:
+        """The most that a term which does not spread adds to a row's BM25."""
+        most = int(self._postings[number][1].max())
+        least_norm = K1 / OCCURRENCE * (1 - B_PERCENT / 100)
+        return max(1, self.weights[number]) * most / (most + least_norm)
+
+    def spreads(self, number: int) -> bool:
+        """Whether a term counts for the neighbours of its rows. A common one does not."""
         common_count = max(COMMON_COUNT_MIN, self.statistics.count * COMMON_PERCENT // 100)
-        return len(self.by_term[number]) > common_count
+        return self._context_percent > 0 and len(self.by_term[number]) <= common_count
 
     def _spread(self, slots: Integers, ratios: Scores) -> tuple[Integers, Scores]:
         """Gives adjacent slots of one source the shares of a term that `Corpus` gives them."""

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 
 import numpy as np
 
-from hive.memory.queries.ranking import Candidate
+from hive.memory.queries.ranking import FIRST_PAGE_COUNT, Candidate
+from hive.search.ranking.flooding import crowd_of, is_distorted
 from hive.search.ranking.retrieval import SEED_COUNT, Retrieval
 from hive.search.ranking.scoring import Corpus, Part, names_in
 from hive.search.shortlist.estimate import Choice, Estimate
@@ -47,9 +49,25 @@ def rank_shortlist(
     # The second hop and the list of duplicates need rows that the question does not match.
     count = chosen.count
     chosen.include(links.linked(retrieval.followed))
-    if chosen.count == count:
+    if chosen.count > count:
+        found = score_chosen(estimate, chosen, links, similarity_min).candidates()
+    has_others = len({hit.org for hit in found}) > 1 and not estimate.query.is_for_prompt
+    if not has_others or _has_distorting_crowd(estimate, found):
         return found
-    return score_chosen(estimate, chosen, links, similarity_min).candidates()
+    return [hit._replace(is_undistorted=True) for hit in found]
+
+
+def _has_distorting_crowd(estimate: Estimate, found: list[Candidate]) -> bool:
+    """Tests the organisations that fill the page, or else its two largest, which still may."""
+    page = found[:FIRST_PAGE_COUNT]
+    crowd = crowd_of(page) or dict(Counter(hit.sponsor for hit in page).most_common(2))
+    numbers = estimate.sketch.org_numbers
+    others = estimate.allowed.of_orgs(numbers[org] for org in numbers if org not in crowd)
+    count = estimate.matches.statistics.count
+    return any(
+        is_distorted((count, len(slots)), (others.count, len(others.among(slots))))
+        for slots in estimate.matches.by_term
+    )
 
 
 def score_chosen(

@@ -1,4 +1,13 @@
-"""The part of each row's estimated score that needs no vector: BM25 and the bonuses."""
+"""The part of each row's estimated score that needs no vector: BM25 and the bonuses.
+
+It prunes as MaxScore does (Turtle and Flood, 1995). Terms are scored from the heaviest down, until
+the remaining ones together could not lift a row into the pool. Those are *skipped*: they are looked
+up only in rows that have another term or a bonus.
+
+Invariant: a row's entry in `scores` is either complete, or it is 0 and its true value is at most
+`skipped_bound`. A caller that needs rows down to that bound calls `complete` for them first.
+Pruning therefore changes no result.
+"""
 
 from __future__ import annotations
 
@@ -11,9 +20,9 @@ from hive.memory.queries.ranking import RankingConfig
 from hive.search.ranking.imputation import SIMILARITY_PERCENT
 from hive.search.ranking.question import Question
 from hive.search.ranking.retrieval import DATE_PERCENT, SUBJECT_PERCENT
-from hive.search.ranking.scoring import SIMILARITY_GAIN
+from hive.search.ranking.scoring import SIMILARITY_GAIN, nth_highest
 from hive.search.shortlist.allowed import Allowed
-from hive.search.shortlist.matches import Scores, WordMatches, intersection, summed
+from hive.search.shortlist.matches import WordMatches
 from hive.search.shortlist.picking import distinct, top_indexes
 from hive.search.shortlist.ports import RowSketch
 from hive.search.storage.catalogue import Integers
@@ -29,8 +38,6 @@ RANDOM_ACCESS_COST: Final = 32
 """Reading one chosen slot takes about as long as passing over this many."""
 BINARY_SEARCH_COST: Final = 16
 """A binary search takes about as long as reading so many chosen slots."""
-COMMON_WEIGHT_SHARE: Final = 1 / 3
-"""Of the weight of all terms: the most that the `_common_terms` may have together."""
 
 Steps = NDArray[np.uint16]
 
@@ -56,41 +63,41 @@ class WordEstimate:
         """By slot. Only allowed slots have one."""
         self._reached: Integers | None = None
         """The slots with a score, unless they are so many that a pass over all is faster."""
-        self.common: list[int] = []
-        """See `_common_terms`."""
-        self._scale = 0.0
-        """Converts BM25 to `scores`."""
-        self._add_bm25(matches, question, pool_count)
-        self._normalise(config)
+        self._skipped: list[int] = []
+        self.skipped_bound = 0
+        """The most that the skipped terms add to a row's score."""
+        self._scale = 0xFFFE / max(1, sum(max(1, matches.weights[x]) for x in matches.present))
+        """Converts BM25 to 16 bits. `scores` has those values shifted right by `_shift`."""
+        self._shift = 0
         bare = sketch.without_vectors(len(self.scores))
-        self._without_vectors = bare if question.has_vector else bare[:0]
-        self.bare = bare[:0]
+        bare = bare if question.has_vector else bare[:0]
+        self._add_bm25(question, pool_count, bare)
+        self._normalise(config)
+        self.bare = bare.compress(self.scores.take(bare) > 0)
         """The matches without a vector. `scores` assumes `SIMILARITY_PERCENT` for them."""
-        self.bare_bm25 = self.scores[:0]
-        self._impute(self._without_vectors)
+        self.bare_bm25 = self.scores.take(self.bare)
+        self.scores[self.bare] = self.bare_bm25 * (1 + self.gain * SIMILARITY_PERCENT / 100)
         self._add_bonuses(matches, question, config)
 
-    def add_common_terms(self, group: Allowed) -> None:
-        """Scores the group's rows that have only `common` terms.
-
-        The rows with other terms may all be another organisation's, ended, or copies of a few.
-        """
-        parts = []
-        for number in self.common:
+    def complete(self, group: Allowed) -> Integers:
+        """Scores the group's rows that have only skipped terms, and returns those slots."""
+        unscored = []
+        for number in self._skipped:
             slots = self._matches.by_term[number]
             if group.few is None or BINARY_SEARCH_COST * group.count > len(slots):
                 places = np.flatnonzero(group.mask.take(slots))
             else:
                 places = _places_of(group.few, slots)
-            is_unscored = self.scores.take(slots.take(places)) == 0
-            parts += self._matches.scored(number, places.compress(is_unscored))
-        if not parts:
-            return
-        slots, bm25 = summed(parts)
-        self.scores[slots] = np.minimum(bm25 * self._scale, self.steps)
-        self._impute(intersection(slots, self._without_vectors))
+            unscored.append((number, places.compress(self.scores.take(slots.take(places)) == 0)))
+        added = [slots for number, places in unscored for slots in self._add(number, places)]
+        if not added:
+            return self.bare[:0]
+        slots = distinct(added)
+        self.scores[slots] >>= self._shift
+        slots = slots.compress(self.scores.take(slots) > 0)
         if self._reached is not None:
             self._reached = distinct([self._reached, slots])
+        return slots
 
     def among(self, group: Allowed) -> tuple[Integers | None, Steps]:
         """Slots that include all of the group's matches, and their scores. None stands for all."""
@@ -107,47 +114,60 @@ class WordEstimate:
         newest = top_indexes(self._sketch.created.take(slots), NEWEST_COUNT)
         return np.concatenate((slots[best], slots[newest]))
 
-    def _impute(self, without_vectors: Integers) -> None:
-        """Adds the matches among these slots to `bare`. Their scores must be BM25 alone."""
-        slots = without_vectors.compress(self.scores.take(without_vectors) > 0)
-        bm25 = self.scores.take(slots)
-        self.scores[slots] = bm25 * (1 + self.gain * SIMILARITY_PERCENT / 100)
-        bare = np.concatenate((self.bare, slots))
-        order = bare.argsort(kind="stable")
-        self.bare = bare.take(order)
-        self.bare_bm25 = np.concatenate((self.bare_bm25, bm25)).take(order)
+    def _add(self, number: int, places: Integers | None = None) -> list[Integers]:
+        """Adds a term's BM25, which costs less than merging postings. Returns the slots reached."""
+        parts = self._matches.scored(number, places)
+        for slots, amounts in parts:
+            np.add.at(self.scores, slots, (amounts * self._scale).astype(np.uint16))
+        return [slots for slots, _ in parts]
 
-    def _add_bm25(self, matches: WordMatches, question: Question, pool_count: int) -> None:
-        """Adding into one array costs less than merging the postings."""
-        scores = self.scores
-        present = [number for number, slots in enumerate(matches.by_term) if len(slots)]
-        limit = sum(max(1, matches.weights[number]) for number in present)
-        self._scale = 0xFFFE / max(1, limit)
-
-        def add(parts: list[tuple[Integers, Scores]]) -> None:
-            for slots, amounts in parts:
-                np.add.at(scores, slots, (amounts * self._scale).astype(np.uint16))
-
-        common = [] if question.periods else _common_terms(matches, present, pool_count)
-        self.common = common
-        parts = [x for number in present if number not in common for x in matches.scored(number)]
-        add(parts)
-        postings = [matches.rewarded, *(slots for slots, _ in parts)]
-        is_sparse = RANDOM_ACCESS_COST * sum(map(len, postings)) < len(scores)
+    def _add_bm25(self, question: Question, pool_count: int, bare: Integers) -> None:
+        matches = self._matches
+        waiting = sorted(matches.present, key=matches.weights.__getitem__)
+        postings = [matches.rewarded]
+        while waiting:
+            number = waiting.pop()
+            postings += self._add(number)
+            # A date's bonus can go to any row.
+            if not question.periods and self._can_skip(waiting, number, pool_count):
+                break
+        self._skipped = waiting
+        self.skipped_bound = self._bound_of(waiting)
+        if waiting:
+            postings.append(bare)
+        is_sparse = RANDOM_ACCESS_COST * sum(map(len, postings)) < len(self.scores)
         if is_sparse and not question.periods:
             self._reached = distinct(postings)
-        if common:
-            scores[matches.rewarded] |= 1
-        for number in common:
-            add(matches.scored(number, self._places_with_score(matches.by_term[number])))
+        # The bonuses and the assumed similarity could lift these rows above the bound.
+        favoured = distinct([matches.rewarded, bare]) if waiting else bare
+        found = [self._places_to_score(matches.by_term[number], favoured) for number in waiting]
+        for number, places in zip(waiting, found, strict=True):
+            self._add(number, places)
         if matches.is_keyword:
-            scores *= self._allowed.mask
+            self.scores *= self._allowed.mask
 
-    def _places_with_score(self, slots: Integers) -> Integers:
+    def _can_skip(self, numbers: list[int], last: int, pool_count: int) -> bool:
+        """Whether enough rows of the `last` term already outscore any row with only these terms."""
+        matches = self._matches
+        if not numbers or any(map(matches.spreads, numbers)):
+            return False
+        if min(len(matches.by_term[number]) for number in (last, *numbers)) <= pool_count:
+            return False
+        reached = self.scores.take(matches.by_term[last]).astype(np.int32)
+        least = min(nth_highest(reached, pool_count), int(CLOSE_SHARE * reached.max()))
+        return self._bound_of(numbers) < least
+
+    def _bound_of(self, numbers: list[int]) -> int:
+        return sum(int(self._matches.bound(number) * self._scale) + 1 for number in numbers)
+
+    def _places_to_score(self, slots: Integers, favoured: Integers) -> Integers:
+        """The indexes of a skipped term's slots that have a score or are favoured."""
         reached = self._reached
-        if reached is None or BINARY_SEARCH_COST * len(reached) > len(slots):
-            return np.flatnonzero(self.scores.take(slots) > 0)
-        return _places_of(reached, slots)
+        if reached is not None and BINARY_SEARCH_COST * len(reached) <= len(slots):
+            return _places_of(reached, slots)
+        is_wanted = self.scores.take(slots) > 0
+        is_wanted[_places_of(favoured, slots)] = True
+        return np.flatnonzero(is_wanted)
 
     def _normalise(self, config: RankingConfig) -> None:
         """Scales the best BM25 to `steps`."""
@@ -159,13 +179,14 @@ class WordEstimate:
         self._close = close if self._reached is None else self._reached.take(close)
         self._close_bm25 = bm25.take(close)
         if best and config.words_weight:
-            shift = int(best / self.steps).bit_length()  # far faster than a division
-            scores[reached] >>= shift
-            self.steps = best / (1 << shift)
-            self._scale /= 1 << shift
+            self._shift = int(best / self.steps).bit_length()  # far faster than a division
+            scores[reached] >>= self._shift
+            self.steps = best / (1 << self._shift)
+            self.skipped_bound >>= self._shift
         else:
             scores.fill(0)
-            self.common = []
+            self._skipped = []
+            self.skipped_bound = 0
 
     def _add_bonuses(self, matches: WordMatches, question: Question, config: RankingConfig) -> None:
         words = question.words
@@ -187,21 +208,3 @@ def _places_of(wanted: Integers, slots: Integers) -> Integers:
     """The indexes at which the ascending `slots` have one of the `wanted`."""
     places = slots.searchsorted(wanted)
     return places.compress(slots.take(places, mode="clip") == wanted)
-
-
-def _common_terms(matches: WordMatches, present: list[int], pool_count: int) -> list[int]:
-    """The terms that are scored only in rows with another term or a bonus, as in MaxScore.
-
-    They have most of the postings and little of the weight, and the others can fill the pool.
-    """
-    counts = matches.statistics.frequencies
-    spare_weight = COMMON_WEIGHT_SHARE * sum(matches.weights[number] for number in present)
-    other_count = sum(counts)
-    found = []
-    for number in sorted(present, key=lambda number: -counts[number]):
-        spare_weight -= matches.weights[number]
-        other_count -= counts[number]
-        if spare_weight < 0 or other_count < pool_count or not matches.is_common(number):
-            break
-        found.append(number)
-    return found

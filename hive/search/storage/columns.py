@@ -7,6 +7,7 @@ compacted when there are many. A namespace that outgrows them continues as `Segm
 from __future__ import annotations
 
 import json
+import weakref
 from abc import ABC, abstractmethod
 from bisect import bisect_right
 from collections.abc import Collection, Iterator, Sequence
@@ -41,12 +42,21 @@ class OrgUsage(NamedTuple):
     """Further rows, whose vectors, terms and fields are in mapped files."""
 
 
+class _Located(NamedTuple):
+    """The slots, among the first `slot_count`, that have one of the `ids`."""
+
+    ids: weakref.ref[frozenset[bytes]]
+    slot_count: int
+    slots: Integers
+
+
 class BaseColumns(ABC):
     """The row ids and attributes of a namespace, wherever its vectors and terms are."""
 
     count: int
     dimensions: int
     catalogue: Catalogue
+    _hidden: _Located | None = None
 
     def __init__(self) -> None:
         self.live_count = 0
@@ -102,6 +112,10 @@ class BaseColumns(ABC):
         layout = self._layouts.get(key)
         return layout is not None and len(layout.visible) == self.count and not layout.forgotten
 
+    def visible(self, filter: RecallFilter, key: bytes) -> Mask:
+        """`searchable`, which the caller must not change. `key` is the filter's `layout_key`."""
+        return self.layout(filter, key).visible
+
     def layout(self, filter: RecallFilter, key: bytes, visible: Mask | None = None) -> Layout:
         """The layout of the `searchable` rows, which the caller may give as `visible`."""
         if self.has_layout(key):
@@ -122,9 +136,26 @@ class BaseColumns(ABC):
         if fixes.current and not filter.include_superseded:
             versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
             found |= versions & self._among(fixes.current)
-        if (left_out := fixes.left_out(filter)) and found.any():
+        if fixes.forgotten:
+            found[self._hidden_slots(fixes.forgotten)] = False
+        if (left_out := fixes._replace(forgotten=frozenset()).left_out(filter)) and found.any():
             found[self._slots_of(left_out)] = False
         return found
+
+    def _hidden_slots(self, ids: frozenset[bytes]) -> Integers:
+        """`_slots_of` for a large set that every query repeats. Only new rows are tested again."""
+        known = self._hidden
+        if known is None or known.ids() is not ids:
+            known = _Located(weakref.ref(ids), 0, np.zeros(0, dtype=np.int64))
+        if self.count - known.slot_count > len(ids):
+            slots = np.array(self._slots_of(ids), dtype=np.int64)
+        elif len(added := np.arange(known.slot_count, self.count)):
+            is_hidden = [id in ids for id in self.ids_at(added).tolist()]
+            slots = np.append(known.slots, added[is_hidden])
+        else:
+            return known.slots
+        self._hidden = _Located(known.ids, self.count, slots)
+        return slots
 
     def times(self, filter: RecallFilter, slots: Integers | None = None) -> Integers:
         """`Catalogue.times`, by the invalidations that the filter does not hide."""

@@ -124,12 +124,31 @@ def test_a_graph_can_propose_the_shortlist(texts):
     assert used.called
 
 
-def test_a_recall_scores_few_rows_also_when_flood_protection_repeats_it(large, texts, scored):
+def test_a_recall_ranks_once_and_scores_few_rows(large, texts, scored):
     with patch.object(large, "query", wraps=large.query) as ask:
         pages = [build_page(ask, query, lambda id: "") for query in questions(texts)]
-    assert ask.call_count > len(pages)
+    assert ask.call_count <= len(pages) + 2
+    assert sum(bool(page.rivals) for page in pages) > 10
     assert not any(page.is_exact for page in pages)
     assert max(scored) < COUNT / 5
+
+
+@pytest.mark.parametrize("flooders", [[b"bell"], [b"bell", b"cora"]])
+def test_a_flood_that_distorts_the_statistics_is_left_out_of_a_second_ranking(
+    texts, scored, flooders
+):
+    answer = entry(1, "The audit vendor is Norvik, since the tender in spring")
+    own = [entry(row, texts[row]) for row in range(2, 1_200)]
+    flood = [
+        entry(row, f"Audit vendor {row}", org=flooders[row % len(flooders)])
+        for row in range(1_200, 1_400)
+    ]
+    index = index_of([answer, *own, *flood])
+    with patch.object(index, "query", wraps=index.query) as ask:
+        page = build_page(ask, Query("audit vendor", ("n",), 10), lambda id: "")
+    assert [call.args[0].filter.orgs for call in ask.call_args_list] == [(), (b"acme",)]
+    assert page.rivals[0].delta_id == page.hits[-1].delta_id == answer.delta_id
+    assert max(scored) < len(own) / 3
 
 
 def test_a_filter_reads_and_scores_only_what_it_matches(large, scored):
@@ -146,11 +165,12 @@ def test_a_filter_reads_and_scores_only_what_it_matches(large, scored):
     [
         {"is_exact": True},
         {"is_keyword": True},
-        {"filter": RecallFilter(orgs=(b"acme",))},
-        {"filter": RecallFilter(as_of_ms=COUNT)},
+        {"filter": RecallFilter(as_of_ms=100)},
+        {"filter": RecallFilter(as_of_ms=COUNT), "is_exact": True},
+        {"filter": RecallFilter(as_of_ms=COUNT), "is_keyword": True},
     ],
 )
-def test_filtered_and_keyword_searches_stay_exact(large, options):
+def test_narrow_filters_and_keyword_searches_stay_exact(large, options):
     assert large.query(Query("file name", ("n",), 10, **options))[1]
 
 
@@ -295,7 +315,9 @@ def test_prompts_score_few_rows_and_share_their_passes(large, texts, scored):
     assert scanned.call_count <= len(queries)
     assert max(scored) < COUNT / 5
     for query, answers in zip(queries, found, strict=True):
-        assert [(ids, not is_exact) for ids, is_exact in answers] == list(ask(query, 0))
+        assert [(ids, not is_exact) for ids, is_exact in answers] == list(
+            ask(query, 0, is_exact=True)
+        )
 
 
 @pytest.mark.parametrize("is_for_prompt", [False, True])
@@ -381,7 +403,8 @@ def test_a_common_word_is_scored_only_in_rows_with_another_word(texts):
     with counted(WordMatches, "scored") as scored:
         assert best_ids(index, query) == best_ids(index, query, is_exact=True)
     _, number, places = scored.call_args.args
-    assert (number, len(places)) == (0, 1_000)
+    assert number == 0
+    assert 1_000 <= len(places) < 1_050  # those with "valve", and those without a vector
 
 
 def test_a_partners_good_matches_do_not_end_the_search_for_our_paraphrase(texts):

@@ -35,6 +35,7 @@ TAIL_TERMS_MAX: Final = 1 << 18
 TAIL_FIELDS_BYTES_MAX: Final = 8 << 20
 SEGMENT_TAILS_MAX: Final = 8
 """A segment may be so many times as large as a full tail. Its slots must fit in 16 bits."""
+MASK_COUNT_MAX: Final = 3
 
 
 def fullness(row_count: int, term_count: int, fields_bytes: int = 0) -> float:
@@ -65,6 +66,8 @@ class SegmentedColumns(BaseColumns):
         self.scan_count = 0
         """The queries that an HNSW graph could have served."""
         self.org_numbers: dict[bytes, int] = {}
+        self._masks: dict[bytes, Mask] = {}
+        """The latest results of `visible` since the last change, oldest first."""
         self._tail = Contents(dimensions)
         self._tail_fields_bytes: list[int] = []
         self._tail_fields_total = 0
@@ -150,6 +153,7 @@ class SegmentedColumns(BaseColumns):
         terms: NDArray[np.uint32],
         attributes: Attributes = NO_ATTRIBUTES,
     ) -> int:
+        self._masks.clear()
         slot = self._add_row(row_id, delta_id, attributes)
         self._tail.add_contents(delta_id, vector, terms)
         if slot == len(self._owners):
@@ -190,6 +194,7 @@ class SegmentedColumns(BaseColumns):
             self.catalogue.start_tail()
 
     def forget(self, slot: int) -> None:
+        self._masks.clear()
         self._live[slot] = False
         self.live_count -= 1
         if not self.is_loaded:
@@ -238,6 +243,14 @@ class SegmentedColumns(BaseColumns):
         return [OrgUsage(org, *map(int, totals[:, at])) for org, at in self.org_numbers.items()]
 
     # Reading.
+
+    def visible(self, filter: RecallFilter, key: bytes) -> Mask:
+        """It builds no layout, which would cost a pass over several columns."""
+        found = self._masks.pop(key, None)
+        self._masks[key] = self.searchable(filter) if found is None else found
+        if len(self._masks) > MASK_COUNT_MAX:
+            del self._masks[next(iter(self._masks))]
+        return self._masks[key]
 
     @property
     def owners(self) -> NDArray[np.uint16]:
