@@ -31,6 +31,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from enum import IntEnum
+from functools import lru_cache
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -553,8 +554,14 @@ def without_hidden(wanted: RecallFilter, hidden: frozenset[bytes]) -> RecallFilt
     if not hidden:
         return wanted
     known = wanted.corrections.forgotten
-    forgotten = known | hidden if known else hidden
+    forgotten = _union(known, hidden) if known else hidden
     return replace(wanted, corrections=wanted.corrections._replace(forgotten=forgotten))
+
+
+@lru_cache(maxsize=4)
+def _union(known: frozenset[bytes], hidden: frozenset[bytes]) -> frozenset[bytes]:
+    """The same object for each read, so that an index recognises it without comparing the ids."""
+    return known | hidden
 
 
 def validity_at(now_ms: int, from_ms: int, until_ms: int, ending: Invalidation | None) -> str:
