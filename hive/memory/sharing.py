@@ -33,7 +33,7 @@ Which repositories have the project is a separate question: see `hive.node.hosts
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from enum import Enum, StrEnum, auto
 from typing import Final, NamedTuple
 
@@ -402,11 +402,10 @@ def _fallback(sharing: Sharing, facts: Facts) -> str:
     return f"{facts.personal}/{sharing.name}{PRIVATE_SUFFIX}"
 
 
-def private_namespaces(sharing: Sharing, facts: Facts) -> list[str]:
-    """Where a shared project can keep private copies that its hosts read, the best first."""
-    read = project_in(sharing, facts).namespaces[1:]
+def private_namespaces(sharing: Sharing, facts: Facts, read: Container[str]) -> Iterator[str]:
+    """Where a shared project can keep private copies, the best first. Its hosts read `read`."""
     names = [name for name in sharing.own_namespaces(facts.personal) if name in read]
-    return list(filter(facts.is_own, (*names, _fallback(sharing, facts))))
+    return filter(facts.is_own, (*names, _fallback(sharing, facts)))
 
 
 def roles_of(sharing: Sharing, facts: Facts) -> dict[str, Role]:

@@ -39,7 +39,7 @@ class Layout(NamedTuple):
     joint: tuple[tuple[str, int], ...]
     """The result of `joint_namespaces`."""
     private_home: str = ""
-    """Where private copies go while `home` is shared; empty if the person has no such place."""
+    """Where private copies go while `home` is shared; empty without `closed` namespaces."""
 
     @property
     def private(self) -> Layout | None:
@@ -119,13 +119,15 @@ def layout_of(sharing: Sharing, facts: Facts, projects: Iterable[Sharing]) -> La
     home, *others = roles
     joint = joint_namespaces(sharing, facts.personal, list(roles), projects)
     is_private = facts.is_own(home) and state_of(sharing, facts) is not State.OFFERED
-    private = () if is_private else private_namespaces(sharing, facts)
+    earlier = tuple(name for name in others if roles[name] is Role.EARLIER)
+    closed = tuple(name for name in others if roles[name] is not Role.EARLIER)
+    private = private_namespaces(sharing, facts, earlier) if closed and not is_private else ()
     return Layout(
         sharing,
         home,
         is_private=is_private,
-        earlier=tuple(name for name in others if roles[name] is Role.EARLIER),
-        closed=tuple(name for name in others if roles[name] is not Role.EARLIER),
+        earlier=earlier,
+        closed=closed,
         joint=tuple(sorted(joint.items())),
         private_home=next((name for name in private if name not in joint), ""),
     )

@@ -72,11 +72,12 @@ class Relocator:
         self.returns = Returns(node)
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
+        self._layouts_from: object = None
         self.failure: HiveError | None = None
         """Why the last attempt left some writes undone."""
 
     def start(self) -> None:
-        self.layouts = self._current_layouts()
+        self._update_layouts()
 
     # Reading.
 
@@ -108,13 +109,16 @@ class Relocator:
     def closed_to(self, namespace: str, naming: Naming = IMPLICIT) -> Layout | None:
         """The project whose stop or pause keeps a write out of a namespace; see `require_open`.
 
-        It does not wait for a review, so a stop counts as soon as the node has it.
+        A decision counts before its review. For a delayed write, so does a stop's marker.
         """
         node = self._node
-        is_named_now = naming == Naming(namespace)
-        if is_named_now or namespace == node.settings.namespace:
+        is_delayed = naming.at_ms != IMPLICIT.at_ms
+        if namespace == node.settings.namespace or (
+            naming.namespace == namespace and not is_delayed
+        ):
             return None
-        layouts = self._layouts_with(namespace)
+        is_reviewed = not is_delayed and self._layouts_from == self._decisions()
+        layouts = self.layouts if is_reviewed else self._layouts_with(namespace)
         if (layout := _closed_by(layouts, namespace)) is None:
             return None
         since_ms = max(self._changed_here_ms(layout.sharing), node.projects.restored_ms)
@@ -122,14 +126,15 @@ class Relocator:
         return None if is_named and naming.at_ms > since_ms else layout
 
     def _layouts_with(self, namespace: str) -> list[Layout]:
-        """The present layouts of the projects that can be shared in a namespace, or have been."""
+        """The present layouts of the projects that may include a namespace."""
         node = self._node
         personal = node.settings.namespace
-        return [
-            self.layout_of(entry._replace(sharing=self.decision_markers.applied_to(entry.sharing)))
-            for entry in node.projects.current
-            if entry.name and entry.sharing.may_include(personal, namespace)
-        ]
+        layouts = []
+        for entry in node.projects.current:
+            if entry.name and entry.sharing.may_include(personal, namespace):
+                sharing = self.decision_markers.applied_to(entry.sharing)
+                layouts.append(self.layout_of(entry._replace(sharing=sharing)))
+        return layouts
 
     def hidden_in(self, namespaces: Collection[str], *, memories: bool = True) -> frozenset[bytes]:
         """The copies of memories, or else of links, that a read of these namespaces leaves out."""
@@ -280,7 +285,7 @@ class Relocator:
         if not (self._state.conditions or self._current_layouts() or self._may_lack_bindings()):
             return
         async with self._lock:
-            self.layouts = self._current_layouts()
+            self._update_layouts()
             has_changed = await self._review_changes()
             has_changed |= await self._review_unbound()
             has_changed |= await self._review_due(retries_now)
@@ -289,6 +294,13 @@ class Relocator:
                 await self._save()
             await self._finish_bindings()
             await self.returns.publish(self.finder(), self.layouts)
+
+    def _update_layouts(self) -> None:
+        self.layouts = self._current_layouts()
+        self._layouts_from = self._decisions()
+
+    def _decisions(self) -> object:
+        return self._node.projects.current, self._node.projects.restored_ms
 
     def _current_layouts(self) -> list[Layout]:
         node = self._node
@@ -629,7 +641,7 @@ class Relocator:
                 sharing = finish_copying(entry.sharing)
             if sharing != entry.sharing:
                 await projects.put(entry._replace(sharing=sharing))
-                self.layouts = self._current_layouts()
+                self._update_layouts()
 
     def _left_with_pending(self, entry: ProjectEntry) -> frozenset[str]:
         layout = self.layout_of(entry)
