@@ -39,12 +39,9 @@ class Checks:
         replica = model.replicas[host.node]
         rows = await host.read(operation)
         own = model.memories_of(replica.person, host.project, PERSONAL)
-        is_private = model.possible_decisions(replica, host.project) == {PRIVATE}
         for memory in own:
             found = [row for row in rows if row["text"] in memory.values]
-            if found or is_private or not memory.may_be_left_behind:
-                may_be_older = memory.may_be_left_behind and not is_private
-                self._check_memory(host.node, operation, memory, found, may_be_older=may_be_older)
+            self._check_memory(host.node, operation, memory, found)
         values = {value for memory in own for value in memory.values}
         shared = set(model.possible_decisions(replica, host.project))
         if host.project in replica.unconfirmed:  # it reads what was shared at its backup
@@ -56,15 +53,22 @@ class Checks:
         unexpected = [row["text"] for row in others if row["text"] not in values]
         self._expect("L1", host.node, f"{operation} goes beyond the project", unexpected, [])
 
-    def _check_memory(
-        self,
-        node: str,
-        operation: str,
-        memory: Memory,
-        rows: list[Row],
-        *,
-        may_be_older: bool = False,
-    ) -> None:
+    async def check_single_versions(self, node: str) -> None:
+        """Each shared namespace, read by itself, has at most one version of a partner's memory.
+
+        Call it on settled nodes. An author who has left the namespace no longer corrects it.
+        """
+        model = self._model
+        person = model.replicas[node].person
+        for memory in model.memories:
+            author = model.machines_of(memory.person)[0]
+            namespace = model.certain_share(author, memory.project)
+            if namespace and person != memory.person and len(memory.values) > 1:
+                page = await self._session.call(node, "list", prefix=namespace, count=PAGE_COUNT)
+                found = [row["text"] for row in page["memories"] if row["text"] in memory.values]
+                self._expect("L1", node, f"partner's memory once: {namespace}", found, found[:1])
+
+    def _check_memory(self, node: str, operation: str, memory: Memory, rows: list[Row]) -> None:
         replica = self._model.replicas[node]
         now_ms = self._world.now_ms
         texts = [row["text"] for row in rows]
@@ -75,7 +79,7 @@ class Checks:
             missing = possible[-1:] if replica.must_have(memory, now_ms) else []
             self._expect("P8", node, f"own memory is missing in {operation}", [], missing)
         else:
-            expected = texts[:1] if may_be_older or texts[0] in possible else possible[-1:]
+            expected = texts[:1] if texts[0] in possible else possible[-1:]
             self._expect("L1", node, f"newest value once in {operation}", texts, expected)
             self._check_fields(node, memory, rows[0])
             replica.see(memory, texts[0], rows[0]["id"])

@@ -14,6 +14,7 @@ from hive.wire.randomness import Stream
 
 from ..deployment_shapes import Deployment, draw_deployment
 from ..script import BACKED_UP, CHOICES, DEPLOYMENT_VERBS, FOUNDER, VERBS, Step, drawn_options
+from .episodes import with_episode
 
 T = TypeVar("T")
 
@@ -119,7 +120,10 @@ ENDING_PERCENT: Final = 40
 def draw_sharing_script(seed: bytes, length: int, without: Sequence[str]) -> tuple[Step, ...]:
     deployment = replace(draw_deployment(Stream(seed, "deployment"), without), partners="follow")
     generator = _Generator(Stream(seed, "sharing"), deployment, length, without)
-    return deployment.step(), *generator.draw()
+    steps = generator.draw()
+    if not without:
+        steps = with_episode(Stream(seed, "episode"), steps, deployment, CHOICES["project"][0])
+    return deployment.step(), *steps
 
 
 class _Generator:
@@ -193,6 +197,7 @@ class _Generator:
         if not (self._uses(verb) and self._is_useful(step, project)):
             return
         required, optional = drawn_options(verb)
+        optional = [name for name in optional if name != "apart"]  # only episodes have it
         optional = [name for name in optional if self._chance(OPTION_PERCENT.get(name, 50))]
         names = (*required, *filter(self._uses, optional))
         options = {name: self._value(name, step, project) for name in names}

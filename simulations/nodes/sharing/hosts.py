@@ -16,12 +16,12 @@ from hive.importers.writing import Importer
 from hive.node import config
 from hive.node.hosts.repositories import digest_of
 
-from ..life_cycle.properties import WorldLink
 from ..life_cycle.reads import PAGE_COUNT
 from ..reference.observer import REQUESTS
 from ..script import agent_name
 from ..session import Session
 from ..world import World
+from ..world_link import WorldLink
 from .model import PERSONAL
 
 

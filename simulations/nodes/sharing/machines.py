@@ -16,7 +16,7 @@ from hive.node.concurrency.waiting import until
 from hive.node.inventory.files import backing_up_files, restore_missing_files
 from hive.node.relocation.relocator import RETRY_MS
 
-from .. import homes
+from .. import homes, operators
 from ..deployments.faults import striking
 from ..deployments.hand_overs import HandOvers
 from ..deployments.setup import enrol
@@ -24,7 +24,7 @@ from ..deployments.steps import DeploymentSteps
 from ..life_cycle.proofs import markers_in, markers_on_disk
 from ..life_cycle.settling import SWEEP_S
 from ..pools.templates import await_ready
-from ..script import FOUNDER, Step
+from ..script import FOUNDER, MEMBERS_SECOND, Step
 from ..session import Session
 from ..world import NotSettled
 from .checks import Checks
@@ -61,12 +61,23 @@ class Machines:
         markers = {marker for name in names for marker in markers_on_disk(self._session, name)}
         return {text for text in self._model.authors if markers_in([text]) & markers}
 
-    async def connect(self, node: str, *others: str) -> None:
+    def must_meet(self, step: Step) -> bool:
+        """Whether a person's machines must meet before one decides. With `apart` they need not.
+
+        A start could bring concurrent edits into one namespace, which the model leaves out.
+        """
+        if self._model.has_concurrent_edits and step.verb != "project-undo":
+            return True
+        is_behind = self._model.has_unsent_decisions(step.org)
+        if is_behind and "apart" in step.options:
+            self._session.report.counts["decisions apart"] += 1
+            return False
+        return is_behind
+
+    async def connect(self, step: Step, *others: str) -> None:
         """Ends the faults, unless they concern only machines that a command does not need."""
-        world = self._world
-        is_connected = all(world.reaches(node, other) for other in others)
-        is_behind = self._former_identities or self._model.has_unsent_decisions(world.org_of(node))
-        if is_behind or not is_connected:
+        is_connected = all(self._world.reaches(step.node, other) for other in others)
+        if self._former_identities or not is_connected or self.must_meet(step):
             await self.settle()
 
     async def run_command(self, step: Step, command: Callable[[], Awaitable[object]]) -> None:
@@ -235,6 +246,39 @@ class Machines:
         self.deployment.guarantees.note_lost_disk(step.node)
         return True
 
+    async def add_second(self, step: Step) -> bool:
+        """A member who is not the founder invites a standby."""
+        world = self._world
+        if step.org in self._model.former_members or MEMBERS_SECOND in world.machines:
+            return False
+        await self.settle()
+        machine = world.add(MEMBERS_SECOND)
+        with machine.command():
+            await operators.enrol_standby(world.machines[step.node], machine)
+        await install_host(world, MEMBERS_SECOND)
+        enable_outbox(world, MEMBERS_SECOND)
+        await world.stop(MEMBERS_SECOND)
+        self._model.add_machine(MEMBERS_SECOND, self._model.replicas[step.node])
+        self._note_fault(step)
+        await self.settle()
+        return True
+
+    async def lose_second(self, step: Step) -> bool:
+        """`hive retire --from` with the disconnected machine's home, and `cut-off restore`."""
+        world = self._world
+        if MEMBERS_SECOND not in self._model.replicas:
+            return False
+        await world.remove(MEMBERS_SECOND)
+        self._note_fault(step)
+        self._model.lose_unsent(step.org)
+        sources = [str(world.machines[MEMBERS_SECOND].home.store)]
+        call = partial(self._session.call, step.node)
+        await call("retire", name=MEMBERS_SECOND, sources=sources, accept_losses=True)
+        await call("cut_off_restore", all=True)
+        self._model.remove_machine(MEMBERS_SECOND)
+        await self.settle()
+        return True
+
     async def hand_over(self, step: Step) -> bool:
         """`hive retire`. The successor must have the memories and obey the decisions."""
         node = self._hand_overs.node_of(step)
@@ -247,6 +291,7 @@ class Machines:
         replica.backup = None
         replica.is_new = True
         replica.conversations.clear()
+        replica.queued.clear()
         if node in self._session.deployment.writers:  # its switches are its own
             replica.is_off.clear()
         return True

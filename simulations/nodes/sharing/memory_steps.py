@@ -1,14 +1,18 @@
 """The steps that write, change and erase a person's memories. Each returns whether it ran.
 
-A machine changes only a memory whose newest value it has. Concurrent updates of one memory are left
-to the other scripts of the scenario; here a change races only with a start or a stop of sharing.
+A machine changes only a memory whose newest value it has, unless the step has `apart`. Its edit is
+then concurrent with one in another namespace of the project.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
+from contextlib import suppress
 from typing import Any
 
+from hive.errors import StateError
+
+from ..life_cycle.reads import PAGE_COUNT
 from ..script import Step
 from ..session import Session
 from .checks import Checks
@@ -44,20 +48,22 @@ class MemorySteps:
         key = step.options.get("key")
         return Memory(person=step.org, project=host.project, subject=subject, key=key)
 
-    def _record(self, step: Step, memory: Memory, id: str = "") -> None:
+    def _record(self, step: Step, memory: Memory, written: dict[str, Any] | None = None) -> None:
         replica = self._model.replicas[step.node]
         self._by_step[str(step.number)] = memory
-        self._model.write(replica, memory, step.text_about(memory.subject))
-        if id:
-            self._session.ids[step.number] = id
-            replica.see(memory, memory.values[-1], id)
+        is_queued = bool(written and written.get("queued"))
+        self._model.write(replica, memory, step.text_about(memory.subject), is_queued)
+        if written:
+            self._session.ids[step.number] = written["id"]
+            replica.see(memory, memory.values[-1], written["id"])
 
     def _target(self, step: Step) -> tuple[Memory, str]:
         """The memory, and the id that the step uses; "" if the machine cannot change it."""
         memory = self._by_step[step.options["of"]]
         replica = self._model.replicas[step.node]
         ids = replica.ids_of(memory)
-        if not (ids and replica.is_up_to_date(memory)) or memory.may_be_gone(self._world.now_ms):
+        may_change = "apart" in step.options or replica.is_up_to_date(memory)
+        if not (ids and may_change) or memory.may_be_gone(self._world.now_ms):
             return memory, ""
         position = {"first": 0, "middle": len(ids) // 2, "last": -1}[
             step.options.get("id", "first")
@@ -77,21 +83,31 @@ class MemorySteps:
             memory.expires_at_ms = self._world.now_ms + ttl_s * 1_000
             arguments["expires_at_ms"] = memory.expires_at_ms
         stored = await host.call("remember", text=step.text_about(memory.subject), **arguments)
-        self._record(step, memory, stored["id"])
+        self._record(step, memory, stored)
         return True
 
     async def update(self, step: Step, host: Host) -> bool:
         memory, id = self._target(step)
-        if id:
-            updated = await host.call("update", id=id, text=step.text_about(memory.subject))
-            self._record(step, memory, updated["id"])
-        return bool(id)
+        if not id:
+            return False
+        replica = self._model.replicas[step.node]
+        if not replica.is_up_to_date(memory):
+            namespaces = {await host.namespace(), (await host.call("get", id=id))["namespace"]}
+            if not self._model.may_edit_apart(replica, memory, namespaces):
+                return False
+            self._model.has_concurrent_edits = True
+            self._session.report.counts["concurrent edits"] += 1
+            memory.published.clear()
+        updated = await host.call("update", id=id, text=step.text_about(memory.subject))
+        self._record(step, memory, updated)
+        memory.updated_in[memory.values[-1]] = updated["namespace"]
+        return True
 
     async def dispute(self, step: Step, host: Host) -> bool:
         memory, id = self._target(step)
         replica = self._model.replicas[step.node]
-        if memory.person != step.org:
-            id = await self._shared_id(host, memory)
+        if memory.person != step.org and not (id := await self._shared_id(host, memory)):
+            return await self._dispute_after_stop(step, host, memory)
         if not id or step.org in memory.disputes.values():  # a second one replaces the first
             return False
         result = await host.call("dispute", id=id, because=step.text)
@@ -107,6 +123,20 @@ class MemorySteps:
             replica = self._model.machines_of(memory.person)[0]
         replica.learn(memory, Knowledge(disputes=frozenset({step.text})))
         return True
+
+    async def _dispute_after_stop(self, step: Step, host: Host, memory: Memory) -> bool:
+        """A running conversation still has the id of a former partner's memory."""
+        if step.org in self._model.former_members or memory.may_be_gone(self._world.now_ms):
+            return False
+        for namespace in (await host.find_project())["left"]:
+            page = await host.call("list", prefix=namespace, count=PAGE_COUNT)
+            for row in page["memories"]:
+                if row["text"] in memory.values:
+                    self._model.add_text(self._model.replicas[step.node], host.project, step.text)
+                    with suppress(StateError):  # `Invariants.check_writes` finds it otherwise
+                        await host.call("dispute", id=row["id"], because=step.text)
+                    return True
+        return False
 
     async def _shared_id(self, host: Host, memory: Memory) -> str:
         """The id of a partner's memory, if both people are connected and share its project."""

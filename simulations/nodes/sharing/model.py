@@ -43,8 +43,8 @@ class Memory:
     """A forget was made. `Knowledge.is_forgotten` says which machines must have it."""
     keeps_shared_copy: bool = False
     """It was forgotten after an exit, with a warning that its shared copy stays."""
-    may_be_left_behind: bool = False
-    """A disconnected machine may have shared it with former partners, and not with the new ones."""
+    updated_in: dict[str, str] = field(default_factory=dict)
+    """The namespace in which each update was made."""
 
     def may_be_gone(self, now_ms: int) -> bool:
         return self.may_be_forgotten or 0 < self.expires_at_ms <= now_ms + EXPIRY_MARGIN_MS
@@ -92,6 +92,8 @@ class Replica:
     """By project, how often the clone's origin has changed since the machine was restored."""
     conversations: dict[str, list[dict[str, object]]] = field(default_factory=dict)
     """By project, the messages since the machine was restored."""
+    queued: set[str] = field(default_factory=set)
+    """The texts that its outbox has taken since the machine was restored."""
 
     def knowledge(self, memory: Memory) -> Knowledge:
         return self.memories.get(memory, Knowledge())
@@ -137,6 +139,10 @@ class SharingModel:
         """The person who wrote each text."""
         self.said_while_off: list[str] = []
         self.former_members: set[str] = set()
+        self.has_concurrent_edits = False
+        """Two machines have updated one memory since the machines last converged."""
+        self._unsent: set[Memory] = set()
+        """Those with a value that may still be in an outbox."""
         self._consented: dict[str, set[str]] = defaultdict(set)
         """By text, the shared namespaces that it may enter."""
 
@@ -172,13 +178,26 @@ class SharingModel:
         self.authors[text] = replica.person
         self._consented[text] |= self.possible_decisions(replica, project) - {PRIVATE}
 
-    def write(self, replica: Replica, memory: Memory, value: str) -> None:
+    def may_edit_apart(self, replica: Replica, memory: Memory, namespaces: set[str]) -> bool:
+        """Whether the values that a machine may lack are in none of these namespaces.
+
+        Concurrent edits in one namespace both stay current, which the other scripts check.
+        """
+        return all(
+            value in memory.updated_in
+            and namespaces.isdisjoint((memory.updated_in[value], *self._consented[value]))
+            for value in memory.values[replica.knowledge(memory).value_count :]
+        )
+
+    def write(self, replica: Replica, memory: Memory, value: str, is_queued: bool = False) -> None:
+        if is_queued:
+            replica.queued.add(value)
+            self._unsent.add(memory)
         if not memory.values:
             self.memories.append(memory)
         memory.values.append(value)
         replica.learn(memory, Knowledge(len(memory.values)))
         self.add_text(replica, memory.project, value)
-        memory.may_be_left_behind |= len(self._consented[value]) > 1
         for namespace in self._consented[value]:
             memory.published.pop(namespace, None)
         if shared := self.certain_share(replica, memory.project):
@@ -197,7 +216,12 @@ class SharingModel:
             replica.memories[memory] = replace(known, disputes=known.disputes - reasons)
 
     def decide(self, replica: Replica, project: str, decision: str) -> None:
+        """The later of two decisions wins, also if its machine had not heard of the other."""
         decisions = self.decisions[replica.person, project]
+        is_apart = replica.decision_index[project] < len(decisions) - 1
+        for memory in self.memories_of(replica.person, project):
+            if is_apart or (memory in self._unsent and decision != decisions[-1]):
+                memory.published.clear()  # what is not sent yet may stay private
         decisions.append(decision)
         replica.decision_index[project] = len(decisions) - 1
         for machine in self.machines_of(replica.person):
@@ -229,11 +253,11 @@ class SharingModel:
             memory.published.pop(namespace, None)
             if replica.is_up_to_date(memory):
                 memory.published[namespace] = memory.values[-1]
-            elif self._consented[memory.values[-1]] - {namespace}:
-                memory.may_be_left_behind = True
 
     def replicate(self) -> None:
         """Call it when the machines have converged."""
+        self.has_concurrent_edits = False
+        self._unsent.clear()
         for replica in self.replicas.values():
             for other in self.machines_of(replica.person):
                 for memory, knowledge in other.memories.items():
@@ -250,8 +274,20 @@ class SharingModel:
         replica.is_off.clear()
         replica.transfer_counts.clear()
         replica.conversations.clear()
+        replica.queued.clear()
         for machine in self.machines_of(replica.person):
             machine.unconfirmed.update(self.projects)
+
+    def add_machine(self, node: str, first: Replica) -> None:
+        """A standby joins. It is equal to the first machine after `replicate`."""
+        self.replicas[node] = Replica(first.person, is_new=True, unconfirmed=set(self.projects))
+
+    def remove_machine(self, node: str) -> None:
+        """The person's other machine has taken over what this one had."""
+        lost = self.replicas.pop(node)
+        for replica in self.machines_of(lost.person):
+            for memory, knowledge in lost.memories.items():
+                replica.learn(memory, knowledge)
 
     def lose_unsent(self, person: str) -> None:
         """Call it when a disk is lost or restored before its writes have reached the partners."""

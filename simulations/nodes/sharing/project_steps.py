@@ -7,7 +7,7 @@ from typing import Any
 
 from hive.memory.namespaces import COMMONS
 
-from ..script import FOUNDER, Step
+from ..script import FOUNDER, MEMBERS_SECOND, Step
 from ..session import Session
 from .hosts import Host
 from .machines import Machines
@@ -28,7 +28,9 @@ class ProjectSteps:
         is_issuer = step.node not in self._session.deployment.writers
         if invitee == step.org or {invitee, step.org} & self._model.former_members or not is_issuer:
             return False
-        await self._machines.connect(step.node, FOUNDER, f"{invitee}-1")
+        if step.node == MEMBERS_SECOND:
+            return False
+        await self._machines.connect(step, FOUNDER, f"{invitee}-1")
         namespace = await self._consent(host, "project_invite", name=invitee)
         invite = await host.command("project_invite", name=invitee)
         self._model.audiences[namespace] |= {step.org, invitee}
@@ -82,7 +84,7 @@ class ProjectSteps:
         if step.org in model.former_members or (is_foreign and step.node in writers):
             return False
         needs_peers = self._machines.is_recovering(step.node) or (is_foreign and others)
-        if needs_peers or model.has_unsent_decisions(step.org):
+        if needs_peers or self._machines.must_meet(step):
             await self._machines.settle()
         await self._consent(host, "project_bind", namespace=namespace)
 
@@ -123,7 +125,7 @@ class ProjectSteps:
 
     async def undo(self, step: Step, host: Host) -> bool:
         """`hive mcp share --undo`."""
-        if self._model.has_unsent_decisions(step.org):
+        if self._machines.must_meet(step):
             await self._machines.settle()
         if not self._session.is_calm:
             await self._cancel_pending_copies(step, host)

@@ -29,6 +29,7 @@ from ..session import Report, Session
 from ..world import World
 from .checks import Checks
 from .hosts import Host, enable_outbox, install_host
+from .invariants import Invariants
 from .machines import Machines
 from .memory_steps import MemorySteps
 from .model import SharingModel
@@ -65,11 +66,14 @@ class _Runner:
     def __init__(self, session: Session) -> None:
         self._session = session
         self._world = session.world
-        self._nodes = session.deployment.nodes
         self._model = SharingModel(
-            {node: World.org_of(node) for node in self._nodes}, CHOICES["project"]
+            {node: World.org_of(node) for node in session.deployment.nodes}, CHOICES["project"]
         )
+        self._nodes = self._model.replicas.keys()
+        self._moving: set[str] = set()
+        """The people who move their homes to a new federation in the end."""
         self._checks = Checks(session, self._model)
+        self._invariants = Invariants(session, self._model)
         self._machines = Machines(session, self._model, self._checks)
         self._memories = MemorySteps(session, self._model, self._checks, self._machines)
         projects = ProjectSteps(session, self._model, self._machines)
@@ -110,11 +114,13 @@ class _Runner:
                 await self._machines.converge()
             else:
                 await self._world.advance(STEP_S)
+            self._invariants.check_writes()
             if self._is_serving(step.node):
                 with self._excusing_an_unready_pool():
                     for host in self._checks.hosts_on(step.node):
                         await self._checks.check_read(host)
                         await self._checks.check_destination(host)
+                        await self._invariants.check_homes(host)
         await self._conclude()
 
     def _excusing_an_unready_pool(self) -> AbstractContextManager[None]:
@@ -163,6 +169,12 @@ class _Runner:
                 self._memories.follow_import_history(step)
             case "new-machine":
                 return await self._machines.replace(step)
+            case "second-machine":
+                return await self._machines.add_second(step)
+            case "second-lost":
+                return await self._machines.lose_second(step)
+            case "home-move":
+                self._moving.add(step.org)
             case "person-leaves" | "person-expelled":
                 return await self._machines.end_membership(step)
             case _:
@@ -197,10 +209,13 @@ class _Runner:
         await self._machines.settle()
         for node in self._nodes:
             self._checks.check_disclosure(node)
+            await self._checks.check_single_versions(node)
             for host in self._checks.hosts_on(node):
                 await self._checks.check_destination(host)
                 await self._checks.check_read(host)
                 await self._checks.check_partners_memories(host)
+                await self._invariants.check_homes(host)
+        self._invariants.check_writes()
 
     async def _conclude(self) -> None:
         await self._check_settled()
@@ -217,8 +232,8 @@ class _Runner:
             if replica.person not in self._model.former_members and not replica.without_rights:
                 await self._check_certificates(node)
         await self._machines.deployment.conclude()
-        for person in sorted(self._model.former_members):
-            await self._become_independent(f"{person}-1")
+        for person in sorted(self._model.former_members | self._moving):
+            await self._become_independent(person)
 
     async def _check_certificates(self, node: str) -> None:
         replica = self._model.replicas[node]
@@ -226,13 +241,22 @@ class _Runner:
             for id in replica.ids_of(memory) if known.is_forgotten else ():
                 await self._checks.check_certificate(node, memory, id)
 
-    async def _become_independent(self, node: str) -> None:
-        """After `hive init --move`, the same hosts read the same memories."""
+    async def _become_independent(self, person: str) -> None:
+        """After `hive init --move`, and `hive join --move` on a standby, hosts read the same."""
+        world = self._world
+        deployment = self._session.deployment
         for other in (*self._nodes, *self._session.retired):
-            await self._world.stop(other)
-        machine = self._world.machines[node]
-        machine.home.watchers.clear()
-        await homes.found_and_move(machine)
-        await self._world.advance(SWEEP_S)
-        for host in self._checks.hosts_on(node):
-            await self._checks.check_read(host)
+            await world.stop(other)
+        own = [node for node in self._nodes if World.org_of(node) == person]
+        first, *standbys = (node for node in own if node not in deployment.writers)
+        if person not in self._model.former_members:
+            self._model.end_membership(person)
+        for node in (first, *standbys):
+            world.machines[node].home.watchers.clear()
+        await homes.found_and_move(world.machines[first])
+        for node in standbys:
+            await homes.follow(world.machines[first], world.machines[node], "standby")
+        await world.advance(SWEEP_S)
+        for node in (first, *standbys):
+            for host in self._checks.hosts_on(node):
+                await self._checks.check_read(host)
