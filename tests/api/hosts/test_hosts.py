@@ -104,7 +104,7 @@ def test_a_new_machine_writes_privately_before_it_has_caught_up(team, in_place):
         assert not world.files_containing(bob.node, "zqlater")
 
 
-def test_what_a_machine_queued_after_a_stop_elsewhere_stays_private(team):
+def test_what_a_machine_queued_around_a_stop_elsewhere_stays_private(team):
     @team
     async def scenario(world, ann, bob, desk):
         await ann.share_with(bob)
@@ -117,7 +117,7 @@ def test_what_a_machine_queued_after_a_stop_elsewhere_stays_private(team):
         later = await desk.store("zqlater", queue=True)
         await come_to_rest(world)
         await come_to_rest(world)
-        assert await bob.texts() == ["before the stop"]
+        assert not await bob.texts()
         assert await ann.seen() == await desk.seen() == ["before the stop", "zqlater"]
         assert (await desk.call("get", id=later))["text"] == "zqlater"
         assert not world.node(desk.node).outbox.entries

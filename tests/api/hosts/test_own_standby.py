@@ -247,7 +247,7 @@ def test_a_script_that_names_the_private_namespace_still_reads_it_after_an_invit
         assert (await laptop.call("project_status"))["private_count"] == 1
 
 
-def test_a_retired_machines_late_write_is_not_restored_where_sharing_has_stopped(at_home):
+def test_a_retired_machines_late_write_is_restored_privately_where_sharing_has_stopped(at_home):
     @at_home
     async def scenario(world):
         for name in ("shop", "blog"):
@@ -261,14 +261,10 @@ def test_a_retired_machines_late_write_is_not_restored_where_sharing_has_stopped
         await world.remove(DESK)
         await laptop.call("retire", name=DESK, accept_losses=True)
         sources = [str(world.machines[DESK].home.store)]
-        done = await laptop.call("retire", name=DESK, sources=sources)
+        await laptop.call("retire", name=DESK, sources=sources)
         await world.advance(10)
-        assert await laptop.seen() == []
-        assert await laptop.texts("commons") == ["blog"]
-        assert "hive cut-off list" in str(done["warnings"])
-        await laptop.call("cut_off_restore", all=True)
-        await world.advance(5)
         assert await laptop.seen() == ["shop"]
+        assert await laptop.texts("commons") == ["blog"]
 
 
 def test_a_new_machine_follows_a_start_while_it_still_fetches_from_a_partner(in_world):

@@ -104,7 +104,10 @@ async def forge_copy(person, id, text):
     await person.world.settle()
 
 
-def test_a_false_copy_does_not_pass_for_confirmed(team):
+def test_a_false_copy_does_not_pass_for_confirmed(team, monkeypatch):
+    # An honest node would replace its own copy of an earlier version.
+    monkeypatch.setattr("hive.memory.relocation.Relocated.outdated_in", lambda *_: [])
+
     @team
     async def scenario(world, ann, bob):
         await bob.store("Use cents")

@@ -72,6 +72,8 @@ def test_two_people_share_two_projects_and_stop(person):
     ann.tool("shop", "update", id=ship, content="A later note of ann")
     assert set(ann.hook("shop")) == {"A later note of ann", "A habit of ann"}
     assert "no longer shared" in ann.tool("shop", "dispute", id=copied["id"], because="It is not")
+    ann.tool("shop", "store", content="A later note of ann, too", namespace=copied["namespace"])
+    assert "A later note of ann, too" in ann.hook("shop")
     for each, other in ((ann, bob), (bob, ann)):
         each.store("shop", f"A later note of {each.name}")
         each.store("blog", last := f"The last post of {each.name}")
