@@ -53,6 +53,7 @@ _FILTERED_COUNT_MAX: Final = 128
 
 _UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3040-\u9fff]")
 """Thai, Japanese and Chinese have no spaces, so a word can start at each character."""
+_COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
 _NON_ASCII: Final = re.compile("[^\0-\x7f]")
 _STROKED: Final = dict(zip("\u00f8\u0142\u0111\u0131", "oldi", strict=True))
 """Letters that Unicode does not decompose."""
@@ -125,6 +126,8 @@ def _fold_character(character: str) -> str:
 
 
 def _fold(text: str) -> bytes:
+    if "\x1b" in text:
+        text = _COLOUR_CODE.sub("", text)
     if text.isascii():
         return text.encode().lower()
     decomposed = unicodedata.normalize("NFKD", text).casefold()

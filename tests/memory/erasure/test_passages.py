@@ -35,6 +35,7 @@ def is_found(erased, entry, others=()):
     [
         (SENTENCE, "SOREN MULLER IS TREATED FOR DIABETES"),
         (SENTENCE, "So\u0338ren Mu\u0308ller\u00a0is trea\u00adted\r\n  for **diabetes**!"),
+        (SENTENCE, f"\x1b[32m{SENTENCE}\x1b[0m"),
         (SENTENCE, "As søren_müller is-treated for diabetes, he rests."),
         (f"Lunch is at noon. {SENTENCE} Dr. No agrees", f"- {SENTENCE}"),
         ("1. Buy milk\n2. Ann Weller", "* ann weller\n* Bo"),
