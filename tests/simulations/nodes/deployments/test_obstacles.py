@@ -92,8 +92,11 @@ MUTANTS = {
         1310,
         "forks after a namespace returned",
     ),
-    "a writer returns no revocation to a reverted node": (
-        {f"{STANDBYS}.digests.DigestExchange.members": lambda exchange: exchange._standbys()},
+    "a reverted node beside a writer accepts a revoked token": (
+        {
+            f"{STANDBYS}.digests.DigestExchange.members": lambda exchange: exchange._standbys(),
+            "hive.node.reverts.RevertWatch.notice": lambda *_: None,
+        },
         548,
         ACCEPTED,
     ),
