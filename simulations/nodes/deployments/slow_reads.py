@@ -1,7 +1,7 @@
 """Revokes an agent or its token, or forgets a memory, while a node answers slow reads.
 
-Guarantees P4 and P11: once a new read on that node no longer gets the text, no read that is still
-running gets it either. The step's node revokes or forgets, and its `peer` answers the reads.
+Guarantees P4 and P11: once that is in force on the node, no read that is still running gets the
+text. The step's node revokes or forgets, and its `peer` answers the reads.
 """
 
 from __future__ import annotations
@@ -17,6 +17,8 @@ import trio
 from hive.api.change_stream import ChangeStream
 from hive.api.service import Api
 from hive.errors import HiveError
+from hive.node.concurrency.waiting import until
+from hive.wire.ids import DeltaId
 
 from ..determinism import slow_workers
 from ..script import Step
@@ -49,7 +51,7 @@ class _Interruption:
         self._id = ""
         self._token: dict[str, Any] = {}
         self._ended_s = math.inf
-        """When a new read first failed to get the text."""
+        """When the revocation or the forget was first seen in force at the peer."""
         self._shown_s: dict[str, float] = {}
         """When each surface last showed the text."""
 
@@ -136,11 +138,19 @@ class _Interruption:
         else:
             await call("forget", ids=[self._id])
 
+    def _has_taken_effect(self) -> bool:
+        """It asks without a call, which would queue behind the slow ones."""
+        api = self._session.world.machines[self._peer].api
+        if self._end == "text":
+            return api.node.retention.is_forgotten(DeltaId(bytes.fromhex(self._id)))
+        try:
+            api.authorise(api.authenticate(self._token["token"]))
+        except HiveError:
+            return True
+        return False
+
     async def _await_effect(self) -> None:
-        deadline = trio.current_time() + EFFECT_S_MAX
-        is_served = True
-        while is_served and trio.current_time() < deadline:
-            await trio.sleep(PROBE_S)
-            is_served = await self._is_served()
+        has_taken_effect = await until(self._has_taken_effect, PROBE_S, EFFECT_S_MAX)
         self._ended_s = trio.current_time()
-        self._expect("new reads still get the text", is_served, False)
+        self._expect("in force within ten seconds", has_taken_effect, True)
+        self._expect("text in a new read", await self._is_served(), False)
