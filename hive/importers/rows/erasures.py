@@ -11,7 +11,7 @@ The import names every row that it withholds. A record that the user admitted wi
 its passages through its own edits, and allows them nowhere else.
 
 What a release before 0.12 erased has no passages. It stays out by its exact text, unless a current
-record still has that, and by `earlier.sketches`.
+record still has that, and by `earlier_sketches`.
 """
 
 from __future__ import annotations
@@ -20,9 +20,9 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cached_property
 
-from hive.importers.earlier.sketches import ErasedSketches
 from hive.importers.model import Edits, Item
 from hive.importers.rows.change import Change
+from hive.importers.rows.earlier_sketches import ErasedSketches
 from hive.importers.rows.edits import find_edits
 from hive.importers.rows.history import History, Source
 from hive.importers.rows.identities import id_digests, id_kind, with_erased_ids

@@ -124,7 +124,7 @@ class Record(NamedTuple):
     erased_marks: tuple[str, ...]
     """Of its versions that must not return."""
     without_passages: tuple[Event, ...] = ()
-    """Those of the same versions that a release before 0.12 erased; see `earlier.sketches`."""
+    """Those of the same versions that a release before 0.12 erased; see `earlier_sketches`."""
     admitted_marks: tuple[str, ...] = ()
     """Of its versions that were stored on request."""
 
