@@ -49,7 +49,7 @@ class Invariants:
     def _new_texts(self, name: str, namespace: str) -> list[str]:
         """What a machine has written there since the last call, apart from forgets."""
         node = self._world.node(name)
-        texts = []
+        texts: list[str] = []
         for head in node.store.heads(namespace):
             if head.writer == node.own.inception:
                 new = node.store.chain_slice(head.chain, self._checked[head.chain] + 1, _COUNT_MAX)
