@@ -155,11 +155,11 @@ class Core:
     """Whether pushes of a peer, or with None of any, are queued; see `Peer.attach_inbox`."""
     is_restored: bool = False
     """Whether the store came from a backup."""
+    holding: Holding = field(init=False)
+    """The rules for losing and regaining a namespace."""
 
-    @property
-    def holding(self) -> Holding:
-        """The rules for losing and regaining a namespace."""
-        return Holding(self.own, self.access, self.reader)
+    def __post_init__(self) -> None:
+        self.holding = Holding(self.own, self.access, self.reader)
 
     def update_region(self, node: Inception, org: Inception) -> None:
         """Sets a contact's region from its newest record, even if it presented an older one."""

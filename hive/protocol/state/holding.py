@@ -30,7 +30,7 @@ from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.contacts import Location
 from hive.protocol.state.handed_over import unsaved_note
 from hive.protocol.state.namespace_scan import namespaces_under
-from hive.protocol.state.write_gate import handed_over_meta
+from hive.protocol.state.write_gate import HANDED_OVER_PREFIX, handed_over_meta
 from hive.wire.ids import Digest, Inception, PeerId
 
 
@@ -39,14 +39,17 @@ class Identity(Location, Protocol):
 
 
 class Holding:
-    """A view with no state of its own."""
+    """A view of the settings, the policies and the store."""
 
-    __slots__ = ("_access", "_own", "_reader")
+    __slots__ = ("_access", "_has_saved_ends", "_own", "_reader")
 
     def __init__(self, own: Identity, access: AccessPolicy, reader: StoreReader) -> None:
         self._own = own
         self._access = access
         self._reader = reader
+        first = reader.meta_after(HANDED_OVER_PREFIX)
+        self._has_saved_ends = first is not None and first[0].startswith(HANDED_OVER_PREFIX)
+        """False on most nodes, whose writes then need no read of the store for this."""
 
     # Losing.
 
@@ -103,6 +106,7 @@ class Holding:
 
         With the lengths, this node neither forks one of its own logs nor omits a log from a seal.
         """
+        self._has_saved_ends = True
         own = (
             PutMeta(handed_over_meta(head.chain), head.sequence.to_bytes(8))
             for head in heads
@@ -112,6 +116,8 @@ class Holding:
 
     def erased_length(self, chain: Digest) -> int:
         """The length of one of this node's logs when it was handed over; 0 if it never was."""
+        if not self._has_saved_ends:
+            return 0
         return int.from_bytes(self._reader.meta(handed_over_meta(chain)) or b"")
 
     def lacks_end(self, chain: Digest, head: Head | None) -> bool:

@@ -13,7 +13,7 @@ organisation's exit, when its policies can no longer change.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from hive.memory.deltas.delta import Header
 from hive.policy.table import PolicyTable
@@ -28,9 +28,12 @@ class Ticket(NamedTuple):
     lease_until_us: int
 
 
+HANDED_OVER_PREFIX: Final = "handed-over/"
+
+
 def handed_over_meta(chain: Digest) -> str:
     """The metadata key for the length that one of this node's own logs had when it was erased."""
-    return f"handed-over/{chain.hex()}"
+    return HANDED_OVER_PREFIX + chain.hex()
 
 
 class WriteGate:
