@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import sqlite3
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 from typing import Any, Final
 
 from hive.graph.deltas import Deltas, intact_body, is_intact
@@ -62,6 +62,8 @@ class VersionTable:
         """The versions of coordinated keys that their orderer has not committed."""
         self.displaced: frozenset[bytes] = frozenset()
         """Those whose key it has replaced or removed. They need no flag."""
+        self.on_change: Callable[[Collection[int]], None] = lambda families: None
+        """Gets the families whose versions have changed."""
         self._unresolved: set[int] = set()
         self._touched: set[int] = set()
         self._lost_keys: set[bytes] = set()
@@ -361,6 +363,7 @@ class VersionTable:
                 self.db.execute("DELETE FROM families WHERE number = ?", (family,))
                 self.db.execute("DELETE FROM family_names WHERE family = ?", (family,))
         pending = self._touched | self._unresolved
+        self.on_change(pending)
         pending.update(x for key in self._lost_keys if key for x in self.with_key(key))
         self._touched, self._unresolved, self._lost_keys = set(), set(), set()
         while pending:
