@@ -87,9 +87,9 @@ def test_the_image_builds_with_an_extra_and_runs_a_node(buildah_command, tmp_pat
             node.terminate()
     assert not is_healthy()
 
-    store = tmp_path / "store"
-    (usual := Path(buildah("mount", container), "var/lib/hive/node/store")).rename(store)
-    usual.mkdir()
+    (store := tmp_path / "store").mkdir()
+    os.chown(store, 7440, 7440)
+    run(*inside[:-2], f"--volume={store}:/mnt", *inside[-2:], "cp", "-a", "node/store/.", "/mnt")
     inside.insert(-2, f"--volume={store}:/var/lib/hive/node/store")
     hive = [*inside, *image["Entrypoint"]]
     run(*hive, "forget", run(*hive, "remember", "zebra-4471"), "--yes")
