@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
 import trio
 
-from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map, to_base64
 from hive.errors import DAMAGED_HINT, ConfigError, StateError
 from hive.lazy_dataclass import dataclass
@@ -115,12 +114,19 @@ def _parsed(place: str) -> tuple[bytes, int]:
         ) from None
 
 
-async def export(call: Call, named: Sequence[Held], namespace: str | None, place: str) -> View:
+async def export(
+    node: Node,
+    named: Sequence[Held],
+    namespace: str | None,
+    place: str,
+    quote: Callable[[Held], Delta] | None = None,
+) -> View:
     """A bundle of the deltas named and of a part of a namespace, and where its next part begins.
 
-    What takes time is done beside the event loop.
+    What takes time is done beside the event loop. An operation passes its `call.quote`, so that the
+    read gate checks the bundle's entries.
     """
-    node = call.node
+    quote = quote or (lambda held: node.retention.as_of_now(held).delta)
     part = Part((), "", 0)
     if namespace is not None:
         read = partial(part_of, node.store, namespace, place)
@@ -141,7 +147,7 @@ async def export(call: Call, named: Sequence[Held], namespace: str | None, place
     forgets = await trio.to_thread.run_sync(forgets_of, node.store, named)
     await node.graph.await_hidden_edits()
     whole = (*once.values(), *part.forgets, *forgets)
-    made = await _bundle(node, await paced_map(call.quote, whole))
+    made = await _bundle(node, await paced_map(quote, whole))
     return {
         "bundle": await to_base64(made),
         "count": len(once),

@@ -46,7 +46,7 @@ async def bundle(
         call.disclose(held.delta.header.namespace, [held.delta.id])
     if wanted is not None:
         call.disclose(wanted, is_whole=True)
-    return await exports.export(call, named, wanted, place)
+    return await exports.export(call.node, named, wanted, place, call.quote)
 
 
 @operation()

@@ -256,7 +256,8 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     items = await paced_map(lambda relative: _item(call, relative, []), relatives)
     for ancestor in filter(None, (each.held for each in relatives)):
         call.disclose(ancestor.delta.header.namespace, [ancestor.delta.id])
-    made = await exports.export(call, [each.held for each in relatives if each.held], None, "")
+    stored = [relative.held for relative in relatives if relative.held]
+    made = await exports.export(call.node, stored, None, "", call.quote)
     content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
     return {
         "bundle": await to_base64(content),
