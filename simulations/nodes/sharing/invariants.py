@@ -60,15 +60,20 @@ class Invariants:
 
     async def check_homes(self, host: Host) -> None:
         """No text is only in a namespace that hosts no longer read, and no queued one is lost."""
-        model = self._model
-        replica = model.replicas[host.node]
         store = self._world.node(host.node).store
         last_row = store.last_row()
+        stranded, lost = await self._homeless(host)
+        if stranded and store.last_row() != last_row:  # it may have arrived during the check
+            stranded = sorted(set(stranded).intersection((await self._homeless(host))[0]))
+        self._session.expect("P8", host.node, "text only in a left namespace", stranded, [])
+        self._session.expect("P8", host.node, "text lost from the outbox", lost, [])
+
+    async def _homeless(self, host: Host) -> tuple[list[str], list[str]]:
+        """The texts that are only in left namespaces, and the queued ones that are nowhere."""
+        model = self._model
+        replica = model.replicas[host.node]
         project = await host.find_project()
         places = await self._places(host.node)
-        if store.last_row() != last_row:  # a delta has arrived that may await its copy
-            await self.check_homes(host)
-            return
         unread = set(project["left"]) - set(project["uncopied"])
         texts = [
             value
@@ -77,9 +82,7 @@ class Invariants:
             for value in memory.values
         ]
         stranded = [text for text in texts if places[text] and places[text] <= unread]
-        self._session.expect("P8", host.node, "text only in a left namespace", stranded, [])
-        lost = [text for text in texts if text in replica.queued and not places[text]]
-        self._session.expect("P8", host.node, "text lost from the outbox", lost, [])
+        return stranded, [text for text in texts if text in replica.queued and not places[text]]
 
     async def _places(self, node: str) -> dict[str, set[str]]:
         """The namespaces that have each text. The outbox is read first, as writes move from it."""

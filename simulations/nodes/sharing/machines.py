@@ -268,6 +268,8 @@ class Machines:
         world = self._world
         if MEMBERS_SECOND not in self._model.replicas:
             return False
+        if self._model.replicas[MEMBERS_SECOND].queued:  # a retirement takes over no outbox
+            await self.settle()
         await world.remove(MEMBERS_SECOND)
         self._note_fault(step)
         self._model.lose_unsent(step.org)
