@@ -11,10 +11,15 @@ The stages of a move, and what an interruption in each leaves:
   entries of what has been forgotten since.
 - The switch, which one rename commits: other commands refuse the home and say why. The next run
   finishes without the network.
+
+A folder that is a link or a mount point stays in place, and receives the new files. Old keys do
+not leave their volume, which may be the only encrypted one.
 """
 
 from __future__ import annotations
 
+import errno
+import os
 import shutil
 from itertools import count
 from pathlib import Path
@@ -22,7 +27,17 @@ from typing import Final
 
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError, StateError
-from hive.files import duplicate, remove, rename_durably, staging, sync_directory, sync_file
+from hive.files import (
+    duplicate,
+    remove,
+    rename_durably,
+    replace,
+    replace_file,
+    staging,
+    staging_path,
+    sync_directory,
+    sync_file,
+)
 from hive.node.home import Home
 from hive.node.index_files import INDEX_FOLDERS, remove_index
 from hive.node.inventory.files import files_that_are
@@ -82,14 +97,22 @@ class Switch:
             numbered = (self._kept.with_suffix(f".{number}") for number in count(1))
             rename_durably(self._kept, next(path for path in numbered if not path.exists()))
         self._kept.mkdir(mode=0o700, exist_ok=True)
-        rename_durably(self.old.config_file, self._kept / CONFIG_FILE)
+        try:
+            rename_durably(self.old.config_file, self._kept / CONFIG_FILE)
+        except OSError as error:
+            if error.errno != errno.EBUSY:
+                raise
+            raise StateError(
+                f"{self.old.config_file} is a mount point, and a move cannot replace it",
+                hint="put a copy of the file in place of the mount, and repeat the move",
+            ) from None
 
     def finish(self) -> None:
         """Completes a committed switch, from wherever it was interrupted."""
         home = self.old.path
         if self.new.exists:
             for each in files_that_are(home, Move.ARCHIVED):
-                rename_durably(each, self._kept / each.name)
+                _archive(each, self._kept / each.name)
             for each in files_that_are(home, Move.CONVERTED, Move.REBUILT, Move.DROPPED):
                 if each != self.old.store:  # `_move_store_in` replaces it
                     _remove(each)
@@ -98,8 +121,43 @@ class Switch:
         if self._ready.exists:
             _move_store_in(self._ready.store, self.old)
             _merge(self._ready.path, home)
+            self._relink_settings()
         if self.folder.exists():
             shutil.rmtree(self.folder)
+
+    def _relink_settings(self) -> None:
+        """Puts the settings' link back. If this is interrupted, they stay a plain file."""
+        kept, settings = self._kept / CONFIG_FILE, self.old.config_file
+        if not kept.is_symlink():
+            return
+        destination = kept.readlink()
+        linked = self.old.path / destination
+        copy, link = self.folder / "old-settings", self.folder / "link"
+        replace_file(copy, linked.read_bytes())
+        rename_durably(copy, kept)
+        if os.access(linked.resolve().parent, os.W_OK):  # not so in a container's mounted settings
+            replace_file(linked, settings.read_bytes())
+            link.symlink_to(destination)
+            rename_durably(link, settings)
+
+
+def _archive(path: Path, kept: Path) -> None:
+    """A folder on another volume keeps its old files in a subfolder, to which `kept` links."""
+    if not (kept.is_symlink() or (path.is_symlink() and path.is_dir())):
+        try:
+            rename_durably(path, kept)
+            return
+        except OSError as error:
+            if error.errno != errno.EBUSY or not path.is_dir():  # EBUSY: it is a mount point
+                raise
+    if not kept.is_symlink():
+        numbered = (path / f"{KEPT_FOLDER}.{number}" for number in count(1))
+        name = next(folder.name for folder in numbered if not folder.exists())
+        kept.symlink_to(Path("..", path.name, name))
+        sync_directory(kept.parent)
+    (folder := path / kept.readlink().name).mkdir(mode=0o700, exist_ok=True)
+    for file in sorted(filter(Path.is_file, path.iterdir())):
+        rename_durably(file, folder / file.name)
 
 
 def _move_store_in(new: Path, home: Home) -> None:
@@ -121,16 +179,31 @@ def _merge(source: Path, target: Path) -> None:
     """Moves what `target` lacks, the settings last. What it still has is kept, or the user's."""
     for each in sorted(source.iterdir(), key=lambda x: x.name == CONFIG_FILE):
         if not (target / each.name).exists():
-            rename_durably(each, target / each.name)
+            _move(each, target / each.name)
         elif each.is_dir():
             _merge(each, target / each.name)
 
 
-def _remove(path: Path) -> None:
-    if path.name in INDEX_FOLDERS:
-        remove_index(path.resolve())
-        if not path.is_symlink():
+def _move(path: Path, target: Path) -> None:
+    """Renames a file or folder, or copies it if the target is on another volume."""
+    try:
+        rename_durably(path, target)
+    except OSError as error:
+        if error.errno != errno.EXDEV:
+            raise
+        if path.is_dir():
+            target.mkdir(mode=0o700)
+            _merge(path, target)
             return
-    elif path.is_dir():
+        with staging(staging_path(target, ".partial")) as copy:
+            duplicate(path, copy)
+            replace(copy, target)
+
+
+def _remove(path: Path) -> None:
+    if path.name in INDEX_FOLDERS and path.is_dir():
+        remove_index(path)
+        return
+    if path.is_dir():
         shutil.rmtree(path.resolve())  # also behind a link: it holds text that must not stay
     path.unlink(missing_ok=True)
