@@ -57,7 +57,7 @@ INSTALLABLE: Final = {
     "claude-code": Host(
         "Claude Code",
         ("SessionStart", "UserPromptSubmit", "SessionEnd"),
-        "restart Claude Code. This set-up follows its documentation, and was not run in it.",
+        "restart Claude Code.",
         "allow each tool when it asks. `claude -p` cannot ask: for that, repeat with --approve.",
         {},
     ),

@@ -35,6 +35,8 @@ HOST_ARGUMENTS: Final = frozenset({"wait_for_previous"})
 """Gemini CLI adds this scheduling flag to every tool, and forwards it."""
 _TIMESTAMP: Final = re.compile(r"\d{9,15}(\.0*)?")
 """Shorter digit strings are ISO 8601, such as 2026 and 20260517."""
+_SINGLE_QUOTED: Final = re.compile(r"\[\s*'[^'\\]*'(?:\s*,\s*'[^'\\]*')*\s*\]")
+"""A list of texts as Python prints it."""
 _SEPARATED_LISTS: Final = frozenset(
     {"tags", "kinds", "labels", "actions", "parents", "must_see", "ids"}
 )
@@ -72,6 +74,8 @@ def conformed(schema: Schema, value: Any, name: str = "") -> Any:
 def _from_words(options: dict[str, Schema], text: str, name: str) -> Any:
     """The list, choice, time or duration that plain text stands for; None if there is none."""
     if "array" in options and "string" not in options:
+        if _SINGLE_QUOTED.fullmatch(text):
+            return text.split("'")[1::2]
         if text.lstrip().startswith(("[", "{")) or text == "null":
             return None
         parts = text.split(",") if name in _SEPARATED_LISTS else [text]

@@ -28,7 +28,7 @@ def test_one_value_stands_for_a_list(host):
     second = host.use("store", content="Second", tags=2026, parents=first, kind="fact")["id"]
     stored = [host.served.operator.get(id)["tags"] for id in (first, second)]
     assert stored == [["ops", "urgent"], ["2026"]]
-    assert texts(host, tags="urgent") == ["First"]
+    assert texts(host, tags="urgent") == texts(host, tags="['ops', 'urgent']") == ["First"]
     assert texts(host, kinds="fact,plan", tags="2026", must_see=second) == ["Second"]
     assert host.use("get", id=[first], reach="Local")["text"] == "First"
 
