@@ -48,6 +48,16 @@ def followed(path: Path) -> Path:
     return real if nearest == path else path
 
 
+def cause_of(error: OSError) -> OSError:
+    """The `DanglingLink` behind an error, for which `mkdir` says "File exists"; else the error."""
+    try:
+        if isinstance(error.filename, str):
+            followed(Path(error.filename))
+    except OSError as cause:
+        return cause
+    return error
+
+
 def staging_path(target: Path, suffix: str) -> Path:
     """A path on the target's own volume: inside a folder that exists, or else beside the target."""
     real = followed(target)

@@ -12,8 +12,11 @@ import pytest
 from cli.common.command import HiveCommand
 from cli.main import main
 from hive import AsyncClient, ConfigError, connect, initialise
+from hive.client.signing.key_file import AgentKey
 from hive.node.hosts.repositories import repository_of
 from hive.paths import read_path
+from hive.search.models import cache_directory
+from simulations.sweeps.scenario import load
 from tests.support.cli.shell import Laptop, done, typed
 from tests.support.hosts.repositories import repository
 
@@ -91,3 +94,19 @@ def test_a_user_without_a_home_folder_needs_only_hive_home(user, tmp_path, monke
         assert (typed(line).exit_code, "HIVE_HOME" in typed(line).stderr) == (2, True)
     with pytest.raises(ConfigError, match="no home folder"):
         connect("~/.hive")
+
+
+def test_key_files_scenarios_and_the_cache_expand_a_tilde(user):
+    AgentKey.create("~/agent.key").close()
+    (user / "trips.csv").write_text(",a,b\na,0,70\nb,70,0\n")
+    (user / "plan.toml").write_text('[world]\nregions = ["a", "b"]\nmatrix = "~/trips.csv"\n')
+    assert (user / "agent.key").exists()
+    assert "70" in load("~/plan.toml").matrix_text
+    assert cache_directory({"XDG_CACHE_HOME": "~/cache"}) == user / "cache/hive"
+
+
+def test_an_install_without_a_home_folder_says_so(user, monkeypatch):
+    initialise(user / "node")
+    monkeypatch.setattr("os.path.expanduser", lambda path: path)
+    said = Laptop(user / "node").type("mcp", "install", "codex", "--dry-run").stderr
+    assert "this user has no home folder" in said

@@ -13,7 +13,7 @@ from typing import Any, Final, TypeVar
 import click
 
 from hive.errors import ConfigError, HiveError, NotYetDurable, ResourceError, StoreError
-from hive.files import DanglingLink, followed
+from hive.files import DanglingLink, cause_of
 from hive.paths import NO_USER_FOLDER, read_path
 
 from .builds import RESTART_HINT, is_unknown_to_node
@@ -72,11 +72,7 @@ class HiveCommand(click.Command):
 
 def _disk_failed(error: OSError) -> StoreError:
     """Wraps an OS error from outside the store, such as a full disk."""
-    try:
-        if isinstance(error.filename, str):
-            followed(Path(error.filename))
-    except OSError as cause:  # such as a dangling link, for which `mkdir` says "File exists"
-        error = cause
+    error = cause_of(error)
     if isinstance(error, DanglingLink):
         return StoreError(str(error.strerror), hint=error.hint)
     what = f"{error.filename}: " if error.filename else ""

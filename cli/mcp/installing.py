@@ -14,6 +14,7 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 
 from hive.errors import ConfigError
+from hive.paths import NO_USER_FOLDER
 
 from .hosts import COMPRESSION_EVENT, INSTALLABLE, program, settings, settings_paths
 from .settings_files import SettingsFile
@@ -54,6 +55,10 @@ class Setup(NamedTuple):
 def edit(setup: Setup, *, undo: bool) -> list[SettingsFile]:
     """The files that must change, edited and not yet saved."""
     paths = settings_paths(setup.host)
+    if any(path.is_relative_to(NO_USER_FOLDER) for path in paths):
+        raise ConfigError(
+            "this user has no home folder, where the host's settings would be", hint="set HOME"
+        )
     files = {path: SettingsFile(path) for path in paths}
     servers, hooks = (files[path] for path in paths)
     saved = SettingsFile(setup.home / "mcp" / f"replaced-{setup.host}.json")

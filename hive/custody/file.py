@@ -53,6 +53,7 @@ from hive.custody.signer import (
     not_staged,
 )
 from hive.errors import StateError, StoreError
+from hive.files import DanglingLink, followed
 from hive.paths import read_path
 from hive.trust.crypto.keys import ED25519, SEED_BYTES, PublicKey
 from hive.trust.crypto.secrets_at_rest import (
@@ -365,6 +366,10 @@ def all_signers(keyring: Keyring, name: str) -> Sequence[Signer]:
 def require_keyring(directory: Path) -> None:
     """Raises `MissingKey` where no keyring is, or is no longer."""
     if not is_keyring(directory):
+        try:
+            followed(directory)
+        except DanglingLink as error:
+            raise MissingKey(str(error.strerror), hint=error.hint) from None
         raise MissingKey(
             f"{directory} is not a keyring: it contains neither {MARK} nor a key",
             hint="recover it with `hive keys recover BACKUP`, or make a new node with `hive init`",

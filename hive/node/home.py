@@ -26,7 +26,7 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
-from hive.files import followed, remove, rename_durably
+from hive.files import DanglingLink, followed, remove, rename_durably
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
 from hive.node import clocks, config
@@ -286,9 +286,8 @@ def make_folder(path: Path, passphrase: Passphrase | None) -> FileKeyring:
         home.prepare()
         home.keys.mkdir(exist_ok=True, mode=0o700)
     except OSError as error:
-        raise StoreError(
-            f"{path} cannot be created: {error.strerror}", hint="check its permissions"
-        ) from None
+        hint = error.hint if isinstance(error, DanglingLink) else "check its permissions"
+        raise StoreError(f"{path} cannot be created: {error.strerror}", hint=hint) from None
     secret = passphrase or make_unlock_file(home.keys, clocks.entropy)
     return create_keyring(home.keys, secret, clocks.entropy)
 

@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 from hive.errors import ConfigError, extra_hint
-from hive.paths import user_folder
+from hive.paths import read_path, user_folder
 from hive.search.embedders.hub import ENGLISH_MODEL, MULTILINGUAL_MODEL, RERANKING_MODEL, weights_in
 
 if TYPE_CHECKING:
@@ -66,7 +66,7 @@ def cache_directory(environment: Mapping[str, str]) -> Path:
     """The user's cache for hive."""
     named = environment.get("XDG_CACHE_HOME", "")
     # a relative path is to be ignored (XDG base directories)
-    base = Path(named) if Path(named).is_absolute() else user_folder() / ".cache"
+    base = read_path(named) if named.startswith(("/", "~/")) else user_folder() / ".cache"
     return base / "hive"
 
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 from hive.errors import ConfigError
 from hive.importers.text import decode
 from hive.memory.namespaces import is_namespace
+from hive.paths import read_path
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.records import KEY_COUNT_MAX
 
@@ -332,7 +333,7 @@ def names() -> list[str]:
 
 def load(name: str) -> Scenario:
     """Loads a scenario by name or path. Raises `ConfigError` if it is missing or invalid."""
-    path = SCENARIOS / f"{name}.toml" if name in names() else Path(name)
+    path = SCENARIOS / f"{name}.toml" if name in names() else read_path(name)
     try:
         text = path.read_text(encoding="utf-8-sig")
     except (OSError, UnicodeDecodeError):
@@ -553,7 +554,7 @@ def _with_matrix(file: _File, scenario: Scenario, folder: Path) -> Scenario:
     source, table = "matrix", world.matrix
     if "\n" not in world.matrix:
         try:
-            source, table = world.matrix, decode(table, (folder / table).read_bytes())
+            source, table = world.matrix, decode(table, read_path(table, folder).read_bytes())
         except ConfigError as error:
             raise file.wrong(str(error), "world", "matrix", hint="save it as UTF-8 CSV") from None
         except (OSError, ValueError):

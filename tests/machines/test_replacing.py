@@ -172,6 +172,7 @@ def test_a_fault_is_named_and_changes_nothing(machine, name, fault):
     failure = failure_of(caller, machine)
     causes = {"full": "full|space", "read-only": "[Rr]ead-only", "dangling": "link to .*unmounted"}
     assert re.search(causes[fault], failure), failure
+    assert caller.folder != "stick" or ("stick" in failure and "store's" not in failure), failure
     assert not (machine.top / "unmounted").exists()
     mount("-o", "remount,rw", volume)
     if fault == "full":

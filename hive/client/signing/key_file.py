@@ -67,6 +67,7 @@ class AgentKey:
     @classmethod
     def create(cls, path: Path | str) -> Self:
         """Makes a new key in a file that only its owner can read. It replaces no file."""
+        path = read_path(path)
         try:
             os.close(os.open(path, os.O_CREAT | os.O_EXCL | os.O_WRONLY, 0o600))
             database = sqlite3.connect(path)

@@ -45,7 +45,7 @@ from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
 from hive.store.backups.withholding import withhold
-from hive.store.errors import DAMAGED_HINT, fault_of
+from hive.store.errors import DAMAGED_HINT, DiskFull, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.purge import drop_logs, drop_traces
@@ -71,6 +71,7 @@ RESTORED: Final = "restored"
 _MARK: Final = Fields((Integer(), Integer()))
 _WRITES_AT_ONCE: Final = 1_000
 _PAGE: Final = 256
+_NO_ROOM_HINT: Final = "free space there or choose another directory; the store is unchanged"
 _BACKUP_SUFFIX: Final = ".hive-partial"
 """A backup is staged among the operator's files, and a folder of this name is deleted first."""
 
@@ -114,8 +115,11 @@ def back_up(
     except DamagedEntries as error:
         hint = "run `hive repair`; if no intact copy exists, repeat this with `--allow-damage`"
         raise DamagedEntries(str(error), hint=hint) from None
+    except DiskFull:
+        problem = f"{destination} cannot be written: its disk is full"
+        raise DiskFull(problem, hint=_NO_ROOM_HINT) from None
     except OSError as error:
-        raise fault_of(error) from None
+        raise _unwritten(destination, error) from None
     return contents
 
 
@@ -127,10 +131,18 @@ def encrypt_backup(
         with _new_directory(destination) as partial:
             encrypt(plain, partial / ENCRYPTED_FILE, passphrase, entropy)
     except OSError as error:
-        raise StoreError(
-            f"{destination} cannot be written: {error.strerror}",
-            hint="free space there or choose another directory; the store is unchanged",
-        ) from None
+        raise _unwritten(destination, error) from None
+
+
+def _unwritten(destination: Path, error: OSError) -> StoreError:
+    """The fault is the destination's, so the error must not send the operator to the store."""
+    problem = f"{destination} cannot be written: {error.strerror}"
+    if isinstance(error, files.DanglingLink):
+        return StoreError(problem, hint=error.hint)
+    if isinstance(fault_of(error), DiskFull):
+        return DiskFull(problem, hint=_NO_ROOM_HINT)
+    hint = "choose a directory that the node's user can write to; the store is unchanged"
+    return StoreError(problem, hint=hint)
 
 
 def compact(
