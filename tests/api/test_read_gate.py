@@ -316,6 +316,18 @@ def test_a_new_backup_lacks_hidden_text_which_a_restored_node_can_fetch(in_world
     in_world(scenario, names=(ACME, BELL))
 
 
+def test_a_lineage_bundle_reports_that_a_hidden_ancestor_is_unavailable(in_world):
+    async def scenario(world):
+        parent = (await world.call(ACME, "remember", text=SECRET))["id"]
+        child = (await world.call(ACME, "remember", text=DORA, parents=[parent]))["id"]
+        world.node(ACME).peer.core.hidden.add(bytes.fromhex(parent))
+        made = await world.call(ACME, "lineage_bundle", id=child)
+        assert SECRET.encode() not in base64.b64decode(made["bundle"])
+        assert made["unavailable"] == [parent]
+
+    in_world(scenario, names=(ACME,))
+
+
 def test_a_move_leaves_a_hidden_memory_behind(in_world):
     async def scenario(world):
         id = bytes.fromhex(await remember(world, SECRET))

@@ -259,10 +259,16 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     stored = [relative.held for relative in relatives if relative.held]
     made = await exports.export(call.node, stored, None, "", call.quote)
     content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
+    # A hidden delta reads as forgotten, but no stored forget accounts for its missing body.
+    unavailable = [
+        item["id"]
+        for relative, item in zip(relatives, items, strict=True)
+        if item["state"] not in ("live", "forgotten") or call.node.retention.is_hidden(relative.id)
+    ]
     return {
         "bundle": await to_base64(content),
         "count": made["count"],
-        "unavailable": [each["id"] for each in items if each["state"] not in ("live", "forgotten")],
+        "unavailable": unavailable,
         "residency": made["residency"],
     }
 
