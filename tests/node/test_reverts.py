@@ -7,6 +7,7 @@ import pytest
 from hive.errors import HiveError, NotPermitted, ResourceError, Unauthenticated
 from hive.federation.requests import PENDING
 from hive.memory.deltas.run import alone
+from hive.node import clocks
 from hive.node.credentials.tokens import token_hash
 from hive.node.monitoring import health
 from hive.protocol.events import Admitted
@@ -54,13 +55,13 @@ async def write_and_revert(world, node=FIRST):
     raise AssertionError(f"{node} did not get its memory back")
 
 
-async def call_as(world, bearer, operation, **arguments):
-    """Like an HTTP request, it also accepts a workload's JWT."""
+async def call_as(world, bearer, operation, node=FIRST, **arguments):
+    """Like an HTTP request, it waits for missed revocations, and also accepts a workload's JWT."""
 
     async def run(api):
         return await api.call(operation, arguments, await api.sign_in(bearer))
 
-    return await world.machines[FIRST].serve(operation, run)
+    return await world.machines[node].serve(operation, run)
 
 
 async def signs_in(world, bearer):
@@ -101,7 +102,7 @@ def test_a_revoked_token_stays_revoked_and_the_others_work(with_writer, node):
         await write_and_revert(world, node)
         for token in (revoked, task):
             with pytest.raises(Unauthenticated):
-                await world.call(node, "list", bearer=token)
+                await call_as(world, token, "list", node)
         assert await works(world, node, kept)
 
         other = WRITER if node == FIRST else FIRST
@@ -227,6 +228,38 @@ def test_without_a_node_of_its_organisation_older_credentials_await_the_operator
         assert [await signs_in(world, bearer) for bearer in older] == [True] * 4
         await join(world, invited)
         assert "revocations_unconfirmed" not in codes(world)
+
+
+def test_a_node_that_joins_after_the_revert_confirms_nothing(with_partner):
+    @with_partner
+    async def scenario(world):
+        token = await issue(world, FIRST, "bot")
+        await world.snapshot(FIRST)
+        await world.call(FIRST, "token_revoke", id=token)
+        await write_and_revert(world)
+        await world.advance(1)
+        invited = await world.call(FIRST, "invite", name=WRITER, writer=True)
+        machine = await newcomer(world)
+        await operators.join_node(machine, invited["invite"])
+        await world.advance(10)
+        assert world.node(FIRST).standbys.digests.has_heard_from_any()
+        with pytest.raises(ResourceError, match="was reverted"):
+            await call_as(world, token, "list")
+
+
+def test_a_writer_of_the_previous_protocol_confirms_nothing(with_writer, monkeypatch):
+    @with_writer
+    async def scenario(world):
+        token = await issue(world, FIRST, "bot")
+        node = world.node(FIRST)
+        node.standbys.revocations.doubt(clocks.now_ms() + 1)
+        monkeypatch.setattr(type(node.network), "is_older_than", lambda *_: True)
+        writer = node.trust.node_chain(world.node(WRITER).own.inception)
+        node.standbys.digests.replica.on_pulled(writer)
+        assert node.standbys.revocations.is_in_doubt
+        monkeypatch.undo()
+        await world.advance(5)
+        assert await works(world, FIRST, token)
 
 
 def test_a_reverted_issuer_doubts_its_revocations_as_a_restored_one_does(with_writer):

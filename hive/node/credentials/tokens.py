@@ -40,8 +40,9 @@ RETRY_S: Final = 1
 ID_DIGITS: Final = 12
 ECHO_MAX: Final = 64
 REVERTED_HINT: Final = (
-    "start another node of the organisation; or repeat each `hive token revoke`, `hive invite "
-    "--cancel` and `hive workload remove` since the snapshot, then run `hive confirm-revocations`"
+    "start another node that was in the organisation before the revert; or repeat each `hive token "
+    "revoke`, `hive invite --cancel` and `hive workload remove` since the snapshot, then run `hive "
+    "confirm-revocations`"
 )
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,

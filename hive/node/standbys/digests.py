@@ -103,7 +103,7 @@ class DigestExchange(Exchange):
         super().__init__(facades, channel, replica, routes_to, log)
         replica.on_new_rows = self.changed
         replica.on_pulled = self._pulled
-        self.on_informed: Callable[[], None] = lambda: None
+        self.on_informed: Callable[[Chain], None] = lambda peer: None
         """Called after each pull from a node that gets the revocations of this one."""
         self._standbys = standbys
         self._included: set[bytes] = set()
@@ -188,7 +188,7 @@ class DigestExchange(Exchange):
     def _pulled(self, peer: Chain) -> None:
         is_old = self._facades.network.is_older_than(peer_of(peer), ORG_DIGESTS)
         if peer.identity in self.token_holders or not is_old:
-            self.on_informed()
+            self.on_informed(peer)
 
     def resumed(self) -> None:
         self._follow_members()

@@ -2,7 +2,8 @@
 
 A reverted node may have lost revocations. It *doubts* the tokens, invites and workload rules that
 it had until then, and refuses them with a retryable error. The doubt ends with the first pull of
-digests from another node of the organisation, or with the operator's confirmation.
+digests from another node of the organisation, or with the operator's confirmation. A node that has
+joined since the revert does not count, because it may know only what this node has told it.
 """
 
 from __future__ import annotations
@@ -19,6 +20,8 @@ from hive.node.standbys.revoked_tokens import RevokedHashes
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.standbys import is_full_standby, is_marked
+from hive.trust.records import NodeRecord
+from hive.trust.verification.chain import Chain
 
 REVERTED_META: Final = "reverted"
 """The time in ms before which credentials are in doubt, in 8 bytes; 0 if none is."""
@@ -64,11 +67,19 @@ class RevocationState:
     def mark(self) -> PutMeta:
         return PutMeta(REVERTED_META, self._tokens.doubted_before_ms.to_bytes(8))
 
-    def _informed(self) -> None:
+    def _informed(self, peer: Chain) -> None:
         """If the write fails, the doubt returns at the next start, and ends with the next pull."""
-        if self.is_in_doubt:
+        if self.is_in_doubt and self._joined_before_revert(peer):
             self._tokens.doubted_before_ms = 0
             self._store.submit([self.mark()], lambda error: None)
+
+    def _joined_before_revert(self, peer: Chain) -> bool:
+        records = (signed.record for signed in self._facades.trust.records_of(NodeRecord))
+        return any(
+            record.not_before_ms < self._tokens.doubted_before_ms
+            for record in records
+            if isinstance(record, NodeRecord) and record.inception == peer.identity
+        )
 
     async def confirm(self) -> None:
         """Ends the doubt on the operator's word. Raises `StoreError`."""
