@@ -10,7 +10,7 @@ from functools import partial
 from typing import Any, Final
 
 from hive.errors import HiveError, Refused
-from hive.protocol.ports import StoreReader, Write
+from hive.protocol.ports import DropBody, PutForget, StoreReader, Truncate, Write
 from hive.wire.ids import DeltaId
 
 from ..engine.measurements import NODE_DOWN, FaultSpan, Measurements
@@ -29,6 +29,8 @@ class Meter:
         self._holders: dict[bytes, list[Machine]] = {}
         """By a write's last id, the members that were running and might hold it."""
         self._faults: list[FaultSpan] = []
+        self.has_erased = False
+        """Whether any node has stored a forget or removed text."""
         self._bytes_before = {
             world.machines[name]: count for name, count in world.sent_bytes().items()
         }
@@ -43,6 +45,7 @@ class Meter:
 
     def _stored(self, number: int, store: StoreReader, writes: Sequence[Write]) -> None:
         self._tracker.stored(number, writes, self._world.awake_us)
+        self.has_erased |= any(isinstance(x, DropBody | PutForget | Truncate) for x in writes)
 
     def fault(self, name: str) -> None:
         """Marks the time of a fault. A script gives it no duration."""
