@@ -208,6 +208,8 @@ def dissemination(
         loss_ppm=round(loss * MILLION),
     )
     runs = module("sweeps.experiments.dissemination_kernel")
+    estimate_of = module("sweeps.estimates").estimate_of_trees
+    say_estimate(session, estimate_of(peers, deltas, is_beside_real=beside_real))
     _end(session, runs.run_trees_twin(config, seed, is_beside_real=beside_real), rows)
 
 

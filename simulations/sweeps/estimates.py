@@ -39,6 +39,13 @@ ISOLATED_PEER_SECOND_S: Final = 0.0005
 KERNEL_PEER_SECOND_S: Final = 0.000_015
 KERNEL_BYTES: Final = 210_000_000
 """For each worker of the membership kernel, which runs a few cells at a time."""
+WARM_UP_DELTA_COUNT: Final = 10
+TREES_COPY_S: Final = 0.000_012
+REAL_TREES_COPY_S: Final = 0.000_3
+TREES_COPY_BYTES: Final = 85
+"""For one delta at one peer of the dissemination kernel, and of the real code beside it."""
+TREES_PEER_BYTES: Final = 1_800
+TREES_BYTES: Final = 290_000_000
 
 
 class Estimate(NamedTuple):
@@ -77,6 +84,13 @@ def estimate_of_kernel(peer_seconds: int, worker_count: int, *, is_beside_real: 
     """For the membership kernel, once it is compiled."""
     cost_s = KERNEL_PEER_SECOND_S + ISOLATED_PEER_SECOND_S * is_beside_real
     return Estimate(peer_seconds * cost_s, KERNEL_BYTES * worker_count, worker_count)
+
+
+def estimate_of_trees(peer_count: int, delta_count: int, *, is_beside_real: bool) -> Estimate:
+    """For the dissemination kernel, once it is compiled."""
+    copies = peer_count * (delta_count + WARM_UP_DELTA_COUNT)
+    cpu_s = copies * (TREES_COPY_S + REAL_TREES_COPY_S * is_beside_real)
+    return Estimate(cpu_s, TREES_BYTES + peer_count * TREES_PEER_BYTES + copies * TREES_COPY_BYTES)
 
 
 def _memory_bytes(scenario: Scenario) -> int:

@@ -120,6 +120,10 @@ def test_an_estimate_grows_with_the_run_and_workers_trade_memory_for_time():
         ("run consortium --set nodes=200", "sweeps.trial.run"),
         ("sweep shapes --seeds 0:600 --workers 1", "sweeps.sweep.engine_of"),
         ("fleet --peers 2000 --seconds 600", "fleet.runner.run_fleet"),
+        (
+            "kernel dissemination --peers 1000000",
+            "sweeps.experiments.dissemination_kernel.run_trees_twin",
+        ),
     ],
 )
 def test_a_long_simulation_is_estimated_before_it_starts(monkeypatch, words, runner):
