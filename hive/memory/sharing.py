@@ -678,11 +678,11 @@ def reconcile(latest: Sharing, other: Sharing) -> Sharing:
     if is_unknown and other.decision == Decision.SHARED and latest.decision:
         # The machine that decided last had not heard of this start.
         latest = latest._replace(left=(*latest.left, other.bound), stopped=other.bound)
-    if latest.decision and (latest.bound or latest.is_kept_private):  # nor, perhaps, of its stops
-        missed = (name for name in other.left if name not in (latest.bound, *latest.left))
-        latest = latest._replace(
-            left=(*latest.left, *(n for n in missed if n not in latest.former))
-        )
+    # It may have missed stops too. Records of the same decision are ranked by `stop_first`.
+    is_older = other.changed_ms < latest.changed_ms
+    if is_older and latest.decision and (latest.bound or latest.is_kept_private):
+        missed = (name for name in other.left if name not in (latest.bound, *latest.former))
+        latest = latest._replace(left=_union(latest.left, missed))
     latest = latest.reading(*other.read_names).with_names(other.name, *other.other_names)
     return latest._replace(merged_names=_union(latest.merged_names, other.merged_names))
 
