@@ -204,7 +204,8 @@ async def request_view(call: Call, request: Request) -> SubjectRequest:
     elif request.to in departures(call.node.trust):
         state = "departed"
     elif reply and delta and reply.entry_count >= len(resolved):
-        state, reason = "accepted" if reply.is_accepted else "declined", views.text_of(delta)
+        state = "accepted" if reply.is_accepted else "declined"
+        reason = "" if call.node.retention.is_hidden(delta.id) else views.text_of(delta)
     names = org_names(call)
     return {
         "id": request.id.hex(),

@@ -157,6 +157,7 @@ REASONS: Final = {
     "already_charged": "found the query already charged",
     "clock_skew": "has a clock that differs by over 5 minutes",
     "not_held": "does not keep the whole namespace",
+    "stale": "is not ready for reads",
     "no_opendp": "lacks OpenDP",
     "no_quorum": "could not reach the voters",
     "unsupported": "does not understand the query",

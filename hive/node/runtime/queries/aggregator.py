@@ -52,8 +52,9 @@ class Aggregator(StoreFollower):
     failures = (Exception,)  # a broken OpenDP installation must not stop the node
     gather_s = GATHER_S
 
-    def __init__(self, driver: Driver) -> None:
+    def __init__(self, driver: Driver, is_current: Callable[[], bool] = lambda: True) -> None:
         super().__init__(driver.store)
+        self._is_current = is_current
         self._driver, self._facades = driver, driver.facades
         self._tables: dict[tuple[str, str], _Followed] = {}
         self.uncommitted_rows: Callable[[Sequence[str]], Awaitable[list[int]]] | None = None
@@ -63,12 +64,18 @@ class Aggregator(StoreFollower):
     async def serve(self, job: Compute) -> None:
         """Computes the figures and hands them to the peer."""
         try:
-            result = await self.compute(job) if has_opendp() else "no_opendp"
+            result = self._refusal(job) or await self.compute(job)
         except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)
             self._failed(error)
             result = "failed"
         with suppress(HiveError):  # the driver has logged it, and the asker tries another holder
             await self._driver.ask(Computed(job.ticket, result))
+
+    def _refusal(self, job: Compute) -> str:
+        """Only the trial is declined for a stale node, because the asker pays after it."""
+        if not has_opendp():
+            return "no_opendp"
+        return "stale" if job.is_trial and not self._is_current() else ""
 
     async def compute(self, job: Compute) -> Figures:
         """Computes an aggregate over the current store, and adds freshly drawn noise."""

@@ -53,7 +53,7 @@ class Questions:
     ) -> None:
         self._vectoriser = vectoriser
         self._driver, self._graph, self._facades = driver, graph, driver.facades
-        self.aggregator = Aggregator(driver)
+        self.aggregator = Aggregator(driver, lambda: self.is_current())
         self.is_current: Callable[[], bool] = lambda: True
         """An answer to another node cannot carry a warning, so it is declined while this fails."""
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}
