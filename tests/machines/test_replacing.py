@@ -184,6 +184,19 @@ def test_a_fault_is_named_and_changes_nothing(machine, name, fault):
     assert machine.texts() == [KEPT]
 
 
+@pytest.mark.parametrize("name", ["backup", "compact", "restore"])
+@with_own_mounts
+def test_a_volume_that_fills_up_midway_is_named(machine, name):
+    volume = arrange(machine, CALLERS[name], "link")
+    with fill(volume) as filler:
+        filler.truncate(filler.tell() - (60 << 10))
+        assert re.search("disk is full|No space", failure := failure_of(CALLERS[name], machine)), (
+            failure
+        )
+    assert left_behind(machine) == []
+    assert machine.texts() == [KEPT]
+
+
 @with_own_mounts
 def test_a_full_volume_leaves_a_mounted_file_intact(machine):
     caller = CALLERS["host's settings"]

@@ -232,11 +232,11 @@ class LmdbStore(LmdbReader):
 
     def copy_to(self, directory: Path) -> None:
         """Copies a snapshot into an empty directory, entry by entry, without blocking writes."""
-        try:
-            with self.view() as (txn, tables):
+        with self.view() as (txn, tables):
+            try:
                 copy_entries(txn, tables, directory, self.config.map_bytes)
-        except (lmdb.Error, OSError) as error:
-            raise fault_of(error, directory) from None
+            except (lmdb.Error, OSError) as error:  # the view would take it for the store's fault
+                raise fault_of(error, directory) from None
 
     def replace_file(self, folder: Path, file: OpenFile) -> None:
         """Switches to the synced, open copy in `folder`. Needs `commit_lock`; raises `OSError`."""
