@@ -124,8 +124,9 @@ class Session:
         return identity
 
     def expect(self, promise: str, node: str, check: str, found: object, expected: object) -> None:
-        """Raises `Mismatch` unless the values are equal."""
-        self.report.checked[promise] += 1
+        """Raises `Mismatch` unless the values are equal. Counts P11 only after an erasure."""
+        is_exercised = promise != "P11" or self.meter.has_erased
+        self.report.checked[promise] += is_exercised or found != expected
         self.answers.update(json.dumps(found).encode())
         if found == expected:
             return

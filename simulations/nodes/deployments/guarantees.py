@@ -181,13 +181,11 @@ class Guarantees:
                 places[match[0].decode()] = write.namespace
         for node in (*self._world.names, *self._session.retired) if places else ():
             found = self._markers_on(node)
-            misplaced = [
-                f"{marker} in {found[marker]}"
-                for marker, namespace in places.items()
-                if marker in found and not self._deployment.may_hold(node, namespace)
-            ]
-            promise = "P7" if node.startswith("acme") else "P15"
-            self._session.expect(promise, node, "text on a forbidden disk", misplaced, [])
+            may_hold = partial(self._deployment.may_hold, node)
+            if forbidden := [marker for marker, place in places.items() if not may_hold(place)]:
+                misplaced = [f"{x} in {found[x]}" for x in forbidden if x in found]
+                promise = "P7" if node.startswith("acme") else "P15"
+                self._session.expect(promise, node, "text on a forbidden disk", misplaced, [])
             returned = [
                 f"{order.marker} in {found[order.marker]}"
                 for order in self.orders.values()
