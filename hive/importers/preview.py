@@ -150,7 +150,8 @@ class Preview:
     def _is_cut_off(self, change: Change, last: LastRow) -> bool:
         """Whether a sync would end or shorten rows because of a broken download.
 
-        A row that is cut in its last cell looks whole, but is the start of a stored one.
+        A row that is cut in its last cell looks whole, but is the start of a stored one, or lacks
+        the line break that the table had before.
         """
         contents = change.contents_at([f"{change.document.name}:{last.line}"])
         updated = [record for row, record in change.plan.updated if row.content in contents]
@@ -158,6 +159,8 @@ class Preview:
             return False
         if last.is_cut or not change.ended:
             return last.is_cut and bool(updated or change.ended)
+        if last.lacks_line_break and self._history.ends_with_line_break.get(change.source.id):
+            return True
         rows = [row.value for row in change.new_rows if row.content in contents]
         records = updated or change.ended[:COMPARED_COUNT_MAX] if rows else []
         stored: Iterable[Item | Fact]

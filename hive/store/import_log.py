@@ -41,6 +41,7 @@ FILE: Final = "file"
 FINGERPRINT: Final = "fingerprint"
 FOLDER: Final = "folder"
 HOME_AGENT: Final = "home"
+LINE_BREAK: Final = "line-break"
 MACHINE: Final = "machine"
 
 _ID: Final = re.compile("[0-9a-f]{64}")

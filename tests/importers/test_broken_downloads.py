@@ -53,6 +53,18 @@ def test_a_table_without_a_final_line_break_is_synced(space, kind):
     assert len(space.texts() + space.objects()) == 17
 
 
+def test_a_changed_row_that_is_cut_in_its_last_cell_is_noticed_by_the_line_break(space):
+    lines, command = lines_of("ids"), command_for("ids")
+    write("parts.csv", "\n".join(lines) + "\n")
+    space.said(*command)
+    write("parts.csv", "\n".join([*lines[:15], "15,Part 15,900,Li"]))
+    assert "parts.csv:16 ends in the middle of a row" in space.fail(*command)
+    space.said(*command, "--yes")
+    write("parts.csv", "\n".join([*lines[:14], "14,Part 14,900,Ulm"]))
+    space.said(*command)
+    assert len(space.texts()) == 14
+
+
 def test_rows_that_omit_their_empty_cells_are_not_cut(space):
     space.load("a.csv", "id,text,site\n1,Fan\n2,Pump,Linz\n3,Belt\n4,Hose", "--sync")
     report = space.load("a.csv", "id,text,site\n1,Fan\n2,Pump,Linz\n4,Pipe", "--sync")

@@ -152,3 +152,15 @@ def test_an_export_returns_to_its_namespaces_or_is_refused(served, words, monkey
     run(served.home, *group, "import", name, "--again")
     found = client.kg_query(text)["links"] if group else list(client.memories())
     assert sorted(x["namespace"] for x in found if text in x.values()) == spaces
+
+
+def test_an_agent_is_told_of_no_copy_that_it_may_not_read(served, monkeypatch):
+    text, project = "Ann Weller is treated for diabetes.", ["home/earlier", "home/present"]
+    monkeypatch.setattr("hive.api.erasure.passages.project_counterparts", lambda *_: project)
+    grant = {"prefix": "home/present", "actions": ["recall", "remember", "forget_own"]}
+    served.operator.agent_issue(name="clerk", capabilities=[grant])
+    _, readable = (served.operator.remember(text, namespace=name)["id"] for name in project)
+    token = served.operator.call("token_create", agent="clerk")["token"]
+    with connect(served.url, token=token) as agent:
+        done = agent.forget([agent.remember(text, namespace="home/present")["id"]])
+    assert [copy["id"] for copy in done["copies"]] == [readable]

@@ -69,6 +69,10 @@ class ErasedPassages:
         is_routine = all(old.key is not None and not old.source for old in erased.values())
         if is_routine and sum(head.sequence for head in logs) > KEYED_SEARCH_COUNT_MAX:
             logs = []
+            self._call.warnings.append(
+                f"{namespace} is large, so it was not searched for copies of a keyed value; "
+                "`hive subject find TEXT` searches it"
+            )
         passages, holders = await trio.to_thread.run_sync(self._search, key, erased, logs)
         self._found.append((namespace, key, dict(zip(erased, passages, strict=True))))
         self.holders += holders

@@ -10,6 +10,7 @@
     columns  digests of a table's column names
     file     what recognises a source's file after a rename (`renames.file_id`)
     folder   the hashed location of the imported folder that a table is in
+    line-break  whether a table ended with a line break
     home     the default agent of this home or of a standby
     machine  a machine that has imported a source's path, and whether it synced it (`missing`)
     fingerprint  what lets the next import skip an unchanged file (`unchanged`)
@@ -48,6 +49,7 @@ from hive.store.import_log import (
     FOLDER,
     HOME_AGENT,
     IDS,
+    LINE_BREAK,
     MACHINE,
     MARKS,
     RECHECK,
@@ -142,6 +144,7 @@ class History:
         self.columns: dict[str, list[str]] = {}
         self.file_ids: dict[str, str] = {}
         self.folders: dict[str, str] = {}
+        self.ends_with_line_break: dict[str, bool] = {}
         self.machines: dict[str, dict[str, bool]] = defaultdict(dict)
         """By source: whether each machine that has imported it has also synced it."""
         self.fingerprints: dict[str, Fingerprint] = {}
@@ -225,7 +228,7 @@ class History:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self._marks.append(SharedLines(entry.id, agent, str(values[0])))
-        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, MACHINE):
+        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, LINE_BREAK, MACHINE):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
                 self._apply(entry, kind, values)
@@ -273,6 +276,8 @@ class History:
             self.file_ids[values[0]] = str(values[1])
         elif kind == FOLDER:
             self.folders[values[0]] = str(values[1])
+        elif kind == LINE_BREAK:
+            self.ends_with_line_break[values[0]] = bool(values[1])
         elif kind == MACHINE:
             source, machine, is_synced = values
             self.machines[source][machine] = self.machines[source].get(machine) or bool(is_synced)
@@ -433,6 +438,10 @@ class History:
     def note_folder(self, source: str, folder: str) -> None:
         if folder and self.folders.get(source) != folder:
             self._add(FOLDER, source, folder)
+
+    def note_line_break(self, source: str, *, is_present: bool) -> None:
+        if self.ends_with_line_break.get(source, False) != is_present:
+            self._add(LINE_BREAK, source, is_present)
 
     def note_machine(self, source: str, machine: str, *, is_synced: bool) -> None:
         if self.machines[source].get(machine) not in (True, is_synced):

@@ -68,6 +68,8 @@ class RowWriter:
         for change in self._changes.all:
             self._changes.note_unwritten(change)
             self._changes.missing.note_import(change.source, is_synced=self._sync)
+            has_line_break = change.document.ends_with_line_break
+            self._history.note_line_break(change.source.id, is_present=has_line_break)
         texts = self._changes.texts
         graphs = [change for change in self._changes.all if change.source.kind.has_links]
         self._add_texts(self._update_texts(texts))

@@ -5,13 +5,15 @@ An erasure is a set of *passages*, kept as keyed digests. A forget names the mem
 digits, so case, accents, spacing and punctuation make no difference.
 
     a phrase    a sentence, line or field. It is found wherever its words occur in a row, in the
-                text, title or metadata. It counts if it is long, or shorter but rare
+                text, title or metadata. It counts if it is long, or shorter but rare. So does an
+                email address, a long number or a token, also within a sentence
     a row       the cells of a version or of a list item, such as "Ida, Linz, Active". It is found
                 if an entry has most of them, weighted by their length and rarity. One word is
                 never enough
 
 A passage is *rare* if few other memories had it at the time of the forget, which `Census` counts.
 A title, heading or metadata value is often repeated in a whole file, so it must be rarer still.
+A small namespace cannot show that "I don't know" is common, so `everyday_words` does.
 
 The text is gone when the digests are used. So a phrase's digest comes with its length and with a
 short digest of its first letters, which tell the finder where to try it.
@@ -24,7 +26,7 @@ import unicodedata
 from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from enum import Enum, auto
-from functools import cache
+from functools import cache, cached_property
 from hashlib import blake2b
 from itertools import accumulate
 from typing import Final, NamedTuple, TypeVar
@@ -32,6 +34,7 @@ from zlib import crc32
 
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.erasure.everyday_words import EVERYDAY_WORDS
 
 KEY_BYTES: Final = 32
 LONG_WORD_COUNT: Final = 6
@@ -73,6 +76,12 @@ _SENTENCE_END: Final = re.compile(r"((?<=[.!?;])[\"')\]*_\u201d]*\s+|[|\u3002\uf
 _ABBREVIATION: Final = re.compile(r"\b(?:[^\W\d]|[A-Z][a-z])\.\Z")
 """An initial, or a title such as "Dr."."""
 _TOKEN: Final = re.compile(r"\b(?=\w{0,64}\d)[0-9A-Za-z]{16,}")
+_IDENTIFIER_IN_TEXT: Final = re.compile(
+    r"(?<![\w.+/-])(?:[\w.+-]{1,64}@[\w-]{1,64}(?:\.[\w-]{1,64})++(?!:\w)"
+    r"|\+\d(?:[ /-]?\d){8,14}\b|(?=(?:[A-Za-z]{0,64}\d){9})[0-9A-Za-z]++(?![.,]\d))"
+)
+"""An email address, a phone number with its country, or a word with nine digits."""
+_APOSTROPHE: Final = re.compile("['\u2019]")
 _JSON_ESCAPE: Final = re.compile(rb"\\[bfnrtu]")
 _POSITION: Final = re.compile(r"[:#]\d+\Z")
 
@@ -264,6 +273,8 @@ def _has_most(row: Row, digests: set[str]) -> bool:
 
 class _Part(Enum):
     TEXT = auto()
+    CELL = auto()
+    """Of a row whose text repeats its cells."""
     METADATA = auto()
     LABEL = auto()
     """A title or heading."""
@@ -273,6 +284,8 @@ class _Candidate(NamedTuple):
     phrase: Phrase
     part: _Part
     is_long: bool
+    is_identifier: bool
+    is_impersonal: bool
 
 
 class _Candidates(NamedTuple):
@@ -303,9 +316,14 @@ class Census:
             candidate.phrase.digest
             for phrases, _, _ in self._candidates
             for candidate in phrases
-            if candidate.part is not _Part.TEXT
+            if candidate.part in (_Part.METADATA, _Part.LABEL)
         )
         self._all: Counter[str] = Counter()
+        self._erased_cells = Counter(
+            digest
+            for phrases, _, _ in self._candidates
+            for digest in dict.fromkeys(x.phrase.digest for x in phrases if x.part is _Part.CELL)
+        )
         self._remaining_in_files: Counter[str] = Counter()
         self._remaining: Counter[str] = Counter()
         self._remaining_in_context: Counter[str] = Counter()
@@ -345,16 +363,50 @@ class Census:
     def _counts(self, candidate: _Candidate) -> bool:
         digest = candidate.phrase.digest
         match candidate.part:
-            case _Part.TEXT:
+            case _Part.TEXT | _Part.CELL if candidate.is_identifier:
+                return self._remaining[digest] < BOILERPLATE_COUNT_MIN
+            case _Part.CELL | _Part.METADATA if self._is_category(candidate):
+                return False
+            case _Part.TEXT | _Part.CELL:
                 is_rare = self._remaining[digest] <= RARE_COUNT_MAX
-                is_boilerplate = self._remaining_in_files[digest] >= BOILERPLATE_COUNT_MIN
-                return is_rare or (candidate.is_long and not is_boilerplate)
+                return is_rare or (candidate.is_long and not self._is_boilerplate(candidate))
             case _Part.METADATA if candidate.is_long:  # unless it is a note's front matter
                 return min(self._remaining_in_files[digest], self._remaining_in_context[digest]) < 2
             case _Part.METADATA:
                 return self._all[digest] <= RARE_COUNT_MAX
             case _Part.LABEL:
                 return not self._remaining_in_context[digest]
+
+    def _is_category(self, cell: _Candidate) -> bool:
+        """Whether many erased rows share a cell, as when their whole table is erased.
+
+        A cell that most of them have may be the reason for the forget, so it needs to be short
+        and very common, such as everybody's country.
+        """
+        digest = cell.phrase.digest
+        erased_count = self._erased_cells[digest]
+        if 2 * erased_count <= len(self._candidates):
+            row_count = min(erased_count, self._all[digest])  # the versions of a row count once
+            return row_count > RARE_COUNT_MAX + 1
+        return not cell.is_long and self._all[digest] > BOILERPLATE_COUNT_MIN
+
+    def _is_boilerplate(self, candidate: _Candidate) -> bool:
+        """Many files can also repeat a fact, such as an item that daily notes carry over. So there
+        it must name nobody, and the forget must erase something else too."""
+        digest = candidate.phrase.digest
+        if self._remaining_in_files[digest] >= BOILERPLATE_COUNT_MIN:
+            return True
+        is_common = self._remaining[digest] >= BOILERPLATE_COUNT_MIN
+        return is_common and candidate.is_impersonal and self._has_rare_phrase
+
+    @cached_property
+    def _has_rare_phrase(self) -> bool:
+        return any(
+            self._remaining[candidate.phrase.digest] <= RARE_COUNT_MAX
+            for phrases, _, _ in self._candidates
+            for candidate in phrases
+            if candidate.part is _Part.TEXT
+        )
 
     def _weighted(self, cell: Cell) -> Cell:
         """One other holder, which may be a copy, halves the weight. Two leave a fifth."""
@@ -373,17 +425,22 @@ class Census:
         lines = [line for line, _ in unwrapped]
         # Wrapping is a guess, so long phrases also come from each line alone, and from all joined.
         wrapped = [*map(_without_bullet, prose), " ".join(lines)] if len(prose) > 1 else []
+        identifiers = _IDENTIFIER_IN_TEXT.findall(text)
         phrases = [
             *self._phrases_in(_Part.TEXT, lines, SENTENCE_WORD_COUNT),
             *self._phrases_in(_Part.TEXT, wrapped, LONG_WORD_COUNT),
-            *self._phrases_in(_Part.TEXT, fields, FIELD_WORD_COUNT),
+            *self._phrases_in(_Part.CELL, fields, FIELD_WORD_COUNT),
             *self._phrases_in(_Part.METADATA, values, FIELD_WORD_COUNT),
             *self._phrases_in(_Part.LABEL, [content.title], FIELD_WORD_COUNT),
-            *self._phrases_in(_Part.LABEL, headings, LONG_WORD_COUNT),
+            *self._phrases_in(_Part.LABEL, headings, FIELD_WORD_COUNT),
+            *self._phrases_in(_Part.TEXT, identifiers, LONG_WORD_COUNT),
         ]
-        whole = self._row([*fields, *lines], [*headings[-1:], content.title, *values])
+        is_one_line = not fields and [is_item for _, is_item in unwrapped] == [False]
+        context = [*headings[-1:], content.title, *values]
+        whole = self._row([*fields, *lines], context, is_whole_text=is_one_line)
         items = [self._row([line]) for line, is_item in unwrapped if is_item]
-        return _Candidates(phrases, [whole, *items], self._row([content.title]))
+        title = self._row([content.title] if _may_be_name(content.title) else [])
+        return _Candidates(phrases, [whole, *items], title)
 
     def _phrases_in(
         self, part: _Part, texts: Iterable[str], word_count_min: int
@@ -391,15 +448,26 @@ class Census:
         for sentence in (piece for text in texts for piece in _sentences(text)):
             letters = b"".join(_words(_fold(sentence)))
             count = _word_count(sentence)
-            is_enough = count >= word_count_min or _is_identifier(sentence)
+            is_identifier = _is_identifier(sentence)
+            is_everyday = count < LONG_WORD_COUNT and not _subject_word_count(sentence)
+            is_enough = is_identifier or (count >= word_count_min and not is_everyday)
             if is_enough and len(letters) >= _START_BYTES:
                 self._letters[letters] = None
                 start = _start_digest(self._key, crc32(letters[:_START_BYTES]) & _START_MASK)
                 phrase = Phrase(start, len(letters), _digest(self._key, letters))
                 is_path = sentence.isascii() and len(sentence.split()) == 1
-                yield _Candidate(phrase, part, is_long=count >= LONG_WORD_COUNT and not is_path)
+                yield _Candidate(
+                    phrase,
+                    part,
+                    is_long=count >= LONG_WORD_COUNT and not is_path,
+                    is_identifier=is_identifier and count < LONG_WORD_COUNT,
+                    is_impersonal=_is_impersonal(sentence),
+                )
 
-    def _row(self, texts: Iterable[str], context: Iterable[str] = ()) -> Row:
+    def _row(
+        self, texts: Iterable[str], context: Iterable[str] = (), *, is_whole_text: bool = False
+    ) -> Row:
+        """A value such as "On leave" matches alone only if it was all that the memory said."""
         cells: dict[bytes, Cell] = {}
         for is_in_text, some in ((True, texts), (False, context)):
             separated = _separated(_fold("\n".join(some))).translate(_TO_NEWLINES)
@@ -408,11 +476,15 @@ class Census:
                 if letters and letters not in cells and len(cells) < CELL_COUNT_MAX:
                     self._letters[letters] = None
                     is_long = len(letters) >= LONE_CELL_BYTES_MIN
+                    text = value.decode()
+                    has_two_words = _word_count(text) > 1 and (
+                        is_whole_text or _subject_word_count(text) > 1
+                    )
                     cells[letters] = Cell(
                         _digest(self._key, letters),
                         min(len(letters), CELL_WEIGHT_MAX),
                         is_in_text,
-                        may_match_alone=is_long and _word_count(value.decode()) > 1,
+                        may_match_alone=is_long and has_two_words,
                     )
         return tuple(cells.values())
 
@@ -442,6 +514,23 @@ def _word_count(text: str) -> int:
     words = _words(_UNSPACED.sub("", folded.decode()).encode())
     named_count = unspaced_count + sum(word.decode().isalpha() for word in words)
     return min(unspaced_count + len(words), 2 * named_count)
+
+
+def _subject_word_count(text: str) -> int:
+    """The words that are not `EVERYDAY_WORDS`."""
+    return sum(word not in EVERYDAY_WORDS for word in _words(_fold(_APOSTROPHE.sub("", text))))
+
+
+def _is_impersonal(sentence: str) -> bool:
+    """Whether it clearly has no name or number. Its first word could be a name, like any other."""
+    first, _, rest = sentence.strip().partition(" ")
+    has_name = _subject_word_count(first) or not (first.istitle() and rest.islower())
+    return not (has_name or "@" in rest or any(map(str.isdigit, rest)))
+
+
+def _may_be_name(title: str) -> bool:
+    """False for a title in sentence case, such as "Meeting notes"."""
+    return not (title[:1].isupper() and title.rpartition(" ")[2][:1].islower())
 
 
 def _is_identifier(text: str) -> bool:

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from hive.errors import HiveError
 from hive.importers.rows.planning import Reason
 from hive.store.import_log import ImportLog
 from hive.wire.randomness import Stream
@@ -140,6 +141,32 @@ def test_a_dry_run_erases_no_passage(space):
     space.load("a.md", SECRET)
     space.client.forget([space.id(SECRET)], dry_run=True)
     assert space.load("b.md", f"{SECRET} More.")["imported"] == 1
+
+
+def test_a_forget_that_awaits_approval_withholds_nothing(space):
+    approval = '[approval]\napprovers = ["home"]\nactions = ["forget"]'
+    write("policy.toml", f'namespace = "{space.name}"\n{approval}\n')
+    run(space.home, "policy", "propose", "policy.toml", "--approve")
+    space.load("a.md", SECRET)
+    with pytest.raises(HiveError, match="approval"):
+        forget(space, "diabetes")
+    assert space.load("b.md", f"{SECRET} More.")["imported"] == 1
+    (action,) = space.client.call("policy_pending")["actions"]
+    run(space.home, "policy", "approve", action["id"])
+    assert space.load("c.md", f"{SECRET} Again.")["withheld"] == ["c.md:1"]
+
+
+def test_a_subject_request_erases_passages(space):
+    space.client.remember("Quirin Zapf has left the company.", namespace=space.name)
+    run(space.home, "subject", "erase", "Quirin Zapf", "--yes")
+    assert space.load("a.md", "Memo: Quirin Zapf has left the company.")["withheld"] == ["a.md:1"]
+
+
+def test_a_forget_of_a_key_says_that_it_skipped_the_search(space, monkeypatch):
+    monkeypatch.setattr("hive.api.erasure.passages.KEYED_SEARCH_COUNT_MAX", 0)
+    space.client.remember(SECRET, key="zoe", namespace=space.name)
+    done = space.client.call("forget", key="zoe", namespace=space.name)
+    assert "not searched for copies" in str(done["warnings"])
 
 
 def _table(rows, delimiter):

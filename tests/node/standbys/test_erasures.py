@@ -98,10 +98,31 @@ def test_a_row_that_an_offline_standby_edited_is_erased(tmp_path, edit):
     with_standby(scenario)
 
 
+def test_another_text_that_an_agent_wrote_meanwhile_stays(tmp_path):
+    async def scenario(world):
+        await sync(world, FIRST, tmp_path)
+        await world.settle()
+        world.partition(STANDBY)
+        (id,) = await versions(world, STANDBY)
+        await world.call(STANDBY, "update", id=id, text="The room is free", metadata={})
+        await erase(world)
+        await world.settle()
+        await world.advance(10)
+        assert await versions(world, FIRST, "room is free")
+
+    with_standby(scenario)
+
+
 def test_only_erasures_are_taken_from_another_node(in_world):
     async def scenario(world):
-        entries = ImportLogEntry.of(0, RECHECK), ImportLogEntry.of(0, "erasure", "k", {"x": []})
-        for block in (Block("commons", entry.contents()[0]) for entry in entries):
+        entries = (
+            ImportLogEntry.of(0, RECHECK),
+            ImportLogEntry.of(0, "erasure", "k", {"x": []}),
+        )
+        contents = [entry.contents()[0] for entry in entries]
+        key = ImportLogEntry.of(0, "erasure-key", "00" * 32).contents()[0]
+        contents.append(f"@ab:1:supersede {key}")  # as an agent would add it
+        for block in (Block("commons", content) for content in contents):
             row = Row(block.digest.encode(), " ".join(block).encode())
             with pytest.raises(MalformedFrame):
                 await world.node(FIRST).kinds.erasures.merge([row])
