@@ -151,7 +151,7 @@ def _links_about(graph: Graph, entity: str, *, with_incoming: bool) -> Iterable[
     def links_of(name: str, direction: Direction) -> Iterator[Link]:
         others = (*graph.view.spellings(name), *graph.view.accented(name))
         for spelled in dict.fromkeys([name, *(other for other, _, _ in others)]):
-            yield from (link for link, _ in graph.traverse(spelled, 1, direction))
+            yield from graph.links_around(spelled, direction)
 
     found = {link.id: link for link in links_of(entity, "out")}
     relations_of: dict[str, set[str]] = defaultdict(set)

@@ -10,6 +10,8 @@ attach another organisation's facts to a different entity.
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from hive.graph.view import View
 
 
@@ -21,6 +23,13 @@ class Entities:
         self._references: dict[str, dict[str, str | None]] = {}
         self._canonical: dict[tuple[str, str], str] = {}
         self._names: dict[tuple[str, str], tuple[str, ...]] = {}
+
+    def prefetch(self, names: Iterable[str]) -> None:
+        """Finds in one lookup which of these names have no statements, as most do."""
+        if self._view.has_names:
+            distinct = set(names)
+            for name in distinct - self._view.with_namings(distinct):
+                self._references[name] = {}
 
     def references(self, name: str) -> dict[str, str | None]:
         """What the name refers to, for each organisation that has said something about it."""

@@ -77,6 +77,18 @@ class Link(NamedTuple):
     """How a query reached it other than by the name asked: `spelling`, `alias` or `version`."""
 
 
+class Hop(NamedTuple):
+    """What a walk needs of a link. `View.decode` gives the rest. Hops sort like links."""
+
+    hlc: int
+    id: bytes
+    row: int
+    org: str
+    far: str
+    """The name at the end that was not looked up."""
+    via: str = ""
+
+
 @dataclass(frozen=True, slots=True)
 class Scope:
     """The part of the graph that one query sees."""

@@ -3,6 +3,7 @@
 A cursor names the query, the last item returned and the digest so far. It holds no rights and
 nothing local, so it works after a restart and on another node: the query is run again up to that
 item. A few unfinished queries are kept, which saves that work while the graph does not change.
+The items before the cursor are compared by key, and only those of the page are decoded.
 
 The digest is a hash chain over all items up to the end of the page, so that of the last page
 covers the whole answer whatever the page size.
@@ -12,14 +13,14 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from itertools import chain, islice
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
 from hive.graph.index import GraphIndex
-from hive.graph.model import Scope
+from hive.graph.model import Hop, Link, Scope
 from hive.graph.queries import Graph, Variant
 from hive.graph.shapes import Summary
 from hive.graph.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
@@ -41,6 +42,17 @@ class Item(NamedTuple, Generic[T]):
     value: T
 
 
+class Undecoded(NamedTuple, Generic[T]):
+    """A result of a walk. `decode` makes its item, which has the same key, from the hops' links."""
+
+    key: bytes
+    hops: Sequence[Hop]
+    decode: Callable[[Graph, Sequence[Link]], Item[T]]
+
+
+Result = Item[T] | Undecoded[T]
+
+
 class Page(NamedTuple, Generic[T]):
     """`truncated`: more may exist. If there is no cursor then, the work limit was reached."""
 
@@ -59,7 +71,7 @@ class Query(NamedTuple, Generic[T]):
     variants of `names`.
     """
 
-    run: Callable[..., Iterator[Item[T]]]
+    run: Callable[..., Iterator[Result[T]]]
     arguments: tuple[object, ...] = ()
     seeks: bool = False
     names: tuple[str, ...] = ()
@@ -94,7 +106,7 @@ class Pager:
         self._view = view
         self._steps = steps
         self._pause = pause
-        self._suspended: dict[tuple[str, Scope], tuple[Item[Any], Iterator[Item[Any]]]] = {}
+        self._suspended: dict[tuple[str, Scope], tuple[Result[Any], Iterator[Result[Any]]]] = {}
         self._reset_count = 0
 
     def reset(self) -> None:
@@ -111,7 +123,7 @@ class Pager:
             view.share_index(Sharing(self._pause, last_row))
             return Graph(view)
 
-        page = self._page(new_graph(), query, count, cursor)
+        page = self._page(new_graph, query, count, cursor)
         if query.summarise and not cursor:
             page = page._replace(summary=query.summarise(new_graph(), page))
         names = suggestions(new_graph(), query.names, is_empty=not page.items)
@@ -124,20 +136,33 @@ class Pager:
                 names = tuple(islice(chain(names, further), SUGGESTION_COUNT_MAX))
         return page._replace(suggestions=names)
 
-    def _page(self, graph: Graph, query: Query[T], count: int, cursor: str | None) -> Page[T]:
+    def _page(
+        self, new_graph: Callable[[], Graph], query: Query[T], count: int, cursor: str | None
+    ) -> Page[T]:
+        graph = new_graph()
         scope = graph.view.scope
         reset_count = self._reset_count
         name = cursor_name(query, scope)
         digest, key = _decode(name, cursor) if cursor else (_EMPTY_DIGEST, b"")
-        values: list[T] = []
+        found: list[Result[T]] = []
+        is_stopped = False
         try:
             suspended = self._suspended.pop((cursor or "", scope), None)
             item, rest = suspended or self._start(graph, query, key)
-            while item is not None and len(values) < count:
-                values.append(item.value)
-                digest, key = hashlib.sha256(digest + item.content).digest(), item.key
+            while item is not None and len(found) < count:
+                found.append(item)
+                key = item.key
                 item = next(rest, None)
         except WorkLimitReached:
+            is_stopped = True
+        values: list[T] = []
+        try:  # in a new graph, because the walk may have used all of its steps
+            for decoded in _decoded(new_graph(), found):
+                values.append(decoded.value)
+                digest = hashlib.sha256(digest + decoded.content).digest()
+        except WorkLimitReached:  # from an endless chain of aliases
+            is_stopped = True
+        if is_stopped:
             return Page(values, digest.hex(), None, truncated=True)
         if item is None:
             return Page(values, digest.hex(), None, truncated=False)
@@ -150,7 +175,7 @@ class Pager:
 
     def _start(
         self, graph: Graph, query: Query[T], after: bytes
-    ) -> tuple[Item[T] | None, Iterator[Item[T]]]:
+    ) -> tuple[Result[T] | None, Iterator[Result[T]]]:
         if query.seeks:
             items = query.run(graph, *query.arguments, after)
         else:
@@ -158,6 +183,24 @@ class Pager:
             if after and not any(item.key == after for item in items):
                 raise StateError("the cursor's position has left the answer", hint=_RESTART_HINT)
         return next(items, None), items
+
+
+def _decoded(graph: Graph, results: Sequence[Result[T]]) -> Iterator[Item[T]]:
+    """Leaves out a result whose link left the scope while the query paused."""
+    hops = (hop for result in results if isinstance(result, Undecoded) for hop in result.hops)
+    links = graph.view.decode(hops)
+    graph.entities.prefetch(name for link in links.values() for name in (link.subject, link.object))
+    for result in results:
+        if isinstance(result, Item):
+            yield result
+            continue
+        own = [
+            link._replace(via=hop.via) if hop.via else link
+            for hop in result.hops
+            if (link := links.get(hop.id))
+        ]
+        if len(own) == len(result.hops):
+            yield result.decode(graph, own)
 
 
 def suggestions(graph: Graph, names: tuple[str, ...], *, is_empty: bool) -> tuple[Variant, ...]:

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TypeVar
+from typing import Any, TypeVar
 
 from hive.errors import StateError
 from hive.graph.deltas import Deltas, FetchedDeltas
@@ -75,15 +75,19 @@ class _RecordingView(View):
         self._lookups = lookups
         self.has_names = True
 
-    def links_at(
-        self, end: End, name: str, org: str | None, *, by_validity: bool = False
-    ) -> Iterator[Link]:
+    def _look_up(
+        self, columns: str, end: End, name: str, org: str | None
+    ) -> Iterator[tuple[Any, ...]]:
         self._lookups[end, name] = None
-        return super().links_at(end, name, org, by_validity=by_validity)
+        return super()._look_up(columns, end, name, org)
 
     def links_by_subject(self) -> Iterator[Link]:
         self._lookups["all", ""] = None
         return super().links_by_subject()
+
+    def with_namings(self, names: Iterable[str]) -> set[str]:
+        """Any name may have statements that are not fetched yet."""
+        return set(names)
 
     def namings(self, name: str) -> list[Naming]:
         self._lookups["name", name] = None

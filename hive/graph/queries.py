@@ -3,6 +3,9 @@
 Each query is a generator whose order depends only on the deltas in scope, so a page costs what it
 returns and is the same on every node. A generator raises `WorkLimitReached` when it must stop.
 
+Traversals, timelines and paths walk hops, which are ids and the names that they lead to. The pager
+decodes the links of a page afterwards.
+
 Between two links, a traversal or path also *crosses* to names that differ only in case or accents.
 An as-of query does not, because its digest must be the same in every release.
 """
@@ -17,7 +20,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.graph.entities import Entities
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
-from hive.graph.model import Direction, Link
+from hive.graph.model import Direction, Hop, Link
 from hive.graph.view import SPELLINGS_PER_ORG, End, NameUse, View
 from hive.graph.words import corrected_terms, key_of, likeness, spelling, split_name
 
@@ -40,13 +43,16 @@ _REVERSED: Final[dict[Direction, Direction]] = {"out": "in", "in": "out", "both"
 class Step(NamedTuple):
     """A link, followed from the end `near` to the end `far`."""
 
-    link: Link
+    hop: Hop
     near: str
     far: str
 
+    def with_via(self, via: str) -> Step:
+        return self._replace(hop=self.hop._replace(via=via)) if via else self
+
 
 class LinkLookup(NamedTuple):
-    """The arguments of `View.links_at`, and the `via` of the links that it finds."""
+    """The arguments of `View.hops_at`."""
 
     end: End
     name: str
@@ -155,22 +161,30 @@ class Graph:
             self._followed[name] = found
         return self._followed[name]
 
-    def traverse(self, start: str, depth: int, direction: Direction) -> Iterator[tuple[Link, int]]:
+    def traverse(self, start: str, depth: int, direction: Direction) -> Iterator[tuple[Hop, int]]:
         """Breadth-first: each link within `depth` hops once, with its distance from the start."""
         frontier = [start]
         expanded: set[str] = set()
         returned: set[bytes] = set()
         for distance in range(1, depth + 1):
             reached: list[str] = []
-            for end, name, org, via in self.level(frontier, expanded, direction):
-                for link in _marked(self.view.links_at(end, name, org), via):
-                    if link.id not in returned:
-                        returned.add(link.id)
-                        yield link, distance
+            for lookup in self.level(frontier, expanded, direction):
+                for hop in self.view.hops_at(*lookup):
+                    if hop.id not in returned:
+                        returned.add(hop.id)
+                        yield hop, distance
                     if distance < depth:
-                        far = link.object if end == "subject" else link.subject
-                        reached += self.entities.names(link.origin.org, far)
+                        reached += self.entities.names(hop.org, hop.far)
             frontier = reached
+
+    def links_around(self, entity: str, direction: Direction) -> Iterator[Link]:
+        """The links of a traversal of depth 1, for a query that compares their contents."""
+        returned: set[bytes] = set()
+        for end, name, org, via in self._lookups([entity], direction):
+            for link in self.view.links_at(end, name, org):
+                if link.id not in returned:
+                    returned.add(link.id)
+                    yield link._replace(via=via) if via else link
 
     def level(
         self, reached: Iterable[str], expanded: set[str], direction: Direction
@@ -194,20 +208,20 @@ class Graph:
             for lookup in self._lookups(self._crossed(frontier, expanded), direction):
                 yield lookup._replace(via="spelling")
 
-    def timeline(self, entity: str, direction: Direction) -> Iterator[Link]:
+    def timeline(self, entity: str, direction: Direction) -> Iterator[Hop]:
         """An entity's links in order of the start of their intervals."""
         streams = [
-            _marked(self.view.links_at(end, name, org, by_validity=True), via)
+            self.view.hops_by_validity(end, name, org, via)
             for name, org, via in self._spellings(entity)
             for end in NEAR_ENDS[direction]
         ]
-        merged = heapq.merge(*streams, key=lambda link: (link.valid_from_ms, link))
-        for _, same in groupby(merged, key=lambda link: link.id):  # a loop is in two streams
-            yield next(same)
+        merged = heapq.merge(*streams, key=lambda dated: (dated[0], dated[1].hlc, dated[1].id))
+        for _, same in groupby(merged, key=lambda dated: dated[1].id):  # a loop is in two streams
+            yield min((hop for _, hop in same), key=lambda hop: hop.via)
 
     def paths(
         self, source: str, target: str, depth: int, direction: Direction
-    ) -> Iterator[tuple[Link, ...]]:
+    ) -> Iterator[tuple[Hop, ...]]:
         """The paths that repeat no entity, shortest first.
 
         The search meets in the middle: `toward[k]` maps a name to the steps that begin a walk of
@@ -216,19 +230,19 @@ class Graph:
         toward: list[dict[str, list[Step]]] = [{target: []}]
 
         def extend(
-            path: tuple[Link, ...], names: Sequence[str], visited: set[str], left: int
-        ) -> Iterator[tuple[Link, ...]]:
+            path: tuple[Hop, ...], names: Sequence[str], visited: set[str], left: int
+        ) -> Iterator[tuple[Hop, ...]]:
             also = {x: via for name in names for x, via in self.followed(name).items()}
             also = dict.fromkeys(names, "") | {x: via for x, via in also.items() if x not in names}
             if not left:
                 if target in also:
-                    yield (*path[:-1], *_marked(path[-1:], also[target]))
+                    yield (*path[:-1], path[-1]._replace(via=also[target] or path[-1].via))
                 return
             crossed = list(self._crossed(names, visited | {target})) if path else []
             steps: Iterable[Step]
             if left < len(toward):
                 steps = (
-                    step._replace(link=step.link._replace(via=via or step.link.via))
+                    step.with_via(via)
                     for name, via in (also | dict.fromkeys(crossed, "spelling")).items()
                     for step in toward[left].get(name, ())
                 )
@@ -238,12 +252,12 @@ class Graph:
             for step in steps:
                 self.view.charge()
                 reached = self._reached(step)
-                key = step.link.id, step.near, step.far
+                key = step.hop.id, step.near, step.far
                 is_loop = step.near in crossed and step.near in reached
                 if visited.isdisjoint(reached) and not is_loop and key not in taken:
                     taken.add(key)
                     further = visited.union(reached, also, {step.near}.intersection(crossed))
-                    yield from extend((*path, step.link), reached, further, left - 1)
+                    yield from extend((*path, step.hop), reached, further, left - 1)
 
         for length in range(1, depth + 1):
             if length // 2 == len(toward):
@@ -251,7 +265,7 @@ class Graph:
                 ends = [*toward[-1], *self._crossed(toward[-1] if len(toward) > 1 else (), ())]
                 for back in self._steps(ends, _REVERSED[direction]):
                     for name in self._reached(back):
-                        level[name].append(Step(back.link, back.far, back.near))
+                        level[name].append(Step(back.hop, back.far, back.near))
                 if not level:
                     return
                 toward.append(level)
@@ -277,8 +291,7 @@ class Graph:
 
     def _links_per_subject(self, entity: str | None) -> Iterator[tuple[str, list[Link]]]:
         if entity is not None:
-            links = {step.link.id: step.link for step in [*self._steps([entity], "out")][::-1]}
-            yield entity, list(links.values())
+            yield entity, list(self.links_around(entity, "out"))
             return
         done: set[str] = set()
         for subject, same in groupby(self.view.links_by_subject(), key=lambda link: link.subject):
@@ -327,9 +340,9 @@ class Graph:
 
     def _steps(self, names: Iterable[str], direction: Direction) -> Iterator[Step]:
         """The steps from these names: name by name, outgoing before incoming, oldest first."""
-        for end, name, org, via in self._lookups(names, direction):
-            for link in _marked(self.view.links_at(end, name, org), via):
-                yield Step(link, name, link.object if end == "subject" else link.subject)
+        for lookup in self._lookups(names, direction):
+            for hop in self.view.hops_at(*lookup):
+                yield Step(hop, lookup.name, hop.far)
 
     def _lookups(self, names: Iterable[str], direction: Direction) -> Iterator[LinkLookup]:
         done: set[tuple[str, str | None]] = set()
@@ -360,7 +373,7 @@ class Graph:
 
     def _across(self, crossed: Iterable[str], direction: Direction) -> Iterator[Step]:
         for step in self._steps(crossed, direction):
-            yield step._replace(link=step.link._replace(via="spelling"))
+            yield step.with_via("spelling")
 
     def _spellings(self, name: str) -> Iterator[tuple[str, str | None, str]]:
         """The name in every organisation's links, each alias in its own, and what is followed."""
@@ -370,7 +383,7 @@ class Graph:
         yield from ((other, None, via) for other, via in self.followed(name).items())
 
     def _reached(self, step: Step) -> tuple[str, ...]:
-        return self.entities.names(step.link.origin.org, step.far)
+        return self.entities.names(step.hop.org, step.far)
 
     def _sorted(self, items: Sequence[T], key: Callable[[T], Any] = lambda item: item) -> list[T]:
         """A stable sort in short runs. One long sort would hold the GIL and the index."""
@@ -383,7 +396,3 @@ class Graph:
             self.view.note_work()
             merged.append(item)
         return merged
-
-
-def _marked(links: Iterable[Link], via: str) -> Iterable[Link]:
-    return (link._replace(via=via) for link in links) if via else links

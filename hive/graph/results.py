@@ -5,10 +5,11 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Iterator, Sequence
+from functools import partial
 from typing import Final, TypedDict
 
-from hive.graph.model import Direction, Link, format_time
-from hive.graph.paging import Item
+from hive.graph.model import Direction, Hop, Link, format_time
+from hive.graph.paging import Item, Undecoded
 from hive.graph.queries import Graph
 from hive.graph.shapes import LinkView as LinkView
 
@@ -34,14 +35,20 @@ class ContradictionView(TypedDict):
 
 def neighbourhood(
     graph: Graph, entity: str, depth: int, direction: Direction
-) -> Iterator[Item[LinkView]]:
-    for link, distance in graph.traverse(entity, depth, direction):
-        yield link_item(graph, link, distance)
+) -> Iterator[Undecoded[LinkView]]:
+    decoders = [partial(_single_link, distance) for distance in range(depth + 1)]
+    for hop, distance in graph.traverse(entity, depth, direction):
+        yield Undecoded(_key_of(hop), (hop,), decoders[distance])
 
 
-def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Item[LinkView]]:
-    for link in graph.timeline(entity, direction):
-        yield link_item(graph, link)
+def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Undecoded[LinkView]]:
+    decode = partial(_single_link, 0)
+    for hop in graph.timeline(entity, direction):
+        yield Undecoded(_key_of(hop), (hop,), decode)
+
+
+def _single_link(depth: int, graph: Graph, links: Sequence[Link]) -> Item[LinkView]:
+    return link_item(graph, links[0], depth)
 
 
 def all_links(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
@@ -58,10 +65,14 @@ def of_relation(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
 
 def paths(
     graph: Graph, source: str, target: str, depth: int, direction: Direction
-) -> Iterator[Item[PathView]]:
+) -> Iterator[Undecoded[PathView]]:
     for path in graph.paths(source, target, depth, direction):
-        key, content, links = _group(graph, path)
-        yield Item(key, content, PathView(length=len(path), links=links))
+        yield Undecoded(_group_key(path), path, _path_item)
+
+
+def _path_item(graph: Graph, path: Sequence[Link]) -> Item[PathView]:
+    content, links = _group(graph, path)
+    return Item(_group_key(path), content, PathView(length=len(path), links=links))
 
 
 def contradictions(
@@ -70,7 +81,7 @@ def contradictions(
     for subject, relation, found in graph.contradictions(entity):
         if between_orgs and len({link.origin.org for link in found}) < 2:
             continue
-        _, content, links = _group(graph, found[-CONTRADICTION_LINK_COUNT_MAX:])
+        content, links = _group(graph, found[-CONTRADICTION_LINK_COUNT_MAX:])
         key = hashlib.sha256(json.dumps((subject, relation)).encode()).digest()
         view = ContradictionView(
             subject=subject,
@@ -82,11 +93,18 @@ def contradictions(
         yield Item(key, key + len(found).to_bytes(8) + content, view)
 
 
-def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, bytes, list[LinkView]]:
+def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, list[LinkView]]:
     items = [link_item(graph, link) for link in links]
-    key = hashlib.sha256(b"".join(item.key for item in items)).digest()
     content = b"".join(hashlib.sha256(item.content).digest() for item in items)
-    return key, content, [item.value for item in items]
+    return content, [item.value for item in items]
+
+
+def _group_key(links: Sequence[Hop | Link]) -> bytes:
+    return hashlib.sha256(b"".join(map(_key_of, links))).digest()
+
+
+def _key_of(link: Hop | Link) -> bytes:
+    return link.hlc.to_bytes(8) + link.id
 
 
 def link_view(link: Link, subject: str, object: str) -> LinkView:
@@ -126,4 +144,4 @@ def link_item(graph: Graph, link: Link, depth: int = 0) -> Item[LinkView]:
         view["depth"] = depth
     # The two ids commit to everything that was signed; the rest is what the query derived.
     content = f"{view['id']} {view['invalidated_by']} {depth} {len(subject)} {subject}{object}"
-    return Item(link.hlc.to_bytes(8) + link.id, content.encode(), view)
+    return Item(_key_of(link), content.encode(), view)

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from hive.graph.model import Scope
-from hive.graph.view import AFTER_POSITION, PAUSE_STEP_COUNT, End, View
+from hive.graph.view import AFTER_POSITION, FAR_END, PAUSE_STEP_COUNT, End, View
 
 OTHER_TIMES_COUNT_MAX: Final = 1_000
 PROBED_MULTIPLE: Final = 4
@@ -82,14 +82,13 @@ class Sample(View):
         return bool(self._cut_orgs) and not self._open_lanes
 
     def rows_at(self, end: End, name: str, org: str | None) -> Iterator[Batch]:
-        """The links that `links_at` would return, each with the name at its other end."""
+        """The links that `hops_at` would return, each with the name at its other end."""
         if self._open_lanes:  # a scan would pass over all links of the organisations that are cut
             sql = f"SELECT 1 FROM links WHERE {end} = ? AND lane IN ({self._open_lanes}) LIMIT 1"
             if not self._index.db.execute(sql, (name,)).fetchall():
                 self.charge()
                 return iter(())
-        far = "object" if end == "subject" else "subject"
-        return self._sample(far, f"{end} = :name", self._of_org(org), name)
+        return self._sample(FAR_END[end], f"{end} = :name", self._of_org(org), name)
 
     def all_rows(self) -> Iterator[Batch]:
         """All links, each with its subject and object."""

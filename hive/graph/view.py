@@ -15,17 +15,18 @@ import json
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from operator import itemgetter
-from typing import Any, Final, Literal, NamedTuple
+from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from hive.graph.index import GraphIndex
 from hive.graph.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
-from hive.graph.model import Link, Origin, Scope
+from hive.graph.model import Hop, Link, Origin, Scope
 from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
 from hive.wire.ids import DeltaId
+
+T = TypeVar("T")
 
 RESTATEMENT_COUNT_MAX: Final = 16
 STEP_COUNT_MAX: Final = 500_000
@@ -44,10 +45,11 @@ _VALID_UNTIL: Final = (
     "min(l.valid_until, max(l.valid_from, coalesce(e.valid_until, l.valid_until)))"
 )
 _LINK_COLUMNS: Final = f"""l.hlc, l.id, subject, relation, object, valid_from, {_VALID_UNTIL},
-    observed_by, e.id, l.origin"""
+    observed_by, e.id"""
 _HLC_MAX: Final = 2**63 - 1
 
 End = Literal["subject", "object"]
+FAR_END: Final[dict[End, End]] = {"subject": "object", "object": "subject"}
 
 
 class WorkLimitReached(Exception):
@@ -61,6 +63,8 @@ class Sharing(NamedTuple):
     last_row: int = _HLC_MAX
     """Later rows were added during a pause."""
 
+
+_Row = tuple[Any, ...]
 
 NameUse = tuple[str, bytes, Origin]
 """A name, with the id and origin of a statement that uses it."""
@@ -122,7 +126,7 @@ class View:
         self.share_index(Sharing())
         self._steps_to_pause = PAUSE_STEP_COUNT
         self._heartbeat_count = 0
-        self._sparse_lookups: dict[tuple[End, str, str | None], list[Link]] = {}
+        self._sparse_lookups: dict[tuple[str, End, str, str | None], list[_Row]] = {}
         """The results of lookups that passed over many rows, such as a hub's ended links."""
         self._is_heartbeat = f"l.row % {HEARTBEAT_ROW_COUNT} = 0"
         self._names_sql = f"FROM names n WHERE {self._in_scope('n')}"
@@ -195,7 +199,7 @@ class View:
             self._holds = "1"
         else:
             self._holds = f"NOT {is_ended_by('(i.hlc >> 16)')}"
-        self._links_sql = f"""SELECT {_LINK_COLUMNS} FROM {self._link_tables}
+        self._links_sql = f"""SELECT {_LINK_COLUMNS}, l.origin FROM {self._link_tables}
             WHERE {self._is_wanted} AND {self._holds}"""
 
     def charge(self, steps: int = 1) -> None:
@@ -217,74 +221,93 @@ class View:
         self._index.cursors.add(cursor)
         return cursor
 
-    def links_at(
-        self, end: End, name: str, org: str | None, *, by_validity: bool = False
-    ) -> Iterator[Link]:
+    def hops_at(self, end: End, name: str, org: str | None, via: str = "") -> Iterator[Hop]:
         """The links with exactly this name at one end, of one organisation or of all."""
-        look_up = self._by_validity if by_validity else self._by_stamp
-        return self._charged(look_up(end, name, org))
+        origins = self._index.origins
+        rows = self._rows_at(f"l.hlc, l.id, l.row, {FAR_END[end]}", end, name, org)
+        for hlc, id, row, far, origin in rows:
+            yield Hop(hlc, id, row, origins[origin].org, far, via)
 
-    def _by_stamp(self, end: End, name: str, org: str | None) -> Iterator[Link]:
+    def hops_by_validity(
+        self, end: End, name: str, org: str | None, via: str = ""
+    ) -> Iterator[tuple[int, Hop]]:
+        """`hops_at`, each after the start of its interval, in that order.
+
+        It sorts here, because a sort in SQLite could not pause.
+        """
+        origins = self._index.origins
+        columns = f"valid_from, l.hlc, l.id, l.row, {FAR_END[end]}"
+        rows = []
+        for found in self._look_up(columns, end, name, org):
+            self.note_work()
+            rows.append(found)
+        for start_ms, hlc, id, row, far, origin in self._charged(sorted(rows)):
+            yield start_ms, Hop(hlc, id, row, origins[origin].org, far, via)
+
+    def links_at(self, end: End, name: str, org: str | None) -> Iterator[Link]:
+        """`hops_at` for a query that compares the contents of the links."""
+        return self._as_links(self._rows_at(_LINK_COLUMNS, end, name, org))
+
+    def decode(self, hops: Iterable[Hop]) -> dict[bytes, Link]:
+        """The links of these hops by id, without `via`. It charges no steps."""
+        rows = sorted({hop.row for hop in hops})
+        links = {}
+        for start in range(0, len(rows), PAUSE_STEP_COUNT):
+            batch = rows[start : start + PAUSE_STEP_COUNT]
+            links.update({link.id: link for link in self.links_in(batch)})
+            self.note_work(len(batch))
+        return links
+
+    def _rows_at(self, columns: str, end: End, name: str, org: str | None) -> Iterator[_Row]:
         """Rejected rows are not charged, so a query must not pass over them again and again."""
-        if (known := self._sparse_lookups.get((end, name, org))) is not None:
-            yield from known
+        if (known := self._sparse_lookups.get((columns, end, name, org))) is not None:
+            yield from self._charged(known)
             return
         found = []
         heartbeats_before = self._heartbeat_count
-        for link in self._scan(f"{end} = :name", {"name": name}, self._of_org(org)):
-            found.append(link)
-            yield link
+        self.charge()
+        for row in self._look_up(columns, end, name, org):
+            self.charge()
+            found.append(row)
+            yield row
         if (self._heartbeat_count - heartbeats_before) * HEARTBEAT_ROW_COUNT > len(found):
-            self._sparse_lookups[end, name, org] = found
+            self._sparse_lookups[columns, end, name, org] = found
 
-    def _by_validity(self, end: End, name: str, org: str | None) -> Iterator[Link]:
-        """Sorts here, because a sort in SQLite could not pause."""
-        lookup = f"{end} = :name"
-        starts = []
-        for row in self._scan_rows("valid_from, l.row", lookup, {"name": name}, self._of_org(org)):
-            self.note_work()
-            starts.append(row)
-        for _, number, *_ in sorted(starts, key=itemgetter(0)):
-            yield from self._scan("l.row = :row", {"row": number})
+    def _look_up(self, columns: str, end: End, name: str, org: str | None) -> Iterator[_Row]:
+        return self._scan(columns, f"{end} = :name", {"name": name}, self._of_org(org))
 
     def _of_org(self, org: str | None) -> str:
         return "" if org is None else f" AND l.org = {self._index.orgs[org]}"
 
     def links_after(self, hlc: int = 0, id: bytes = b"") -> Iterator[Link]:
         """All links in order of their stamps, after a position."""
-        found = self._scan(AFTER_POSITION, {"hlc": hlc, "id": id})
-        return self._charged(found)
+        found = self._scan(_LINK_COLUMNS, AFTER_POSITION, {"hlc": hlc, "id": id})
+        return self._as_links(self._charged(found))
 
     def links_by_subject(self) -> Iterator[Link]:
-        found = self._scan("1", {}, order=f"subject, {_STAMP_ORDER}")
-        return self._charged(found)
+        found = self._scan(_LINK_COLUMNS, "1", {}, order=f"subject, {_STAMP_ORDER}")
+        return self._as_links(self._charged(found))
+
+    def _as_links(self, rows: Iterable[_Row]) -> Iterator[Link]:
+        origins = self._index.origins
+        return (Link._make((*row[:-1], origins[row[-1]], "")) for row in rows)
 
     def _scan(
-        self,
-        lookup: str,
-        values: Mapping[str, object],
-        condition: str = "",
-        order: str = _STAMP_ORDER,
-    ) -> Iterator[Link]:
-        origins = self._index.origins
-        for row in self._scan_rows(_LINK_COLUMNS, lookup, values, condition, order):
-            yield Link._make((*row[:-2], origins[row[-2]], ""))
-
-    def _scan_rows(
         self,
         columns: str,
         lookup: str,
         values: Mapping[str, object],
         condition: str = "",
         order: str = _STAMP_ORDER,
-    ) -> Iterator[tuple[Any, ...]]:
-        """`lookup` must use an index in this order. A flag follows the columns of each row."""
+    ) -> Iterator[_Row]:
+        """`lookup` must use an index in this order. The origin follows the columns of each row."""
         is_wanted = f"{self._is_wanted}{condition} AND {self._holds}"
-        sql = f"""SELECT {columns}, CASE WHEN {self._is_heartbeat} THEN {is_wanted} ELSE 1 END
-            FROM {self._link_tables}
+        tables = self._link_tables if columns == _LINK_COLUMNS else "links l"
+        sql = f"""SELECT {columns},
+            CASE WHEN NOT ({self._is_heartbeat}) OR ({is_wanted}) THEN l.origin END FROM {tables}
             WHERE {lookup} AND ({is_wanted} OR {self._is_heartbeat}) ORDER BY {order}"""
         for row in self._execute(sql, values):
-            if row[-1]:
+            if row[-1] is not None:
                 yield row
             else:
                 self._note_heartbeat()
@@ -293,16 +316,14 @@ class View:
         self._heartbeat_count += 1
         self.note_work(_HEARTBEAT_STEP_COUNT)
 
-    def _charged(self, links: Iterable[Link]) -> Iterator[Link]:
+    def _charged(self, rows: Iterable[T]) -> Iterator[T]:
         self.charge()
-        for link in links:
+        for row in rows:
             self.charge()
-            yield link
+            yield row
 
     def _links(self, clause: str, **values: object) -> Iterator[Link]:
-        origins = self._index.origins
-        rows = self._execute(f"{self._links_sql} {clause}", values)
-        return self._charged(Link._make((*row[:-1], origins[row[-1]], "")) for row in rows)
+        return self._as_links(self._charged(self._execute(f"{self._links_sql} {clause}", values)))
 
     def namings(self, name: str) -> list[Naming]:
         """The statements about a name, oldest first."""
@@ -388,8 +409,7 @@ class View:
         """Those of these rows that are in scope. It charges no steps: the caller limits them."""
         sql = f"{self._links_sql} AND l.row IN (SELECT value FROM json_each(:rows))"
         found = self._index.db.execute(sql, self._values | {"rows": json.dumps(rows)})
-        origins = self._index.origins
-        return [Link._make((*row[:-1], origins[row[-1]], "")) for row in found]
+        return list(self._as_links(found))
 
     def with_names_of(self, org: str, steps: int) -> View:
         """A view with only one organisation's entity statements, and a budget of its own."""

@@ -156,7 +156,7 @@ def test_reads_and_writes_run_during_a_long_query_and_an_erasure_restarts_it(tmp
     def long_query(graph):
         for number, item in enumerate(results.neighbourhood(graph, "ferry", 1, "out")):
             if number == 0:
-                starts.append(item.value["object"])
+                starts.append(item.hops[0].far)
             while not finish.wait(0.001):  # with its SQLite statement unfinished
                 graph.view.note_work(1_000)
             yield item
