@@ -81,13 +81,13 @@ def crowd_of(page: Sequence[Candidate]) -> set[bytes]:
 
 
 def is_distorted(whole: tuple[int, int], others: tuple[int, int]) -> bool:
-    """Whether a crowd has made one of the others' words much more common.
+    """Whether a crowd has made a word much more common than it is among the others.
 
     Each pair is a number of memories, and how many of them have the word.
     """
     count, frequency = whole
     other_count, other_frequency = others
-    return 0 < DISTORTION_RATIO * other_frequency * count <= frequency * other_count
+    return DISTORTION_RATIO * max(1, other_frequency) * count <= frequency * other_count
 
 
 def is_relevant(hit: Candidate) -> bool:

@@ -121,8 +121,11 @@ class Retrieval:
                 self._hop()
         corpus.reward_literal(self._scores, words)
 
-    def candidates(self) -> list[Candidate]:
-        """Each organisation's best current rows and best ended rows, best first."""
+    def candidates(self, leader_count: int = 1) -> list[Candidate]:
+        """Each organisation's best current rows and best ended rows, best first.
+
+        A pooled query also gets the best rows outside the `leader_count` leading organisations.
+        """
         corpus, query = self._corpus, self._query
         is_shared = len(corpus.org_ids) > 1
         chosen = [] if is_shared else self._leading(None, query.count)
@@ -134,7 +137,7 @@ class Retrieval:
             present = np.bincount(orgs).nonzero()[0].tolist()
             if query.is_pooled and len(present) > 1:
                 best = self._leading(positions, query.count)
-                chosen += best + self._of_others(positions, orgs, best)
+                chosen += best + self._of_others(positions, orgs, best, leader_count)
             else:
                 for org in present:
                     chosen += self._leading(positions[orgs == org], query.count)
@@ -172,13 +175,16 @@ class Retrieval:
         return best + self._newest_close(positions, best) if len(best) == count else best
 
     def _of_others(
-        self, positions: Integers, orgs: NDArray[np.int32], best: list[int]
+        self, positions: Integers, orgs: NDArray[np.int32], best: list[int], leader_count: int
     ) -> list[int]:
-        """The best rows outside the leading organisation, and the best row of each absent one."""
+        """The best rows outside the leading organisations, and the best row of each absent one."""
         corpus, scores = self._corpus, self._scores[positions]
         owners = [corpus.org_ids[org] for org in corpus.orgs[best].tolist()]
-        leader = corpus.org_ids.index(Counter(owners).most_common(1)[0][0])
-        found = self._best(positions[orgs != leader], OTHERS_COUNT, is_distinct=self._query.folds)
+        found: list[int] = []
+        is_outside = np.ones(len(positions), dtype=np.bool_)
+        for leader, _ in Counter(owners).most_common(leader_count):
+            is_outside &= orgs != corpus.org_ids.index(leader)
+            found += self._best(positions[is_outside], OTHERS_COUNT, is_distinct=self._query.folds)
         present = set(corpus.orgs.take(best + found).tolist())
         if len(present) == len(corpus.org_ids):
             return found

@@ -45,12 +45,14 @@ def rank_shortlist(
     if not chosen.count or estimate.query.count < 1:
         return []
     retrieval = score_chosen(estimate, chosen, links, similarity_min)
-    found = retrieval.candidates()
+    # A crowd may be two organisations. Without a second ranking, the others need their places here.
+    leader_count = 1 if estimate.query.is_for_prompt else 2
+    found = retrieval.candidates(leader_count)
     # The second hop and the list of duplicates need rows that the question does not match.
     count = chosen.count
     chosen.include(links.linked(retrieval.followed))
     if chosen.count > count:
-        found = score_chosen(estimate, chosen, links, similarity_min).candidates()
+        found = score_chosen(estimate, chosen, links, similarity_min).candidates(leader_count)
     has_others = len({hit.org for hit in found}) > 1 and not estimate.query.is_for_prompt
     if not has_others or _has_distorting_crowd(estimate, found):
         return found

@@ -186,3 +186,12 @@ def test_hidden_rows_are_located_once_and_later_arrivals_are_hidden_too(tail_row
     assert shown(frozenset(ids[1:])) == {ids[0]}
     index.forget([1])
     assert shown(frozenset(ids[2:])) == {ids[1]}
+
+
+def test_one_ranking_has_several_candidates_from_behind_a_crowd_of_two():
+    index = SearchIndex(None, EMBEDDER, SearchIndexConfig(exact_rows_max=10))
+    own = [entry(row, f"The pump in hall {row} was painted last spring") for row in range(1, 6)]
+    orgs = b"bell", b"cora"
+    index.feed([*own, *(entry(row, f"Pump {row}", org=orgs[row % 2]) for row in range(10, 70))])
+    found, _ = index.query(Query("pump", ("n",), 15, is_pooled=True))
+    assert sum(hit.org == b"acme" for hit in found) == len(own)
