@@ -10,8 +10,7 @@ import click
 from ..common.command import command
 from ..common.output import table
 from ..common.session import Session
-
-_AGENT = click.option("-a", "--agent", help="Act as this agent instead of the default one.")
+from .options import acting_agent
 
 
 @command("aggregate", example='hive aggregate acme/incidents "pump failure" --by tag --top 5')
@@ -47,7 +46,7 @@ _AGENT = click.option("-a", "--agent", help="Act as this agent instead of the de
 @click.option(
     "--timeout", "timeout_s", default=20.0, show_default=True, help="Seconds to wait for a holder."
 )
-@_AGENT
+@acting_agent
 def aggregate(session: Session, **arguments: Any) -> None:
     """Get noisy counts from a namespace that you may not read.
 
@@ -71,7 +70,7 @@ def aggregate(session: Session, **arguments: Any) -> None:
 
 @command("budget", example="hive budget acme/incidents")
 @click.argument("namespace", default="")
-@_AGENT
+@acting_agent
 def budget(session: Session, **arguments: Any) -> None:
     """Show the privacy budgets for aggregates.
 

@@ -20,7 +20,7 @@ from ..common.output import counted, quoted, table, whose
 from ..common.session import Session
 from .kg_import import import_
 from .kg_summary import overview_tables, summary_notes
-from .options import given, marks
+from .options import acting_agent, given, marks
 from .reach import check_reach, reach_options, say_reach
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -41,7 +41,6 @@ def _options(*options: Callable[[Any], Any]) -> Callable[[F], F]:
     return decorate
 
 
-_agent = click.option("-a", "--agent", help="Act as this agent instead of the default one.")
 _prefix = click.option(
     "-p",
     "--prefix",
@@ -60,14 +59,14 @@ _follow = click.option(
 )
 _writing = _options(
     click.option("-n", "--namespace", type=NAMESPACE, help="Write here instead of the default."),
-    _agent,
+    acting_agent,
 )
 _filters = _options(
     click.option("-r", "--relation", help="Only links with this relation."),
     click.option("--valid-at", metavar="TIME", help="Only links that were true then, or `now`."),
     _as_of,
     _prefix,
-    _agent,
+    acting_agent,
 )
 
 
@@ -128,7 +127,7 @@ def link(session: Session, **arguments: Any) -> None:
 @click.argument("target", nargs=-1, required=True, metavar="ID | SUBJECT RELATION OBJECT")
 @click.option("--valid-until", metavar="TIME", help="When it stopped being true.  [default: now]")
 @click.option("--reason", default="", help="Why; it is stored with the invalidation.")
-@_agent
+@acting_agent
 def invalidate(session: Session, target: Sequence[str], **arguments: Any) -> None:
     """Record that a link or memory is no longer true.
 
@@ -199,7 +198,7 @@ def _write(session: Session, operation: str, arguments: Mapping[str, Any]) -> No
 
 @command("resolve", example='hive kg resolve "Acme Ltd"')
 @click.argument("alias")
-@_options(_as_of, _prefix, _agent, _follow)
+@_options(_as_of, _prefix, acting_agent, _follow)
 def resolve(session: Session, **arguments: Any) -> None:
     """Show the entity that a name refers to, for each organisation that defines it."""
     found = session.call("entity_get_by_alias", **given(arguments))

@@ -16,6 +16,7 @@ from ..common.inputs import NAMESPACE, read_file_bounded
 from ..common.output import counted
 from ..common.session import Session
 from .import_job import Job, Outcome, shared_options, with_updates
+from .options import acting_agent
 
 if TYPE_CHECKING:
     from hive.graph.model import Fact
@@ -38,7 +39,7 @@ _SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
     help="A link lasts through the year, month or day in valid_until.",
 )
 @click.option("-n", "--namespace", type=NAMESPACE, help="Write here instead of the default.")
-@click.option("-a", "--agent", help="Act as this agent instead of the default one.")
+@acting_agent
 @shared_options
 def import_(
     session: Session,

@@ -12,7 +12,7 @@ from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID
 from ..common.output import line, whose
 from ..common.session import Session
-from .options import given
+from .options import acting_agent, given
 from .reach import check_reach, reach_options, say_reach
 
 
@@ -30,7 +30,7 @@ from .reach import check_reach, reach_options, say_reach
 )
 @click.option("-d", "--depth", type=click.IntRange(1), help="The most generations to follow.")
 @click.option("-c", "--count", default=100, show_default=True, help="The most in each direction.")
-@click.option("-a", "--agent", help="Act as this agent instead of the default one.")
+@acting_agent
 @reach_options
 def lineage(session: Session, dependents: bool, **arguments: Any) -> None:
     """Show what informed a memory or link, and what it informed.
