@@ -1,0 +1,40 @@
+"""The references share a row only among entries for which all of it is true."""
+
+import runpy
+
+import pytest
+
+from tests.docs.docs_pages import ROOT
+
+SCRIPT = runpy.run_path(str(ROOT / "docs/shared_rows.py"))
+SharedRows = SCRIPT["SharedRows"]
+
+
+def row(name, meaning):
+    return SCRIPT["Row"](name, name, (name, meaning))
+
+
+COUNT = row("count", "Up to 100.")
+LARGER_COUNT = row("count", "Up to 1,000.")
+REACH = row("reach", "Whom to ask.")
+TIMEOUT = row("timeout", "Up to 25 s.")
+
+
+def test_a_name_with_two_frequent_meanings_is_shared_for_only_one():
+    entries = {name: [COUNT] for name in "abcd"} | {name: [LARGER_COUNT] for name in "efg"}
+    shared = SharedRows(entries, {})
+    assert shared.singles == [COUNT]
+    assert shared.split([COUNT]) == ([], [], [COUNT])
+    assert shared.split([LARGER_COUNT]) == ([LARGER_COUNT], [], [])
+
+
+def test_a_group_is_named_only_if_all_of_its_rows_are_equal():
+    shared = SharedRows({"recall": [REACH, TIMEOUT]}, {"Reach": ("recall", "reach timeout")})
+    assert shared.split([COUNT, REACH, TIMEOUT]) == ([COUNT], ["Reach"], [])
+    for rows in ([REACH], [REACH, row("timeout", "Up to 240 s.")]):
+        assert shared.split(rows) == (rows, [], [])
+
+
+def test_a_group_whose_row_was_renamed_stops_the_generator():
+    with pytest.raises(SystemExit, match="needs wait in recall"):
+        SharedRows({"recall": [REACH, TIMEOUT]}, {"Reach": ("recall", "reach wait")})
