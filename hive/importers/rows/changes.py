@@ -14,6 +14,7 @@ from hive.importers.model import Caller, Document, Edits, Item, Options, real_pa
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
+from hive.importers.rows.earlier_sketches import cell_sketch
 from hive.importers.rows.edits import find_edits, replaces_name
 from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
@@ -29,6 +30,7 @@ from hive.importers.rows.missing import MissingSources
 from hive.importers.rows.planning import (
     NO_MARK,
     Action,
+    Event,
     Reason,
     Record,
     Row,
@@ -395,9 +397,7 @@ class Changes:
     def note_unwritten(self, change: Change) -> None:
         """Records what needs no write: withheld rows, released ones, and new ids."""
         plan = change.plan
-        events = [event_for(Action.LEFT_OUT, row) for row in self._newly_withheld(change)]
-        if not change.source.kind.has_links:
-            events = [event._replace(erasure_mark=NO_MARK) for event in events]
+        events = [_left_out(change, row, reason) for row, reason in self._newly_withheld(change)]
         events += [record.event(Action.RELEASED) for record in change.released]
         events += [
             record.last._replace(identity=row.identity, sketch=sketch_of(row))
@@ -406,7 +406,7 @@ class Changes:
         ]
         self._history.note(change.source.id, change.document.name, events)
 
-    def _newly_withheld(self, change: Change) -> list[Row]:
+    def _newly_withheld(self, change: Change) -> list[tuple[Row, Reason]]:
         """The rows that get an erased record, so that they stay out when they change further.
 
         A row that once ended gets no second record, so that `--again` continues its memory.
@@ -415,8 +415,17 @@ class Changes:
         erased = {old.last.identity for old in records if old.has_erasure}
         ended = {old.last.content for old in records if old.state is State.ENDED}
         return [
-            row
+            (row, reason)
             for row, reason in change.plan.withheld
             if reason not in (Reason.EXPIRED, Reason.SAME_PASSAGE)
             if row.identity not in erased and row.content not in ended
         ]
+
+
+def _left_out(change: Change, row: Row, reason: Reason) -> Event:
+    event = event_for(Action.LEFT_OUT, row)
+    if change.source.kind.has_links:
+        return event
+    if reason is Reason.SIMILAR and (sketch := cell_sketch(row)):
+        return event._replace(sketch=sketch)
+    return event._replace(erasure_mark=NO_MARK)

@@ -89,14 +89,27 @@ class ErasedSketches:
 def _parts_of(row: Row) -> frozenset[str]:
     if row.passages:
         return _Sketch.parse(sketch_of(row)).parts.union(_list_parts(row))
+    values = _values_of(row)
+    return frozenset((*_cell_digests(values), digest_of(*sorted(values))))
+
+
+def cell_sketch(row: Row) -> str:
+    """For a row that resembles an erased one, so that it stays out when it changes further."""
+    digests = [] if row.passages or row.key else _cell_digests(_values_of(row))
+    return f"{_CELLS}{digests[0]};{','.join(sorted(digests[1:]))}" if len(digests) > 1 else ""
+
+
+def _cell_digests(values: Sequence[str]) -> list[str]:
+    return [digest_of(value)[:8] for value in values[:PART_COUNT_MAX]]
+
+
+def _values_of(row: Row) -> list[str]:
     values = [
         canonical(str(value)).casefold()
         for name, value in (row.cells or {}).items()
         if value not in (None, "") and field_of(name) not in _LABELS
     ]
-    values.sort(key=lambda value: not any(map(str.isalpha, value)))
-    cells = (digest_of(value)[:8] for value in values[:PART_COUNT_MAX])
-    return frozenset((*cells, digest_of(*sorted(values))))
+    return sorted(values, key=lambda value: not any(map(str.isalpha, value)))
 
 
 def _list_parts(row: Row) -> Iterator[str]:

@@ -71,6 +71,14 @@ def test_a_list_that_was_recorded_without_its_items_stays_out(space):
     assert space.load("a.md", GUESTS.replace("\n", "\n- Cleo: milk\n"))["withheld"] == ["a.md:1"]
 
 
+def test_a_row_stays_out_while_its_cells_change_in_turn(space):
+    erase_earlier(space, "a.csv", PEOPLE)
+    for name, cells in (("a", "Linz,2"), ("a", "Graz,2"), ("b", "Graz,3")):
+        report = space.load(f"{name}.csv", PEOPLE.replace("Linz,1", cells))
+        assert report["withheld"] == [f"{name}.csv:2"]
+    assert space.load("b.csv", None, "--again")["imported"] == 1
+
+
 def test_the_edit_of_another_row_is_imported(space):
     erase_earlier(space, "a.csv", PEOPLE)
     assert space.load("a.csv", PEOPLE + "Max,Linz,1")["withheld"] == ["a.csv:2"]
