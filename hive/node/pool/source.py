@@ -32,7 +32,8 @@ from hive.protocol.pool.messages import (
 from hive.protocol.ports import Row
 from hive.wire.ids import PeerId, RecordId
 
-DELTAS_BYTES_MAX: Final = 1024 * 1024
+DELTAS_BYTES_MAX: Final = 32 * 1_024
+"""A reply is one frame, which no forget or lease can overtake on a slow line."""
 IDLE_HEARTBEAT_COUNT: Final = 10
 PENDING_NAME_COUNT_MAX: Final = 4_096
 
@@ -221,7 +222,7 @@ class Source:
             count += 1
             if held and not is_damaged(held.delta):
                 found.append((held.row, node.retention.as_of_now(held).delta))
-                size += len(held.delta.body)
+                size += len(held.delta.header_bytes) + len(held.delta.body)
         deltas = [delta for _, delta in sorted(found)]
         if peer not in self._membership.peers or not self._may_hold(peer, deltas):
             return None

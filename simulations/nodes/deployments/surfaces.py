@@ -13,7 +13,7 @@ import trio
 from hive.api.change_stream import ChangeStream
 from hive.api.service import Api
 from hive.client.client import Client
-from hive.errors import NOT_CURRENT, HiveError, NotFound
+from hive.errors import HiveError, NotFound
 from hive.importers.exporting import export_lines
 
 from ..session import Session
@@ -89,14 +89,7 @@ class Surfaces:
         if name == "backup":
             return await self._is_in_new_backup()
         operation, arguments = self._reads[name]
-        result = await self._session.call(self._node, operation, **arguments)
-        return quotes(result, self._order) and not self._is_excused(name, result)
-
-    def _is_excused(self, name: str, result: Mapping[str, Any]) -> bool:
-        """A pool's member without a majority refuses agents, and gives its operator a warning."""
-        is_for_operator = name == "backup" or name in operator_reads(self._order)
-        warns = any(text.startswith(NOT_CURRENT) for text in result.get("warnings", ()))
-        return is_for_operator and warns and self._node in self._session.deployment.pool
+        return quotes(await self._session.call(self._node, operation, **arguments), self._order)
 
     async def _first_page(self, api: Api) -> Mapping[str, Any]:
         arguments = self._reads["feed"][1]
@@ -105,11 +98,10 @@ class Surfaces:
 
     async def _is_in_new_backup(self) -> bool:
         folder = self._machine.home.path.with_name("new-backup")
-        result = await self._session.call(self._node, "backup", path=str(folder))
+        await self._session.call(self._node, "backup", path=str(folder))
         files = [path.read_bytes() for path in folder.rglob("*") if path.is_file()]
         shutil.rmtree(folder)
-        has_text = any(self._order.marker.encode() in content for content in files)
-        return has_text and not self._is_excused("backup", result)
+        return any(self._order.marker.encode() in content for content in files)
 
     async def await_shown(self, seconds: float) -> bool:
         """Whether the node serves the order within this time."""
