@@ -135,7 +135,7 @@ class Sharing:
             lines += [
                 "Your hosts continue privately with your own memories.",
                 f"Kept by {people(status['partners'], founder) or 'your organisation'}: all that "
-                "you shared in this project until now, queued writes included.",
+                "you shared in this project until now, except what is still in the outbox.",
             ]
         can_erase = status["partners"] and status["state"] != State.PAUSED_DEPARTED
         if can_erase:
