@@ -133,6 +133,11 @@ class KeepSealed(Command):
 
 
 @dataclass(frozen=True, slots=True)
+class Refetch(Command):
+    """Compares replicas now, also the logs whose fetch has failed; answered by `Done` at once."""
+
+
+@dataclass(frozen=True, slots=True)
 class Announce(Command):
     """Publishes this node's new peer record after an address change; answered by `Done`."""
 

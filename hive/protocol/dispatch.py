@@ -12,7 +12,7 @@ from typing import Final, assert_never
 from hive.memory.deltas.run import Run
 from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.authoring import Authoring
-from hive.protocol.commands import Command, Import, Imported
+from hive.protocol.commands import Command, Done, Import, Imported, Refetch
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Effects
 from hive.protocol.dissemination.messages import Push
@@ -54,7 +54,7 @@ class Dispatcher(Component):
     sees_all_stores = True
     has_upkeep = True
     frames = unbilled_frames = (Deltas, Push)
-    commands = (Import,)
+    commands = (Import, Refetch)
 
     def __init__(
         self,
@@ -70,6 +70,7 @@ class Dispatcher(Component):
         self.ingress, self.write_queue, self.authoring = ingress, write_queue, authoring
         self.fork_proofs, self.replication = fork_proofs, replication
         self._review_at_us = 0
+        self.store_failure_count = 0
         self._imports: dict[RequestId, int] = {}
         """The envelope count of each import whose deltas are still in ingress."""
 
@@ -102,6 +103,10 @@ class Dispatcher(Component):
         return effects + self.submit([Arrival(each, sender) for each in message.envelopes], now)
 
     def asked(self, request: RequestId, command: Command, now: Now) -> Effects:
+        if isinstance(command, Refetch):
+            self.replication.reconciler.reconsider_all()
+            effects = self.replication.reconcile(ReconcileRequested(None), now)
+            return [*effects, Reply(request, Done())]
         assert isinstance(command, Import)
         self._imports[request] = len(command.envelopes)
         return self.submit([Arrival(each, self.core.own.peer) for each in command.envelopes], now)
@@ -145,6 +150,7 @@ class Dispatcher(Component):
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         self.replication.load_meter.ended(token, now.monotonic_us)
         self.ingress.store_failed(token)
+        self.store_failure_count += 1
         self.reschedule()
         return []
 

@@ -43,6 +43,11 @@ class Network:
         return bool(self._peer.replication.reconciler.uncompared)
 
     @property
+    def store_failure_count(self) -> int:
+        """The commits that have failed since the start. Each may have dropped a peer's deltas."""
+        return self._peer.dispatcher.store_failure_count
+
+    @property
     def timeout_stretch(self) -> int:
         """The factor by which this node lengthens its timeouts. 1 unless it is overloaded."""
         return self._core.timeout_clock.stretch

@@ -38,7 +38,7 @@ from hive.node.hosts.privacy import require_private
 from hive.node.memories.admission import Admitting, Naming, SharingStopped, require_admissible
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
 from hive.protocol import refusals
-from hive.protocol.commands import Author, Declined
+from hive.protocol.commands import Author, Declined, Refetch
 from hive.protocol.durability.commands import CheckWrite
 from hive.protocol.policy.queued_writes import Queued
 from hive.protocol.refusals import Fault, Refusal
@@ -127,9 +127,10 @@ class OutboxSender:
             if is_online:
                 await node.agents.use(write.author)
             if not (obstacle := self.obstacle(batch[0])):
+                has_caught_up = has_caught_up or await self._catch_up()
                 if not has_caught_up:
-                    await self._catch_up()
-                    has_caught_up = True
+                    self.waiting_for[log] = refusals.STORE_FAILED.code
+                    return
                 await node.facades.writes.wait_for_log(*log)
                 async with node.editing:
                     await node.driver.wait_for_writes()
@@ -152,13 +153,20 @@ class OutboxSender:
         is_revoked = refusal and refusal.reason is refusals.REVOKED
         return "" if is_known or is_revoked else refusals.NO_LEASE.code
 
-    async def _catch_up(self) -> None:
-        """Waits for reconciliation, so that the checks see what the node has missed."""
+    async def _catch_up(self) -> bool:
+        """Reconciles, so that the checks see what the node has missed, such as a stop of sharing.
+
+        Returns False if the disk failed meanwhile, because the node may still lack that.
+        """
+        node = self._node
+        failure_count = node.network.store_failure_count
+        await node.driver.ask(Refetch())
         for _ in range(CATCH_UP_POLL_COUNT_MAX):
-            row = self._node.store.last_row()
+            row = node.store.last_row()
             await trio.sleep(POLL_S)
-            if row == self._node.store.last_row() and not self._node.network.is_comparing:
-                return
+            if row == node.store.last_row() and not node.network.is_comparing:
+                break
+        return failure_count == node.network.store_failure_count
 
     async def _follow_approval(self, batch: Sequence[Queued]) -> None:
         node, id = self._node, batch[0].write.action
