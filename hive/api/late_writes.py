@@ -2,6 +2,9 @@
 
 Several nodes of the organisation get such a write, and two restores would store it twice. So the
 nodes take turns: each waits for those before it, and longer for one that it cannot reach.
+
+It also restores what this node wrote after a revert, if the repair of its log withheld that because
+sharing has stopped or is paused. Only this node does so, and the writes get private copies.
 """
 
 from __future__ import annotations
@@ -41,10 +44,15 @@ class LateWrites:
         """Runs until it is cancelled. `hive doctor` reports the writes that it has to leave."""
         node = self._node
         checked_bytes = 0
+        checked_withheld: list[DeltaId] = []
         failures = Failures()
         while True:
             await trio.sleep(POLL_S)
             try:
+                withheld = node.history.withheld_writes()
+                if (ids := [kept.delta.id for kept in withheld]) != checked_withheld:
+                    await self.restore(withheld)
+                    checked_withheld = ids
                 size_bytes = node.store.cut_off_bytes().get(node.own.org, 0)
                 if size_bytes != checked_bytes:
                     await self._restore_in_turn()

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import field
 
 from hive.lazy_dataclass import dataclass
+from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
@@ -107,3 +108,5 @@ class PeerPorts:
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
     make_discovery: Callable[..., Discovery] = Discovery
     """Builds the machine of the global DHT. A simulated fleet supplies one without traffic."""
+    may_reissue: Callable[[Header], bool] = lambda header: True
+    """Whether the repair of a fork may write this node's delta again in its namespace."""

@@ -17,6 +17,7 @@ from hive.node.identity.records import (
     next_boot,
     peer_record,
 )
+from hive.node.memories.admission import may_reissue
 from hive.node.network.presets import peer_config
 from hive.node.runtime.driver import Driver
 from hive.node.storage.row_epochs import RowEpochs
@@ -107,6 +108,7 @@ def _make_peer(node: NodeParts, own: OwnNode) -> Peer:
             measure_space=node.storage.space.measure,
             is_past_window=lambda name, at_ms: node.identity.last_contact.hides(name, at_ms),
             is_index_awaited=lambda: node.indexer.waiting_count > 0,
+            may_reissue=partial(may_reissue, node),
         ),
         seed=clocks.entropy(SEED_BYTES),
     )

@@ -38,6 +38,7 @@ class History:
     def __init__(self, peer: Peer) -> None:
         self._core, self._keeper = peer.core, peer.write_queue.cut_off
         self._watermark_review = peer.watermark_review
+        self._replay = peer.healing.replay
 
     def forks(self) -> list[ForkProof]:
         """The proofs of forks that are not healed."""
@@ -45,6 +46,12 @@ class History:
 
     def healed_forks(self) -> list[ForkProof]:
         return [each.proof for each in self._core.quarantine.withdrawn.by_id.values()]
+
+    def withheld_writes(self) -> list[CutOff]:
+        """This node's writes from a healed fork that it may not reissue in place, oldest first."""
+        found = filter(None, map(self._core.reader.cut_off, self._replay.withheld))
+        due = (kept for kept in found if not self.restored_reissues(kept.delta.id))
+        return sorted(filter(self.is_restorable, due), key=lambda kept: kept.position)
 
     def is_quarantined(self, agent: Chain) -> bool:
         """True if a fork excludes the writes of the agent's current key."""

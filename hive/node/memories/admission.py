@@ -5,7 +5,8 @@ passes it again when it is sent. Ingress repeats some of the checks, but it judg
 time, so by itself it could refuse a call after storing a part of it.
 
 `require_open` is the only check of whether a project is still shared where a write goes. Held
-writes and the signed deltas of a backup are admitted in other ways, so they pass it by itself.
+writes, the signed deltas of a backup and the reissues that repair a fork are admitted in other
+ways, so they pass it by itself.
 """
 
 from __future__ import annotations
@@ -17,7 +18,7 @@ from typing import Final, NamedTuple, Protocol
 from hive.errors import ConfigError, MalformedFrame, NotPermitted, Refused, StateError
 from hive.memory.credentials import secret_in
 from hive.memory.deltas.authoring import Draft
-from hive.memory.deltas.delta import ACTION_OF, PARENT_COUNT_MAX, Kind
+from hive.memory.deltas.delta import ACTION_OF, PARENT_COUNT_MAX, Header, Kind
 from hive.memory.deltas.expiry import expires_at_ms, expiry_in
 from hive.memory.erasure import subject_requests
 from hive.memory.sharing import Role
@@ -166,6 +167,16 @@ def require_open(
     if node.relocator.is_closed(namespace):
         return [f"sharing has stopped or is paused in {namespace}, but its holders receive this"]
     return []
+
+
+def may_reissue(node: Sharer, header: Header) -> bool:
+    """Whether `require_open` lets the repair of a fork write a delta again in its namespace."""
+    naming = Naming(header.namespace, header.hlc >> 16)
+    try:
+        require_open(node, header.namespace, [header.kind], naming)
+    except SharingStopped:
+        return False
+    return True
 
 
 def require_quota(

@@ -58,7 +58,11 @@ class Healing(Component):
     has_upkeep = True
 
     def __init__(
-        self, core: Core, dispatcher: Dispatcher, holders: Callable[[str, Now], list[PeerId]]
+        self,
+        core: Core,
+        dispatcher: Dispatcher,
+        holders: Callable[[str, Now], list[PeerId]],
+        may_reissue: Callable[[Header], bool] = lambda header: True,
     ) -> None:
         super().__init__(core)
         self._dispatcher, self._holders = dispatcher, holders
@@ -67,7 +71,7 @@ class Healing(Component):
         )
         self.branches = BranchFetcher(core, dispatcher.write_queue, self._found)
         self._catch_up = CatchUp(core, dispatcher.replication.reconciler)
-        self._replay = Replay(core, dispatcher, self._must_wait)
+        self.replay = Replay(core, dispatcher, self._must_wait, may_reissue)
         self._forks: dict[Digest, tuple[ForkProof, int]] = {}
         """For each local log that may be healed: its earliest fork's proof, and arrival time."""
         self._seen_version = 0
@@ -257,12 +261,12 @@ class Healing(Component):
         if self._steps is None:
             if self._pass_at_us is None or now.monotonic_us < self._pass_at_us:
                 return []
-            self._steps, self._pass_at_us = self._replay.steps(), None
-        if not self._replay.is_ready:
+            self._steps, self._pass_at_us = self.replay.steps(), None
+        if not self.replay.is_ready:
             return []
         if (step := next(self._steps, None)) is not None:
             return step(now)
-        self._steps, unfinished = None, self._replay.unfinished
+        self._steps, unfinished = None, self.replay.unfinished
         self._repairing = {
             chain: at_us
             for chain, at_us in self._repairing.items()

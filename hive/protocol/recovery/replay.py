@@ -4,6 +4,9 @@ A pass walks the cut-off deltas in order of (hlc, id), so a delta comes after th
 to. It has two phases. Every holder submits the deltas that continue their logs to ingress. Then the
 writer re-issues whatever is still missing of its own logs. A reissue refers to its original, so
 each delta is re-issued only once, even across a restart or another revert.
+
+A reissue is a new write, so the node can forbid it. The delta is then *withheld*: it stays cut off
+until the node allows the reissue, or restores it elsewhere and drops it.
 """
 
 from __future__ import annotations
@@ -39,13 +42,20 @@ class Replay:
     """Runs the passes. `must_wait` is true while a local log is forked or still being fetched."""
 
     def __init__(
-        self, core: Core, dispatcher: Dispatcher, must_wait: Callable[[Header], bool]
+        self,
+        core: Core,
+        dispatcher: Dispatcher,
+        must_wait: Callable[[Header], bool],
+        may_reissue: Callable[[Header], bool] = lambda header: True,
     ) -> None:
         self._core, self._dispatcher, self._must_wait = core, dispatcher, must_wait
+        self._may_reissue = may_reissue
         self._writing: Author | None = None
         self._updates: dict[str, list[tuple[DeltaId, bytes]]] = {}
         self.unfinished: dict[Digest, None] = {}
         """The logs for which the current pass found work."""
+        self.withheld: dict[DeltaId, None] = {}
+        """The deltas that `may_reissue` refused, and that were cut off when this pass began."""
 
     @property
     def is_ready(self) -> bool:
@@ -58,6 +68,7 @@ class Replay:
     def steps(self) -> Iterator[Step]:
         """The steps of one pass."""
         self.unfinished, self._updates = {}, {}
+        self.withheld = dict.fromkeys(filter(self._core.reader.cut_off, self.withheld))
         for page in self._pages():
             yield self._readmit(page)
         for page in self._pages():
@@ -115,7 +126,10 @@ class Replay:
                 if not is_alike or any(id in taken for id in (*named, *_lineage(delta))):
                     break
                 self.unfinished[header.chain] = None
-                if not self._must_wait(header) and not self._awaits_any(named, header):
+                is_due = not self._must_wait(header)
+                if is_due and not self._may_reissue(header):
+                    self.withheld[delta.id] = None
+                elif is_due and not self._awaits_any(named, header):
                     first = first or header
                     batch.append(self._draft(delta))
                     taken |= dict.fromkeys(_lineage(delta))
