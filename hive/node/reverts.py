@@ -20,6 +20,7 @@ import trio
 from hive.errors import StoreError
 from hive.memory.deltas.run import Run
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.facades.history import History
 from hive.node.hosts.projects import Projects
 from hive.node.identity.restore import Copy, restore_marks
 from hive.node.standbys.service import Standbys
@@ -33,6 +34,7 @@ RETRY_S: Final = 1
 class Reverted(Copy, Protocol):
     """The parts of a node that a revert concerns."""
 
+    history: History
     nursery: trio.Nursery
     projects: Projects
     standbys: Standbys
@@ -66,7 +68,7 @@ class RevertWatch:
         if run.first.writer != node.own.inception:
             return False
         last_sequence = run.first.sequence + run.count - 1
-        was_erased = last_sequence <= node.peer.core.holding.erased_length(run.chain)
+        was_erased = last_sequence <= node.history.erased_length(run.chain)
         return not was_erased and run.stamps[-1] >> 16 >= node.projects.restored_ms
 
     async def _save(self, marks: list[PutMeta]) -> None:
@@ -80,4 +82,4 @@ class RevertWatch:
             except StoreError as error:
                 node.log.write("error", "revert_not_saved", reason=str(error), hint=error.hint)
                 await trio.sleep(RETRY_S)
-        node.peer.core.access.confirmation.load(node.store)
+        node.history.reload_restore_marks()

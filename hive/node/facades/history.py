@@ -16,7 +16,7 @@ from hive.protocol.ports import CutOff, Forget, all_cut_offs
 from hive.protocol.seals import sealed_forgets
 from hive.protocol.state.abandoned import is_abandoned
 from hive.trust.verification.chain import Chain
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import DeltaId, Digest, RecordId
 
 
 def foreign_data(core: Core) -> dict[str, int]:
@@ -46,6 +46,14 @@ class History:
 
     def healed_forks(self) -> list[ForkProof]:
         return [each.proof for each in self._core.quarantine.withdrawn.by_id.values()]
+
+    def erased_length(self, chain: Digest) -> int:
+        """How much of its own log this node erased when it lost the namespace."""
+        return self._core.holding.erased_length(chain)
+
+    def reload_restore_marks(self) -> None:
+        """Makes the peer doubt its revocations, after the marks of a revert are stored."""
+        self._core.access.confirmation.load(self._core.reader)
 
     def withheld_writes(self) -> list[CutOff]:
         """This node's writes from a healed fork that it may not reissue in place, oldest first."""
