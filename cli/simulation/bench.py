@@ -52,8 +52,9 @@ BENCHES: Final[dict[str, str]] = {
     "seals": "Rotate a node with 10^4 logs, and measure a receiver's pauses at 10^5.",
     "servers": "Measure the latency that HTTP and MCP add to a call on the control socket.",
     "screening": "Measure the CPU time that credential screening adds to a write.",
-    "startup": "Measure the CPU time of `hive recall` without a node, and of `hive up --http`.",
+    "startup": "Measure the CPU time of three commands without a node, and of `hive up --http`.",
     "storage": "Measure durable writes against raw LMDB with fsync, and disk use per memory.",
+    "sync": "Measure a sync of 10^4 changed rows or links beside their first import.",
     "versions": "Measure reads and puts of a key with 1,000 versions beside one with 10.",
 }
 """Every benchmark is `simulations/benchmarks/<group>/<name>.py`; see `find` in that package."""
@@ -88,6 +89,7 @@ LEAST: Final[dict[str, dict[str, int]]] = {
     "screening": {"memory_count": 8},
     "startup": {"round_count": 1},
     "storage": {"memory_count": 1},
+    "sync": {"row_count": 1, "round_count": 1},
     "versions": {"version_count": 1, "round_count": 1},
 }
 """Minimum values of settings. Below them, a benchmark has nothing to measure."""
@@ -138,6 +140,7 @@ OPTIONS: Final = {
     "mcp": [_BASELINE],
     "replication": [_BASELINE, _HYPERCORE],
     "startup": [_BASELINE],
+    "sync": [_BASELINE],
 }
 """Passed to `measure` as keyword arguments."""
 

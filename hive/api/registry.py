@@ -25,6 +25,7 @@ TOPICS: Final = (
     "credentials.tasks",
     "graph.queries",
     "graph.links",
+    "memories.import_edits",
     "graph.stances",
     "graph.entities",
     "graph.lineage",

@@ -57,6 +57,8 @@ WRITES: Final = frozenset(
         "entity_split",
         "forget",
         "forget_matching",
+        "import_invalidations",
+        "import_updates",
         "kg_invalidate",
         "link",
         "link_many",

@@ -28,6 +28,7 @@ TEMPORARY_REASONS: Final = (
 """Refusals that end when the node reaches its peers again."""
 OUTAGE_REASONS: Final = ("clock_ahead", "log_ahead", *TEMPORARY_REASONS)
 """Refusals that stop the import, so that the next run repeats the edit."""
+_WRITING_ITEMS: Final = ("remember_many", "import_updates", "import_invalidations")
 
 
 def with_patience(client: Client, say: Callable[[str], object]) -> Caller:
@@ -59,7 +60,7 @@ class PatientCaller:
             except Refused as error:
                 self._pause(error)
                 stored += error.ids
-                if verb == "remember_many":  # the node itself skips stored links and entities
+                if verb in _WRITING_ITEMS:  # the node itself skips stored links and entities
                     arguments["items"] = arguments["items"][len(error.ids) :]
                 elif verb == "link_many" and arguments.get("once") is False:
                     arguments["links"] = arguments["links"][len(error.ids) :]

@@ -32,6 +32,11 @@ VALUES = {
     "entities": [{"name": "a"}],
 }
 """Values for required arguments, by name."""
+EDITS = {
+    "import_updates": lambda id: [{"id": id, "text": "ward"}],
+    "import_invalidations": lambda id: [{"id": id}],
+}
+"""The `items` of the operations whose items name a memory."""
 OPTIONS = (
     {"reach": "federation"},
     {"once": True},
@@ -65,6 +70,7 @@ def shapes(wanted):
 
 def request(operation, selector, option, id, user=None):
     schema, values = operation.request_schema, VALUES | {"id": id, "ids": [id], "key": "k"}
+    values["items"] = EDITS.get(operation.name, lambda id: VALUES["items"])(id)
     names = filter(None, (*schema["required"], selector))
     found = {name: values.get(name, BASE) for name in names} | option
     if user and "scope_id" in schema["properties"]:

@@ -83,8 +83,8 @@ class Operation:
 
     @cached_property
     def confines_ids(self) -> bool:
-        """Whether `namespace` says where its `id` or `ids` must be, and not where to write."""
-        has_id = any(each.name in ("id", "ids") for each in self.parameters)
+        """Whether `namespace` says where the ids that it names must be, and not where to write."""
+        has_id = any(each.name in ("id", "ids", "items") for each in self.parameters)
         has_destination = self.place and not (self.read_only or self.destructive)
         return self.agents and has_id and bool(self.needs) and not has_destination
 

@@ -204,6 +204,15 @@ async def kg_invalidate(
     if earlier := call.earlier.id_of():
         return call.written(earlier)
     named = await to_change(call, await find_relocated(call, id))
+    draft = await invalidation_draft(call, id, named, valid_until, reason)
+    (written,) = await call.write(named.delta.header.namespace, (draft,))
+    return call.written(written)
+
+
+async def invalidation_draft(
+    call: Call, id: str, named: Held, valid_until: str | int | None, reason: str
+) -> Draft:
+    """The draft that ends a link or memory, in its namespace. Errors quote the caller's `id`."""
     target = (await _to_invalidate(call, named)).delta
     namespace, body = target.header.namespace, views.body_of(target)
     if not has_authority(call.node.trust, call.chain.leaf, namespace, target.header):
@@ -229,5 +238,4 @@ async def kg_invalidate(
         )
     reason = checked_name(reason, "reason") if reason.strip() else ""
     ending = InvalidateBody(clocks.entropy(SALT_BYTES), target.id, end or 0, reason)
-    (written,) = await call.write(namespace, (Draft(Kind.INVALIDATE, ending, (target.id,)),))
-    return call.written(written)
+    return Draft(Kind.INVALIDATE, ending, (target.id,))

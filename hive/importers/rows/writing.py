@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from itertools import groupby, islice, starmap
-from typing import Any, Final, cast
+from typing import Any, cast
 
 from hive.errors import NotFound, NotPermitted, Refused, StateError
 from hive.graph.model import Fact, format_time
@@ -19,6 +19,7 @@ from hive.importers import links
 from hive.importers.model import Caller, Item, Report, batches
 from hive.importers.patience import OUTAGE_REASONS
 from hive.importers.rows.adoption import StoredLink
+from hive.importers.rows.batched_edits import EDIT_BATCH_COUNT, Edit, send_edits
 from hive.importers.rows.change import Change
 from hive.importers.rows.changes import Changes
 from hive.importers.rows.history import History, chunks
@@ -28,8 +29,6 @@ from hive.importers.rows.renames import file_id
 from hive.importers.rows.sketches import event_for
 from hive.memory.deltas.bodies import REMOVED
 from hive.memory.deltas.metadata import parse_metadata
-
-EDIT_BATCH_COUNT: Final = 256
 
 _Step = tuple[Row, Record | None]
 
@@ -114,17 +113,23 @@ class RowWriter:
             history.finish(batch, list(islice(remaining, size)))
         history.save(paced=not all(change.source.kind.has_links for change, _ in events))
 
-    def _edit(self, verb: str, record: Record, place: str, **arguments: Any) -> str | None:
+    def _edit(self, record: Record, place: str, **arguments: Any) -> Edit:
+        return Edit({"id": self._history.current_id(record.last.id), **arguments}, place)
+
+    def _send(self, verb: str, edits: Sequence[Edit]) -> Iterator[str | None]:
+        """The result of `_send_one` for each edit, with as few calls as possible."""
+        return send_edits(self._client, verb, edits, self._place["agent"], self._send_one)
+
+    def _send_one(self, verb: str, edit: Edit) -> str | None:
         """The new delta's id. None if the agent may not change it, which fails a sync."""
-        id = self._history.current_id(record.last.id)
         try:
-            return str(self._client.call(verb, id=id, **self._edit_options, **arguments)["id"])
+            return str(self._client.call(verb, **edit.arguments, **self._edit_options)["id"])
         except NotFound:  # erased meanwhile; its id tells the next import so
-            return id
+            return str(edit.arguments["id"])
         except (NotPermitted, Refused) as error:
             if self._sync or (isinstance(error, Refused) and error.reason in OUTAGE_REASONS):
                 raise
-            self.left_out[f"replacing earlier versions of {place}: {error}"] += 1
+            self.left_out[f"replacing earlier versions of {edit.place}: {error}"] += 1
             return None
 
     def _to_store(self, change: Change, row: Row) -> Item:
@@ -142,20 +147,21 @@ class RowWriter:
                     added.append((change, (row, old)))
         for steps in chunks(edits, EDIT_BATCH_COUNT):
             with self._batch(list(starmap(_storing, steps))) as ids:
-                for change, (row, record) in steps:
-                    ids.append(self._update(change, row, record))
-                    if not ids[-1]:
+                written = self._send("update", list(starmap(self._update, steps)))
+                for (change, (row, record)), id in zip(steps, written, strict=True):
+                    ids.append(id)
+                    if id:
+                        self.ids[row.item] = id
+                        self._report.imported += 1
+                        self._report.updated += record.state is State.CURRENT
+                        self._advance(1)
+                    else:
                         added.append((change, (row, None)))
         return added
 
-    def _update(self, change: Change, row: Row, record: Record) -> str | None:
-        fields = self._to_store(change, row).as_changes()
-        if id := self._edit("update", record, change.document.name, **fields):
-            self.ids[row.item] = id
-            self._report.imported += 1
-            self._report.updated += record.state is State.CURRENT
-            self._advance(1)
-        return id
+    def _update(self, change: Change, step: tuple[Row, Record]) -> Edit:
+        row, record = step
+        return self._edit(record, change.document.name, **self._to_store(change, row).as_changes())
 
     def _add_texts(self, added: Sequence[tuple[Change, _Step]]) -> None:
         remaining = iter(added)
@@ -207,16 +213,19 @@ class RowWriter:
                 return None
             if memory["text"] == item.text:
                 fields["metadata"] = {**parse_metadata(item.metadata), **memory["metadata"]}
-        return self._edit("update", record, change.document.name, **fields)
+        return self._send_one("update", self._edit(record, change.document.name, **fields))
 
     def _end_texts(self, changes: Sequence[Change]) -> None:
         ended = [(change, record) for change in changes for record in change.ended]
         for steps in chunks(ended, EDIT_BATCH_COUNT):
             with self._batch([(change, old.event(Action.ENDED)) for change, old in steps]) as ids:
-                for change, record in steps:
-                    place = change.document.name or "a missing file"
-                    ids.append(self._edit("update", record, place, **self._ending(record)))
-                    self._report.removed += bool(ids[-1])
+                edits = [
+                    self._edit(old, change.document.name or "a missing file", **self._ending(old))
+                    for change, old in steps
+                ]
+                for id in self._send("update", edits):
+                    ids.append(id)
+                    self._report.removed += bool(id)
                     self._advance(1)
 
     def _ending(self, record: Record) -> dict[str, Any]:
@@ -253,9 +262,12 @@ class RowWriter:
     def _write_links(self, change: Change) -> None:
         plan = change.plan
         returning = [old for _, old in plan.added if old and old.state is State.ENDED]
-        for record, link in self._changes.adoption.links_of(returning).items():
-            if link.ends_at_ms > max(link.fact.valid_from_ms, 1):  # or both would hold in the past
-                self._invalidate(record, link, retracts=True)
+        retractions = [
+            self._invalidation(record, link, retracts=True)
+            for record, link in self._changes.adoption.links_of(returning).items()
+            if link.ends_at_ms > max(link.fact.valid_from_ms, 1)  # or both would hold in the past
+        ]
+        list(self._send("kg_invalidate", retractions))
         steps: list[_Step] = [*plan.added, *((row, None) for row, _ in plan.updated)]
         for some in chunks(steps, links.BATCH_COUNT):
             facts = [cast("Fact", row.value) for row, _ in some]
@@ -279,22 +291,26 @@ class RowWriter:
         for records in chunks([*replaced, *change.ended], EDIT_BATCH_COUNT):
             stored = self._changes.adoption.links_of(records)
             with self._batch([(change, old.event(Action.ENDED)) for old in stored]) as ids:
-                for record, link in stored.items():
-                    ids.append(self._invalidate(record, link, retracts=record in replaced))
+                edits = [
+                    self._invalidation(record, link, retracts=record in replaced)
+                    for record, link in stored.items()
+                ]
+                for record, id in zip(stored, self._send("kg_invalidate", edits), strict=True):
+                    ids.append(id)
                     if record in replaced:
-                        self._report.links_updated += bool(ids[-1])
+                        self._report.links_updated += bool(id)
                     else:
                         self._report.links_ended += 1
                         self._advance(1)
 
-    def _invalidate(self, record: Record, link: StoredLink, *, retracts: bool) -> str | None:
+    def _invalidation(self, record: Record, link: StoredLink, *, retracts: bool) -> Edit:
         """A link about the past cannot end now, so it is retracted too."""
         now_ms = self._history.now_ms
         start_ms = max(link.fact.valid_from_ms, 1)
         is_retracted = (retracts or link.fact.valid_until_ms <= now_ms) and start_ms < now_ms
         end = format_time(start_ms) if is_retracted else None
         reason = "changed in its source" if retracts else "no longer in its source"
-        return self._edit("kg_invalidate", record, "links", valid_until=end, reason=reason)
+        return self._edit(record, "links", valid_until=end, reason=reason)
 
 
 def _removal() -> dict[str, Any]:

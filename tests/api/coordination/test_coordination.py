@@ -82,6 +82,16 @@ def test_updates_and_batches_are_ordered(coordinated):
             await call("bell-1", "get", key="c")
 
 
+def test_a_batch_of_edits_leaves_a_key_to_the_orderer(coordinated):
+    @coordinated
+    async def _(world, call):
+        items = [{"text": "plain"}, {"text": "keyed", "key": "k"}]
+        ids = (await call("acme-1", "remember_many", items=items))["ids"]
+        edits = [{"id": id, "text": "new"} for id in ids]
+        assert len((await world.call("acme-1", "import_updates", items=edits))["ids"]) == 1
+        assert (await call("acme-1", "get", key="k"))["text"] == "keyed"
+
+
 def test_expiry_and_a_forget_by_id_free_a_key(coordinated):
     @coordinated
     async def _(world, call):

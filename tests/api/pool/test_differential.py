@@ -59,6 +59,10 @@ class Caller:
         }
         if operation.name.startswith("claim"):
             values["name"] = "task"
+        if operation.name == "import_updates":
+            values["items"] = [{"id": id, "text": text}]
+        if operation.name == "import_invalidations":
+            values["items"] = [{"id": id}]
         schema = operation.request_schema
         names = [name for name in OPTIONAL if name in schema["properties"]]
         names = [name for name in names if not self.draws.below(2 + name.startswith("if_"))]
@@ -86,6 +90,7 @@ class Caller:
             return sorted(map(self.comparable, value), key=json.dumps)
         if isinstance(value, str):
             value = re.sub(r"\d{4}-\d\d-\d\dT[\d:.]+Z|another \d+ s", "TIME", value)
+            value = re.sub(r"\b[pr][0-9a-f]{6,}\b", "DIGEST", value)  # made with a random key
             value = re.sub(r"\b[0-9a-f]{8,}\b", self.label, value)
             return re.sub(r"#\d*(, #\d*)+", lambda ids: str(sorted(ids[0].split(", "))), value)
         return value

@@ -113,6 +113,10 @@ def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served,
         client.dispute(id=ids[0], because="wrong")
         client.confirm(id=ids[1])
         client.kg_invalidate(id=link["id"], reason="ended")
+        assert client.call("import_invalidations", items=[{"id": ids[1]}, {"id": ids[2]}])["ids"]
+        assert client.call("import_updates", items=[{"id": id, "title": "t"} for id in ids[1:]])[
+            "ids"
+        ]
         client.entity_register(name="Ann", aliases=["A."])
         client.entity_register_many(entities=[{"name": "Bob"}])
         client.entity_merge(name="Bob", into="Ann")
@@ -121,7 +125,7 @@ def test_the_client_signs_every_kind_of_write_and_the_home_has_no_secret(served,
         assert len(client.forget([second["id"]], reason="done")["targets"]) == 3
         assert len(client.forget(key="k", scope_id="ann@example.org")["targets"]) == 2
         assert client.recall("item 69")["hits"][0]["text"] == "item 69"
-    assert served.rows == rows + 86
+    assert served.rows == rows + 90
     assert b"item 69" not in agent.key.read_bytes()
     with AgentKey(agent.key) as key:
         assert key.signer.seed not in bytes_under(served.home)

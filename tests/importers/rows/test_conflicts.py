@@ -92,6 +92,7 @@ class Source:
         for node in (FIRST, STANDBY):
             assert await self.state(node) == (listed or state)
             writes = {"update", "remember_many", "link_many", "kg_invalidate", "import_history_add"}
+            writes |= {"import_updates", "import_invalidations"}
             assert not writes & await self.sync(node, state)
 
 

@@ -16,6 +16,8 @@ from tests.support.importers.spaces import earlier_node, run, write
 
 pytestmark = pytest.mark.integration
 SYNC = ("--sync", "--yes")
+WRITES = ("import_history_add", "remember_many", "update", "link_many", "kg_invalidate")
+WRITES += ("import_updates", "import_invalidations")
 
 
 def table(*rows, header="id,text"):
@@ -217,7 +219,7 @@ def test_a_sync_continues_after_a_failure_at_each_write(space, monkeypatch, has_
 
     def failing(client, verb, **arguments):
         result = call(client, verb, **arguments)
-        if verb in ("import_history_add", "remember_many", "update", "link_many", "kg_invalidate"):
+        if verb in WRITES:
             writes.append(verb)
             if len(writes) == step:
                 raise StoreError("the answer was lost")
@@ -226,7 +228,7 @@ def test_a_sync_continues_after_a_failure_at_each_write(space, monkeypatch, has_
     call = Client.call
     states = {"a": 1, "b": 1, "c": 1}, {"a": 1, "b": 2, "d": 1}
     base = space.name
-    for step in range(1, 8 if has_links else 10):
+    for step in range(1, 7 if has_links else 10):
         space.name = f"{base}/{step}"
         sync(states[0])
         writes = []

@@ -1,0 +1,147 @@
+"""The batched edits of a sync. They are not MCP tools.
+
+Each operation writes its *first* items, one delta for each, and returns their ids in order. It
+stops before an item that needs more than one plain write: one that fails, changes nothing, is in
+another namespace, or needs an orderer or an approval. The caller passes that item to `update` or
+`kg_invalidate`, which handles or reports it, and then continues with the rest. If it is the first
+item, the operation raises `ConfigError`.
+
+So the ids always belong to a prefix of the items, also in an error after a partial write.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from contextlib import suppress
+from dataclasses import replace
+from itertools import takewhile
+from typing import Annotated, Final, NamedTuple, NotRequired, Required, TypedDict, TypeVar
+
+import trio
+
+from hive.api.calls.admission import decide
+from hive.api.calls.arguments import Id, MemoryChanges
+from hive.api.calls.call import Call
+from hive.api.calls.operation import operation
+from hive.api.calls.results import WrittenIds
+from hive.api.calls.schema import Range
+from hive.api.graph.links import invalidation_draft
+from hive.api.memories.versions import plain_update
+from hive.api.relocated import find_relocated, to_change
+from hive.errors import ConfigError, DeltaTooLarge, NotFound, NotPermitted, StateError
+from hive.memory.deltas.authoring import Draft
+from hive.memory.deltas.delta import Kind
+from hive.memory.deltas.log import Held
+from hive.policy.decisions import ALLOW
+from hive.trust.capability import INVALIDATE, SUPERSEDE
+
+T = TypeVar("T")
+
+EDIT_COUNT_MAX: Final = 256
+_ITEM_ERRORS: Final = (ConfigError, DeltaTooLarge, NotFound, NotPermitted, StateError)
+
+
+class UpdateItem(MemoryChanges, total=False):
+    """The arguments of one `update`."""
+
+    id: Required[Id]
+
+
+class InvalidationItem(TypedDict):
+    """The arguments of one `kg_invalidate`."""
+
+    id: Id
+    valid_until: NotRequired[str | int | None]
+    reason: NotRequired[str]
+
+
+class _Targets(NamedTuple):
+    """The entries that the first items name, all in one namespace."""
+
+    namespace: str
+    named: list[Held]
+
+
+@operation(agents=True, needs=SUPERSEDE, is_tool=False)
+async def import_updates(
+    call: Call, items: Annotated[Sequence[UpdateItem], Range(0, EDIT_COUNT_MAX)]
+) -> WrittenIds:
+    """Update the first of these memories in one write. Pass the next item to `update`."""
+    if call.earlier or not items:
+        return _written_earlier(call, len(items))
+    namespace, named = await _targets(call, Kind.SUPERSEDE, [item["id"] for item in items])
+    replaced: set[bytes] = set()
+
+    async def draft_at(position: int) -> Draft | None:
+        draft = await plain_update(call, named[position], items[position])
+        if draft is None or draft.parents[0] in replaced:  # a second update builds on the first
+            return None
+        replaced.add(draft.parents[0])
+        return draft
+
+    await call.node.writes.wait_for_log(call.agent, namespace)
+    async with call.shared.editing:
+        await call.node.driver.wait_for_writes()
+        return await _write(call, namespace, await _prefix(draft_at, len(named)))
+
+
+@operation(agents=True, needs=INVALIDATE, is_tool=False)
+async def import_invalidations(
+    call: Call, items: Annotated[Sequence[InvalidationItem], Range(0, EDIT_COUNT_MAX)]
+) -> WrittenIds:
+    """Invalidate the first of these links in one write. Pass the next item to `kg_invalidate`."""
+    if call.earlier or not items:
+        return _written_earlier(call, len(items))
+    namespace, named = await _targets(call, Kind.INVALIDATE, [item["id"] for item in items])
+
+    async def draft_at(position: int) -> Draft:
+        item = items[position]
+        ending = item.get("valid_until"), item.get("reason", "")
+        return await invalidation_draft(call, item["id"], named[position], *ending)
+
+    return await _write(call, namespace, await _prefix(draft_at, len(named)))
+
+
+async def _targets(call: Call, kind: Kind, ids: Sequence[str]) -> _Targets:
+    """The policy must allow the write outright, because each edit is approved by itself."""
+    namespaces: list[str] = []
+
+    async def find(position: int) -> Held | None:
+        held = await to_change(call, await find_relocated(call, ids[position]))
+        namespaces.append(held.delta.header.namespace)
+        return held if namespaces[-1] == namespaces[0] else None
+
+    named = await _prefix(find, len(ids))
+    if decide(call, kind, namespaces[0]).effect != ALLOW:
+        raise _needs_own_call()
+    return _Targets(namespaces[0], named)
+
+
+async def _prefix(step: Callable[[int], Awaitable[T | None]], count: int) -> list[T]:
+    """The results of the steps before the first that fails or gives None. Never empty."""
+    found: list[T] = []
+    with suppress(*_ITEM_ERRORS):  # the caller's single call for that item raises it again
+        while len(found) < count and (result := await step(len(found))) is not None:
+            found.append(result)
+            await trio.lowlevel.checkpoint()
+    if not found:
+        raise _needs_own_call()
+    return found
+
+
+def _needs_own_call() -> ConfigError:
+    return ConfigError(
+        "the first item cannot be written in a batch, so nothing was written",
+        hint="pass it to `update` or `kg_invalidate`",
+    )
+
+
+async def _write(call: Call, namespace: str, drafts: Sequence[Draft]) -> WrittenIds:
+    numbered = [replace(draft, item=position) for position, draft in enumerate(drafts)]
+    return {"ids": [id.hex() for id in await call.write(namespace, numbered)]}
+
+
+def _written_earlier(call: Call, count: int) -> WrittenIds:
+    """What an interrupted request with the same `Idempotency-Key` wrote is a prefix too."""
+    ids = takewhile(bool, map(call.earlier.id_of, range(count)))
+    return {"ids": [id.hex() for id in ids if id]}
