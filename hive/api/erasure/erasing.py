@@ -82,7 +82,9 @@ class Erasure:
     async def forget(self, reason: str) -> None:
         erased = [each.held for each in self.having("forgotten") if not each.action]
         gone = {held.delta.id for held in erased}
-        await (await ErasedPassages.of(self._call, erased, gone)).record()
+        passages = ErasedPassages(self._call, may_unlock=False)
+        await passages.select(erased, gone)
+        await passages.record()
         queued = [each.id for each in self._selection.matches if each.is_queued]
         await self._call.node.outbox.discard(queued, is_certified=True)
         targets = {

@@ -24,9 +24,9 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections import Counter, defaultdict
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence, Set
 from enum import Enum, auto
-from functools import cache, cached_property
+from functools import cached_property
 from hashlib import blake2b
 from itertools import accumulate
 from typing import Final, NamedTuple, TypeVar
@@ -52,12 +52,14 @@ WRAPPED_LENGTH_MIN: Final = 40
 """A shorter line does not continue in the next one, unless that is indented."""
 _START_BYTES: Final = 6
 _START_MASK: Final = 0xFFFF
-_FILTERED_COUNT_MAX: Final = 128
+_FILTERED_COUNT_MAX: Final = 512
+"""With more phrases than this, a search for each of them is slower than the finder."""
+_COMMON_COUNT: Final = 33
+"""A cell that this many memories have gets the lowest weight, whatever its length."""
 
 _UNSPACED: Final = re.compile("[\u0e00-\u0e7f\u3040-\u9fff]")
 """Thai, Japanese and Chinese have no spaces, so a word can start at each character."""
 _COLOUR_CODE: Final = re.compile(r"\x1b\[[0-9;]*m")
-_NON_ASCII: Final = re.compile("[^\0-\x7f]")
 _STROKED: Final = dict(zip("\u00f8\u0142\u0111\u0131", "oldi", strict=True))
 """Letters that Unicode does not decompose."""
 _SEPARATORS: Final = b"\n\r\t,;|"
@@ -82,7 +84,6 @@ _IDENTIFIER_IN_TEXT: Final = re.compile(
 )
 """An email address, a phone number with its country, or a word with nine digits."""
 _APOSTROPHE: Final = re.compile("['\u2019]")
-_JSON_ESCAPE: Final = re.compile(rb"\\[bfnrtu]")
 _POSITION: Final = re.compile(r"[:#]\d+\Z")
 
 K = TypeVar("K")
@@ -124,8 +125,9 @@ class _Memo(dict[K, V]):
         return value
 
 
-@cache
 def _fold_character(character: str) -> str:
+    if character.isascii():
+        return character
     category = unicodedata.category(character)
     if category in ("Mn", "Cf"):  # accents and invisible characters
         return ""
@@ -134,13 +136,16 @@ def _fold_character(character: str) -> str:
     return f" {character} " if _UNSPACED.match(character) else _STROKED.get(character, character)
 
 
+_FOLDED: Final = _Memo[int, str](lambda code: _fold_character(chr(code)))
+
+
 def _fold(text: str) -> bytes:
     if "\x1b" in text:
         text = _COLOUR_CODE.sub("", text)
     if text.isascii():
         return text.encode().lower()
     decomposed = unicodedata.normalize("NFKD", text).casefold()
-    return _NON_ASCII.sub(lambda found: _fold_character(found[0]), decomposed).encode()
+    return decomposed.translate(_FOLDED).encode()
 
 
 def _words(folded: bytes) -> list[bytes]:
@@ -153,6 +158,10 @@ def _separated(folded: bytes) -> bytes:
     return folded
 
 
+def _cells(folded: bytes) -> list[bytes]:
+    return _separated(folded).translate(_TO_NEWLINES, _WITHIN_CELLS).split()
+
+
 def _digest(key: bytes, value: bytes, size: int = 8) -> str:
     return blake2b(value, key=key, digest_size=size).hexdigest()
 
@@ -161,12 +170,16 @@ def _start_digest(key: bytes, checksum: int) -> str:
     return _digest(key, checksum.to_bytes(2), 3)
 
 
-def _values(value: object) -> Iterator[str]:
-    if isinstance(value, dict | list):
-        for member in value.values() if isinstance(value, dict) else value:
-            yield from _values(member)
-    elif value is not None:
-        yield str(value)
+def _values(metadata: Mapping[str, object] | list[object]) -> list[str]:
+    found: list[str] = []
+    for value in metadata if isinstance(metadata, list) else metadata.values():
+        if isinstance(value, str):
+            found.append(value)
+        elif isinstance(value, dict | list):
+            found += _values(value)
+        elif value is not None:
+            found.append(str(value))
+    return found
 
 
 def _split_headings(content: Content) -> tuple[list[str], str]:
@@ -176,9 +189,13 @@ def _split_headings(content: Content) -> tuple[list[str], str]:
 
 def whole_text(content: Content) -> str:
     """The text, title and metadata values."""
-    if not (content.title or content.metadata):
-        return content.text
-    return "\n".join((content.text, content.title, *_values(parse_metadata(content.metadata))))
+    return joined_text(content.text, content.title, content.metadata)
+
+
+def joined_text(text: str, title: str, metadata: str) -> str:
+    if not (title or metadata):
+        return text
+    return "\n".join((text, title, *_values(parse_metadata(metadata))))
 
 
 def is_prose(content: Content) -> bool:
@@ -222,7 +239,7 @@ class PassageFinder:
         folded = _fold(text)
         runs = self._runs(_words(folded)) if self._phrases else []
         if self._rows_by_cell:
-            runs += _separated(folded).translate(_TO_NEWLINES, _WITHIN_CELLS).split()
+            runs += _cells(folded)
         digests = set()
         for run in runs:
             state = self._hash.copy()
@@ -242,7 +259,7 @@ class PassageFinder:
         ends = set(bounds) if spans else ()
         return [letters[start:end] for start, end in spans if end in ends]
 
-    def matches(self, digests: set[str]) -> set[str | Row]:
+    def matches(self, digests: Set[str]) -> set[str | Row]:
         """`digests` come from `digests_in`."""
         found: set[str | Row] = set(self._phrases.intersection(digests))
         for digest in sorted(self._rows_by_cell.keys() & digests):
@@ -260,7 +277,7 @@ def _heaviest_half(row: Row) -> Iterator[Cell]:
         yield cell
 
 
-def _has_most(row: Row, digests: set[str]) -> bool:
+def _has_most(row: Row, digests: Set[str]) -> bool:
     """Most of its text is needed too, because the other entries of a file share its context."""
     shared = [cell for cell in row if cell.digest in digests]
     signed = [(cell, cell.weight if cell.digest in digests else -cell.weight) for cell in row]
@@ -301,7 +318,8 @@ class Census:
 
     def __init__(self, key: bytes, erased: Collection[Content]) -> None:
         self._key = key
-        self._letters: dict[bytes, None] = {}
+        self._phrase_letters: dict[bytes, None] = {}
+        self._cell_digests: dict[bytes, str] = {}
         self._files = {_POSITION.sub("", content.source) for content in erased}
         self._candidates = [self._candidates_of(content) for content in erased]
         everything = [
@@ -309,8 +327,8 @@ class Census:
             for phrases, rows, title in self._candidates
         ]
         self._finder = PassageFinder(key, everything)
-        self._wanted = {phrase.digest for phrases, _ in everything for phrase in phrases}
-        self._wanted.update(cell.digest for _, rows in everything for row in rows for cell in row)
+        self._phrases = {phrase.digest for phrases, _ in everything for phrase in phrases}
+        self._wanted = self._phrases.union(self._cell_digests.values())
         self._in_context = {cell.digest for _, _, title in self._candidates for cell in title}
         self._in_context.update(
             candidate.phrase.digest
@@ -328,18 +346,47 @@ class Census:
         self._remaining: Counter[str] = Counter()
         self._remaining_in_context: Counter[str] = Counter()
 
-    def may_share(self, untrusted_body: bytes) -> bool:
-        """A fast filter. It accepts every encoded body for which `digests_in` finds something."""
-        if len(self._letters) > _FILTERED_COUNT_MAX or _JSON_ESCAPE.search(untrusted_body):
-            return True
-        letters = _fold(untrusted_body.decode(errors="ignore")).translate(None, _BETWEEN_WORDS)
-        return any(map(letters.__contains__, self._letters))
+    def digests_in(self, text: str) -> frozenset[str]:
+        """What a `whole_text` shares with the erased versions, for `count` and for `matches`."""
+        return frozenset(self._finder.digests_in(text) & self._wanted)
 
-    def digests_in(self, content: Content) -> set[str]:
-        """What an entry shares with the erased versions, for `count` and a finder's `matches`."""
-        return self._finder.digests_in(whole_text(content)) & self._wanted
+    def sharing(self, texts: Sequence[str]) -> Iterator[tuple[int, frozenset[str]]]:
+        """The index and `digests_in` of each text that shares something.
 
-    def count(self, content: Content, digests: set[str], *, remains: bool) -> None:
+        The erased letters are still known here, so most pages of texts are ruled out at once.
+        """
+        folded = list(map(_fold, texts))
+        page = b"\n".join(folded)
+        has_cell = not self._cell_digests.keys().isdisjoint(_cells(page))
+        is_filtered = len(self._phrase_letters) <= _FILTERED_COUNT_MAX
+        letters = page.translate(None, _BETWEEN_WORDS)
+        phrases = list(filter(letters.__contains__, self._phrase_letters)) if is_filtered else []
+        if is_filtered and not (has_cell or phrases):
+            return
+        for index, text in enumerate(folded):
+            letters = text.translate(None, _BETWEEN_WORDS) if phrases else b""
+            if not is_filtered or any(map(letters.__contains__, phrases)):
+                digests = self.digests_in(texts[index])
+            elif has_cell:
+                digests = frozenset(filter(None, map(self._cell_digests.get, _cells(text))))
+            else:
+                continue
+            if digests:
+                yield index, digests
+
+    def is_settled(self, digest: str) -> bool:
+        """Whether a value is already so common that no further `count` of it changes `passages`."""
+        return (
+            self._all[digest] >= _COMMON_COUNT
+            and self._remaining[digest] >= BOILERPLATE_COUNT_MIN
+            and (
+                digest not in self._phrases
+                or self._remaining_in_files[digest] >= BOILERPLATE_COUNT_MIN
+            )
+            and (digest not in self._in_context or self._remaining_in_context[digest] >= 2)
+        )
+
+    def count(self, content: Content, digests: frozenset[str], *, remains: bool) -> None:
         """Counts a last version. One that is erased or ended still shows that a value is common."""
         self._all.update(digests)
         if remains:
@@ -347,7 +394,7 @@ class Census:
             if content.source and _POSITION.sub("", content.source) in self._files:
                 self._remaining_in_files.update(digests)
             if not self._in_context.isdisjoint(digests):
-                self._remaining_in_context.update(self._finder.digests_in(_context(content)))
+                self._remaining_in_context.update(self.digests_in(_context(content)) & digests)
 
     def passages(self) -> list[Passages]:
         """For each erased version, in their order."""
@@ -419,7 +466,7 @@ class Census:
     def _candidates_of(self, content: Content) -> _Candidates:
         headings, text = _split_headings(content)
         metadata = parse_metadata(content.metadata)
-        values = list(_values(metadata))
+        values = _values(metadata)
         fields, prose = _split_fields(_TABLE_HEAD.sub("", text), metadata)
         unwrapped = _unwrapped(prose)
         lines = [line for line, _ in unwrapped]
@@ -452,7 +499,7 @@ class Census:
             is_everyday = count < LONG_WORD_COUNT and not _subject_word_count(sentence)
             is_enough = is_identifier or (count >= word_count_min and not is_everyday)
             if is_enough and len(letters) >= _START_BYTES:
-                self._letters[letters] = None
+                self._phrase_letters[letters] = None
                 start = _start_digest(self._key, crc32(letters[:_START_BYTES]) & _START_MASK)
                 phrase = Phrase(start, len(letters), _digest(self._key, letters))
                 is_path = sentence.isascii() and len(sentence.split()) == 1
@@ -474,14 +521,14 @@ class Census:
             for value in separated.split(b"\n"):
                 letters = b"".join(_words(value))
                 if letters and letters not in cells and len(cells) < CELL_COUNT_MAX:
-                    self._letters[letters] = None
+                    digest = self._cell_digests[letters] = _digest(self._key, letters)
                     is_long = len(letters) >= LONE_CELL_BYTES_MIN
                     text = value.decode()
                     has_two_words = _word_count(text) > 1 and (
                         is_whole_text or _subject_word_count(text) > 1
                     )
                     cells[letters] = Cell(
-                        _digest(self._key, letters),
+                        digest,
                         min(len(letters), CELL_WEIGHT_MAX),
                         is_in_text,
                         may_match_alone=is_long and has_two_words,

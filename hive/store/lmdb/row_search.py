@@ -1,21 +1,32 @@
-"""Finds rows by their id or by a substring of their body, without decoding the other rows."""
+"""Finds rows by their id or by their body, without decoding the other rows."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import suppress
 from itertools import islice
 from typing import Final
 
-from hive.memory.deltas.log import Held
+from hive.errors import StoreDamaged
+from hive.memory.deltas.log import Head, Held
 from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_block, place_of, run_in
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.reader import LmdbReader
-from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of
+from hive.store.lmdb.schema import (
+    Tables,
+    Transaction,
+    number_key,
+    number_of,
+    position_key,
+    unpack_head,
+)
 from hive.wire.ids import DeltaId
 
 JOINED_COUNT: Final = 64
 """Single bodies that are tested together."""
+
+_ROW_BYTES: Final = len(number_key(0))
 
 Matcher = Callable[[bytes], bool]
 """If it is true for a body, it must be true for any bytes that contain the body."""
@@ -54,6 +65,33 @@ def _in_single_entries(
             if matches(b"".join(bodies.values())):
                 found = (number_of(key) for key, body in bodies.items() if matches(body))
                 yield from (row for row in found if row in rows)
+
+
+def bodies_of(reader: LmdbReader, head: Head, count: int) -> Iterator[dict[int, bytes]]:
+    """The bodies of a log by sequence, in pages of about `count`. It skips damaged blocks."""
+    after = 0
+    while after < head.sequence and (page := _bodies_after(reader, head, after, count)):
+        after = max(page)
+        yield page
+
+
+def _bodies_after(reader: LmdbReader, head: Head, after: int, count: int) -> dict[int, bytes]:
+    page: dict[int, bytes] = {}
+    with reader.view() as (txn, tables), txn.cursor(db=tables.positions) as cursor:
+        if (stored := txn.get(head.chain, db=tables.chains)) is None:
+            return page
+        number, _ = unpack_head(head.chain, stored)
+        origin = int.from_bytes(position_key(number, 0))
+        for key, position in cursor if cursor.set_range(position_key(number, after + 1)) else ():
+            sequence = int.from_bytes(key) - origin
+            if sequence > head.sequence or len(page) >= count:
+                break
+            row = position[:_ROW_BYTES]
+            page[sequence] = txn.get(row, db=tables.bodies) or b""
+            if not page[sequence] and (value := txn.get(row, db=tables.log)) and is_block(value):
+                with suppress(StoreDamaged):
+                    page.update(enumerate(run_in(value).columns.bodies, sequence))
+    return page
 
 
 def rows_of(reader: LmdbReader, ids: Iterable[DeltaId]) -> list[int]:

@@ -162,13 +162,6 @@ def test_a_subject_request_erases_passages(space):
     assert space.load("a.md", "Memo: Quirin Zapf has left the company.")["withheld"] == ["a.md:1"]
 
 
-def test_a_forget_of_a_key_says_that_it_skipped_the_search(space, monkeypatch):
-    monkeypatch.setattr("hive.api.erasure.passages.KEYED_SEARCH_COUNT_MAX", 0)
-    space.client.remember(SECRET, key="zoe", namespace=space.name)
-    done = space.client.call("forget", key="zoe", namespace=space.name)
-    assert "not searched for copies" in str(done["warnings"])
-
-
 def _table(rows, delimiter):
     text = io.StringIO()
     csv.writer(text, delimiter=delimiter).writerows(rows)

@@ -7,7 +7,8 @@ import pytest
 from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import SALT_BYTES
 from hive.memory.deltas.metadata import encode_metadata
-from hive.memory.erasure.passages import Census, PassageFinder
+from hive.memory.erasure.body_text import text_and_target
+from hive.memory.erasure.passages import Census, PassageFinder, whole_text
 
 KEY = bytes(32)
 SENTENCE = "Søren Müller is treated for diabetes."
@@ -21,7 +22,7 @@ def row(**cells):
 def passages_of(erased, others=(), key=KEY):
     census = Census(key, [erased])
     for content in (erased, *others):
-        census.count(content, census.digests_in(content), remains=content is not erased)
+        census.count(content, census.digests_in(whole_text(content)), remains=content is not erased)
     return census.passages()
 
 
@@ -55,7 +56,9 @@ def test_a_passage_is_found(erased, entry):
     assert is_found(erased, entry)
     erased, entry = (Content(x) if isinstance(x, str) else x for x in (erased, entry))
     for content in (entry, Content("a", metadata=encode_metadata({"a": entry.text}))):
-        assert Census(KEY, [erased]).may_share(body_for(content, b"\xc3" * SALT_BYTES).to_body())
+        text, _ = text_and_target(body_for(content, b"\xc3" * SALT_BYTES).to_body())
+        assert text == whole_text(content)
+        assert list(dict(Census(KEY, [erased]).sharing(["", text]))) == [1]
 
 
 @pytest.mark.parametrize(
@@ -118,7 +121,7 @@ def test_the_categories_of_an_erased_table_are_no_passages(cell, holder_count, c
     rows = [row(name=f"Patron {at}", note=cell if at < holder_count else "-") for at in range(12)]
     census = Census(KEY, rows)
     for content in rows:
-        census.count(content, census.digests_in(content), remains=False)
+        census.count(content, census.digests_in(whole_text(content)), remains=False)
     finder = PassageFinder(KEY, census.passages())
     assert bool(finder.find(row(name="Bo Tanaka", note=cell))) == counts
     assert all(map(finder.find, rows))
