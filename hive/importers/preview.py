@@ -169,7 +169,7 @@ class Preview:
         else:
             ids = (self._history.current_id(record.last.id) for record in records)
             stored = (current_item(self._client, id) for id in ids)
-        return any(_is_start_of(rows[-1], old) for old in stored)
+        return any(_is_start_of(rows[-1], old, is_same_record=bool(updated)) for old in stored)
 
     def examples(self) -> dict[str, list[str]]:
         """A few of what is to `add`, `update` and `end`, and of what is `outdated`."""
@@ -205,10 +205,23 @@ class Preview:
         return _shown(link.fact) if link else id
 
 
-def _is_start_of(new: Item | Fact, old: Item | Fact) -> bool:
-    """Whether a row has lost something, and each of its values is the start of the stored one."""
+def _is_start_of(new: Item | Fact, old: Item | Fact, *, is_same_record: bool) -> bool:
+    """Whether a row has lost something, and each of its values is the start of the stored one.
+
+    If an id shows that it is the same record, one shortened value suffices: others may be edited.
+    """
     values, stored = _written_values(new), _written_values(old)
+    if is_same_record and any(_is_shortened(values[x], stored.get(x, "")) for x in values):
+        return True
     return values != stored and all(stored.get(x, "").startswith(values[x]) for x in values)
+
+
+def _is_shortened(value: str, stored: str) -> bool:
+    """A row's text has a line for each cell, and only the last one can be cut."""
+    lines, stored_lines = value.split("\n"), stored.split("\n")
+    if stored.startswith(value):
+        return bool(value) and value != stored
+    return len(lines) == len(stored_lines) > 1 and _is_shortened(lines[-1], stored_lines[-1])
 
 
 def _written_values(row: Item | Fact) -> dict[str, str]:

@@ -43,6 +43,7 @@ FOLDER: Final = "folder"
 HOME_AGENT: Final = "home"
 LINE_BREAK: Final = "line-break"
 MACHINE: Final = "machine"
+PATH: Final = "path"
 
 _ID: Final = re.compile("[0-9a-f]{64}")
 

@@ -79,3 +79,11 @@ def test_a_short_last_row_that_is_unchanged_is_not_cut(space):
 def test_a_first_import_names_the_cut_row(space):
     report = space.load("a.csv", "Stock\nid,text,site\n1,Fan,\n2,Pu")
     assert report["warnings"] == ["a.csv:4 ends in the middle of a row"]
+
+
+def test_an_edited_row_that_is_cut_is_noticed_in_a_table_without_a_final_line_break(space):
+    lines, command = lines_of("ids"), command_for("ids")
+    write("parts.csv", "\n".join(lines))
+    space.said(*command)
+    write("parts.csv", "\n".join([*lines[:15], "15,Part 15,900,Li"]))
+    assert "parts.csv:16 ends in the middle of a row" in space.fail(*command)

@@ -74,3 +74,11 @@ def test_a_source_with_another_number_or_only_a_near_label_is_no_error(space):
 def test_the_root_folder_is_no_source(notes):
     notes.said("forget", "--yes", "--source", "/")
     assert len(notes.texts()) == 5
+
+
+@pytest.mark.parametrize("file", ["first.csv", "second.csv", "third.csv"])
+def test_a_named_source_is_forgotten_by_any_of_its_files(space, file):
+    for name in ("first", "second", "third"):
+        space.load(f"{name}.csv", f"id,text\n1,Fan\n2,The {name} pump", "--source", "parts")
+    space.said("forget", "--yes", "--source", file)
+    assert space.texts() == []

@@ -23,7 +23,7 @@ from hive.api.memories.import_lookups import project_counterparts
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.store.import_history import hash_name, hash_path, named_location
-from hive.store.import_log import EVENTS, IDS, SOURCE, ImportLog, entries_in, is_id
+from hive.store.import_log import EVENTS, IDS, PATH, SOURCE, ImportLog, entries_in, is_id
 from hive.wire.ids import DeltaId, RecordId
 
 
@@ -60,6 +60,8 @@ class SourceHistory:
                     own = {claim for claim in self.paths[values[0]] if claim[1] == agent}
                     self.paths[values[0]] -= own
                     self.paths[values[0]] |= {(str(path), agent) for path in values[3:5]}
+                elif kind == PATH:
+                    self.paths[values[0]].add((str(values[1]), agent))
                 elif kind == EVENTS:
                     batches[entry.id] = (agent, *values)
                 elif kind == IDS:

@@ -45,6 +45,7 @@ from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.scope import Scope
 from hive.importers.stored import StoredVersions, current_item, recent_versions
 from hive.importers.target import Target
+from hive.store.import_history import hash_path
 
 
 class Changes:
@@ -395,7 +396,7 @@ class Changes:
         plan.updated = updated
 
     def note_unwritten(self, change: Change) -> None:
-        """Records what needs no write: withheld rows, released ones, and new ids."""
+        """Records what needs no write: withheld rows, released ones, new ids and a new path."""
         plan = change.plan
         events = [_left_out(change, row, reason) for row, reason in self._newly_withheld(change)]
         events += [record.event(Action.RELEASED) for record in change.released]
@@ -405,6 +406,8 @@ class Changes:
             if record.last.identity != row.identity
         ]
         self._history.note(change.source.id, change.document.name, events)
+        if change.document.named_location and change.rows:
+            self._history.note_path(change.source, hash_path(real_path(change.document.path)))
 
     def _newly_withheld(self, change: Change) -> list[tuple[Row, Reason]]:
         """The rows that get an erased record, so that they stay out when they change further.

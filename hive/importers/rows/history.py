@@ -10,6 +10,7 @@
     columns  digests of a table's column names
     file     what recognises a source's file after a rename (`renames.file_id`)
     folder   the hashed location of the imported folder that a table is in
+    path     the hashed path of a later file of a named source, for a forget by source
     line-break  whether a table ended with a line break
     home     the default agent of this home or of a standby
     machine  a machine that has imported a source's path, and whether it synced it (`missing`)
@@ -52,6 +53,7 @@ from hive.store.import_log import (
     LINE_BREAK,
     MACHINE,
     MARKS,
+    PATH,
     RECHECK,
     SOURCE,
     ImportLogEntry,
@@ -144,6 +146,7 @@ class History:
         self.columns: dict[str, list[str]] = {}
         self.file_ids: dict[str, str] = {}
         self.folders: dict[str, str] = {}
+        self._later_paths: set[tuple[str, str]] = set()
         self.ends_with_line_break: dict[str, bool] = {}
         self.machines: dict[str, dict[str, bool]] = defaultdict(dict)
         """By source: whether each machine that has imported it has also synced it."""
@@ -228,7 +231,7 @@ class History:
             self._apply(entry, kind, values)
         elif kind == MARKS:  # it may be this agent's former identity
             self._marks.append(SharedLines(entry.id, agent, str(values[0])))
-        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, LINE_BREAK, MACHINE):
+        elif kind in (SOURCE, EVENTS, IDS, COLUMNS, FILE, FOLDER, LINE_BREAK, MACHINE, PATH):
             source = self._source_of.get(values[0]) if kind == IDS else values[0]
             if source and authority.may_change(entry.stamp, source):
                 self._apply(entry, kind, values)
@@ -276,6 +279,8 @@ class History:
             self.file_ids[values[0]] = str(values[1])
         elif kind == FOLDER:
             self.folders[values[0]] = str(values[1])
+        elif kind == PATH:
+            self._later_paths.add((values[0], str(values[1])))
         elif kind == LINE_BREAK:
             self.ends_with_line_break[values[0]] = bool(values[1])
         elif kind == MACHINE:
@@ -438,6 +443,10 @@ class History:
     def note_folder(self, source: str, folder: str) -> None:
         if folder and self.folders.get(source) != folder:
             self._add(FOLDER, source, folder)
+
+    def note_path(self, source: Source, path: str) -> None:
+        if path != source.path and (source.id, path) not in self._later_paths:
+            self._add(PATH, source.id, path)
 
     def note_line_break(self, source: str, *, is_present: bool) -> None:
         if self.ends_with_line_break.get(source, False) != is_present:
