@@ -15,6 +15,7 @@ import json
 import sqlite3
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from hive.graph.index import GraphIndex
@@ -241,7 +242,7 @@ class View:
         for found in self._look_up(columns, end, name, org):
             self.note_work()
             rows.append(found)
-        for start_ms, hlc, id, row, far, origin in self._charged(sorted(rows)):
+        for start_ms, hlc, id, row, far, origin in self._charged(sorted(rows, key=itemgetter(0))):
             yield start_ms, Hop(hlc, id, row, origins[origin].org, far, via)
 
     def links_at(self, end: End, name: str, org: str | None) -> Iterator[Link]:
