@@ -23,7 +23,7 @@ To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../r
 
 A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
 The *slow host* has two cores of a 2 GHz Intel Xeon. Times on it can differ by a factor of almost two between runs, so compare them only within one.
-Simulated latencies are in virtual time, so they do not depend on the host."""  # noqa: E501
+Simulated latencies are in virtual time, so they do not depend on the host. To repeat a run, you can leave out `--baseline`, which only adds another build of hive."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
 OPTIONAL_KEYS = {"release", "each", "remark", "headline"}
