@@ -189,7 +189,7 @@ def count_around(
 
 
 class _CountingWalk:
-    """Makes the lookups of `Graph.traverse` in a sample, and counts their rows by the batch."""
+    """Makes the lookups of `Graph.hops_within` in a sample, and counts their rows by the batch."""
 
     def __init__(self, sample: Sample, start: str, direction: Direction, shown_count: int) -> None:
         self.tally = Tally(sample)

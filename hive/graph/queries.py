@@ -161,7 +161,9 @@ class Graph:
             self._followed[name] = found
         return self._followed[name]
 
-    def traverse(self, start: str, depth: int, direction: Direction) -> Iterator[tuple[Hop, int]]:
+    def hops_within(
+        self, start: str, depth: int, direction: Direction
+    ) -> Iterator[tuple[Hop, int]]:
         """Breadth-first: each link within `depth` hops once, with its distance from the start."""
         frontier = [start]
         expanded: set[str] = set()
@@ -208,7 +210,7 @@ class Graph:
             for lookup in self._lookups(self._crossed(frontier, expanded), direction):
                 yield lookup._replace(via="spelling")
 
-    def timeline(self, entity: str, direction: Direction) -> Iterator[Hop]:
+    def hops_in_time(self, entity: str, direction: Direction) -> Iterator[Hop]:
         """An entity's links in order of the start of their intervals."""
         streams = [
             self.view.hops_by_validity(end, name, org, via)
@@ -219,7 +221,7 @@ class Graph:
         for _, same in groupby(merged, key=lambda dated: dated[1].id):  # a loop is in two streams
             yield min((hop for _, hop in same), key=lambda hop: hop.via)
 
-    def paths(
+    def hop_paths(
         self, source: str, target: str, depth: int, direction: Direction
     ) -> Iterator[tuple[Hop, ...]]:
         """The paths that repeat no entity, shortest first.

@@ -37,13 +37,13 @@ def neighbourhood(
     graph: Graph, entity: str, depth: int, direction: Direction
 ) -> Iterator[Undecoded[LinkView]]:
     decoders = [partial(_single_link, distance) for distance in range(depth + 1)]
-    for hop, distance in graph.traverse(entity, depth, direction):
+    for hop, distance in graph.hops_within(entity, depth, direction):
         yield Undecoded(_key_of(hop), (hop,), decoders[distance])
 
 
 def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Undecoded[LinkView]]:
     decode = partial(_single_link, 0)
-    for hop in graph.timeline(entity, direction):
+    for hop in graph.hops_in_time(entity, direction):
         yield Undecoded(_key_of(hop), (hop,), decode)
 
 
@@ -66,7 +66,7 @@ def of_relation(graph: Graph, after: bytes) -> Iterator[Item[LinkView]]:
 def paths(
     graph: Graph, source: str, target: str, depth: int, direction: Direction
 ) -> Iterator[Undecoded[PathView]]:
-    for path in graph.paths(source, target, depth, direction):
+    for path in graph.hop_paths(source, target, depth, direction):
         yield Undecoded(_group_key(path), path, _path_item)
 
 

@@ -1,0 +1,42 @@
+"""The graph's walks of earlier releases, which gave decoded links instead of hops."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from hive.graph.model import Direction, Hop, Link
+
+if TYPE_CHECKING:
+    from hive.graph.queries import Graph
+    from hive.graph.view import End, View
+
+
+def traverse(
+    graph: Graph, start: str, depth: int, direction: Direction
+) -> Iterator[tuple[Link, int]]:
+    for hop, distance in graph.hops_within(start, depth, direction):
+        yield _link(graph.view, hop), distance
+
+
+def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Link]:
+    return (_link(graph.view, hop) for hop in graph.hops_in_time(entity, direction))
+
+
+def paths(
+    graph: Graph, source: str, target: str, depth: int, direction: Direction
+) -> Iterator[tuple[Link, ...]]:
+    for path in graph.hop_paths(source, target, depth, direction):
+        yield tuple(_link(graph.view, hop) for hop in path)
+
+
+def links_at(
+    view: View, end: End, name: str, org: str | None, *, by_validity: bool = False
+) -> Iterator[Link]:
+    if not by_validity:
+        return view.links_at(end, name, org)
+    return (_link(view, hop) for _, hop in view.hops_by_validity(end, name, org))
+
+
+def _link(view: View, hop: Hop) -> Link:
+    return view.decode([hop])[hop.id]._replace(via=hop.via)
