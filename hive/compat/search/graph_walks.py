@@ -13,29 +13,29 @@ if TYPE_CHECKING:
 
 
 def traverse(
-    graph: Graph, start: str, depth: int, direction: Direction
+    self: Graph, start: str, depth: int, direction: Direction
 ) -> Iterator[tuple[Link, int]]:
-    for hop, distance in graph.hops_within(start, depth, direction):
-        yield _link(graph.view, hop), distance
+    for hop, distance in self.hops_within(start, depth, direction):
+        yield _link(self.view, hop), distance
 
 
-def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Link]:
-    return (_link(graph.view, hop) for hop in graph.hops_in_time(entity, direction))
+def timeline(self: Graph, entity: str, direction: Direction) -> Iterator[Link]:
+    return (_link(self.view, hop) for hop in self.hops_in_time(entity, direction))
 
 
 def paths(
-    graph: Graph, source: str, target: str, depth: int, direction: Direction
+    self: Graph, source: str, target: str, depth: int, direction: Direction
 ) -> Iterator[tuple[Link, ...]]:
-    for path in graph.hop_paths(source, target, depth, direction):
-        yield tuple(_link(graph.view, hop) for hop in path)
+    for path in self.hop_paths(source, target, depth, direction):
+        yield tuple(_link(self.view, hop) for hop in path)
 
 
 def links_at(
-    view: View, end: End, name: str, org: str | None, *, by_validity: bool = False
+    self: View, end: End, name: str, org: str | None, *, by_validity: bool = False
 ) -> Iterator[Link]:
     if not by_validity:
-        return view.links_at(end, name, org)
-    return (_link(view, hop) for _, hop in view.hops_by_validity(end, name, org))
+        return self.links_at(end, name, org)
+    return (_link(self, hop) for _, hop in self.hops_by_validity(end, name, org))
 
 
 def _link(view: View, hop: Hop) -> Link:
