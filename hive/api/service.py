@@ -204,7 +204,7 @@ class Api:
             if found.agents and turns.current() is None:
                 turn = await self._take_turn(found, named, caller, patience)
             is_change = not found.read_only and (found.agents or found.name in _CREATING)
-            with self.node.retirement.gate.writing() if is_change else nullcontext():
+            with self.node.write_gate.writing() if is_change else nullcontext():
                 result = await self._run_audited(found, arguments, caller, before_answer)
         except Exception as error:
             self._observe(found, named, caller, began_at, error)

@@ -22,7 +22,6 @@ from hive.node.identity.records import has_stale_datagram_key
 from hive.node.identity.renewal import CHECK_INTERVAL_S, RENEWAL_RETRIES
 from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
-from hive.node.issuer import messages as issuer
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.first_catch_up import FirstCatchUp
@@ -32,7 +31,6 @@ from hive.node.network.presets import datagram_config, link_config, stream_confi
 from hive.node.network.servers import Servers
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
-from hive.node.orgs.messages import JoinMessage, MemberMessage
 from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
@@ -62,30 +60,22 @@ from hive.wire.schema import label_of_untrusted
 SEED_BYTES: Final = 32
 UNSTORED_KEY_RETRY_S: Final = 5
 GOODBYE_S: Final = 1.5
-RELAYED_LABELS: Final = (
-    JoinMessage.LABEL,
-    MemberMessage.LABEL,
-    WorkloadRequest.LABEL,
-    *channel.LABELS,
-    issuer.EnrolmentLetter.LABEL,
-    issuer.RenewalLetter.LABEL,
-    issuer.RenewalWithChain.LABEL,
-    issuer.RotationLetter.LABEL,
-    issuer.PageUpload.LABEL,
-)
-"""The requests that a relay passes on. Each must be safe to receive twice, and from anybody."""
 
 
-class NetworkServices:
+class NetworkServices(Protocol):
     """The listener and the known addresses, available as `node.networking`."""
 
-    listener: Listener
     addresses: AdvertisedAddresses
     peer_cache: PeerCache
     servers: Servers
-    server_dialler: ServerDialler
     org_peers: OrgPeers
     first_catch_up: FirstCatchUp
+
+    @property
+    def listener(self) -> Listener: ...
+
+    @property
+    def server_dialler(self) -> ServerDialler: ...
 
 
 class Listening(Renewing, Copy, Protocol):
@@ -215,8 +205,7 @@ class Listener:
         An unreadable key is only logged, and the next change tries again.
         """
         try:
-            if self._node.driver.links is not None:
-                self.present_identity()
+            self.present_identity()
         except (HiveError, OSError) as error:
             self._node.log.write("error", "identity_not_shown", reason=str(error))
 

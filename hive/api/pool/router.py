@@ -131,7 +131,7 @@ class Router:
         pool = self._pool
         request = Request(operation.name, arguments, caller, patience, idempotency_key)
         deadline = trio.current_time() + WAIT_S
-        with pool.running_call(), self._node.retirement.gate.writing():
+        with pool.running_call(), self._node.write_gate.writing():
             while True:
                 leader = pool.membership.leader
                 with suppress(NotPrimary):

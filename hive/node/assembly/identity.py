@@ -50,10 +50,10 @@ def build_issuer(node: NodeParts) -> None:
 
 
 def build_credentials(node: NodeParts) -> None:
-    """The node's certificate, agents and sessions. Needs the issuer and the listener."""
+    """The node's certificate, agents and sessions. Needs the issuer."""
     core = node.peer.core
     records = node.peer.record_sync
-    node.renewer = Renewer(node, node.networking.listener.present_identity)
+    node.renewer = Renewer(node, lambda: node.networking.listener.present_identity())
     node.sessions = Sessions(core, records, node.signers, node.keyring, node.admits, node.log)
     node.agents = Agents(
         AgentTable(node.home.path),

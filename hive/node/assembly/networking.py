@@ -1,26 +1,41 @@
-"""Builds the listener, and the services that find and reach other nodes."""
+"""Builds the services that find and reach other nodes."""
 
 from __future__ import annotations
 
 from functools import partial
+from typing import Final
 
 from hive.node.assembly.parts import NodeParts
 from hive.node.home import NODE
 from hive.node.identity.addresses import AdvertisedAddresses
+from hive.node.issuer import messages as issuer
 from hive.node.issuer.standby_keys import StandbyKeys
-from hive.node.listener import RELAYED_LABELS, Listener
 from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.network.servers import Servers
-from hive.node.orgs.server_dialler import ServerDialler
+from hive.node.orgs.messages import JoinMessage, MemberMessage
 from hive.node.relay.forwarder import Forwarder
 from hive.node.relay.relays import Relays
 from hive.node.relay.router import Router
+from hive.node.standbys import channel
+from hive.node.workloads.messages import WorkloadRequest
 from hive.wire.ids import Inception
 
+RELAYED_LABELS: Final = (
+    JoinMessage.LABEL,
+    MemberMessage.LABEL,
+    WorkloadRequest.LABEL,
+    *channel.LABELS,
+    issuer.EnrolmentLetter.LABEL,
+    issuer.RenewalLetter.LABEL,
+    issuer.RenewalWithChain.LABEL,
+    issuer.RotationLetter.LABEL,
+    issuer.PageUpload.LABEL,
+)
+"""The requests that a relay passes on. Each must be safe to receive twice, and from anybody."""
 
-def build_listener(node: NodeParts) -> None:
-    node.networking.listener = Listener(node)
+
+def build_known_addresses(node: NodeParts) -> None:
     servers = Servers(node.trust)
     node.networking.servers = servers
     node.networking.peer_cache = PeerCache(
@@ -68,19 +83,11 @@ def build_routing(node: NodeParts) -> None:
     )
 
 
-def build_first_contacts(node: NodeParts) -> None:
-    """Dials the team's servers, and tracks the first catch-up. Needs the membership services."""
-    node.networking.server_dialler = ServerDialler(
-        node.identity.org_requests.ledger,
-        node.networking.servers,
-        node.networking.listener.greet_known,
-        node.log,
-        node.settings.outbound_proxy,
-    )
-    issuer = node.identity.issuer_service
+def build_first_catch_up(node: NodeParts) -> None:
+    service = node.identity.issuer_service
     # A full standby has the issuer key from its first start, but must fetch the private namespaces.
-    role = issuer.standby_role.stored
-    is_issuer = issuer.is_open and not role.redeemed
+    role = service.standby_role.stored
+    is_issuer = service.is_open and not role.redeemed
     node.networking.first_catch_up = FirstCatchUp(
         node.facades,
         node.store,

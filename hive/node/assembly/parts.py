@@ -1,8 +1,13 @@
-"""The attributes of a node, and the methods that its services receive as callbacks."""
+"""The attributes of a node, and the methods that its services receive as callbacks.
+
+A service that only talks to other nodes is a cached property, which imports and builds it. So a
+command without a running node does not load it. No check of a local call belongs in such a service.
+"""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 import trio
@@ -30,21 +35,23 @@ from hive.node.facades.writes import Writes
 from hive.node.home import Home
 from hive.node.hosts.deliveries import Deliveries
 from hive.node.hosts.projects import Projects
+from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
 from hive.node.issuer.seal_replication import secure_copy
-from hive.node.listener import NetworkServices
 from hive.node.memories.lives import Lives
+from hive.node.network.first_catch_up import FirstCatchUp
+from hive.node.network.peer_cache import OrgPeers, PeerCache
+from hive.node.network.servers import Servers
 from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
 from hive.node.relocation.relocator import Relocator
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
-from hive.node.retirement.holdings import HoldingsService
-from hive.node.retirement.service import RetirementService
+from hive.node.retirement.gate import WriteGate
 from hive.node.reverts import RevertWatch
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
@@ -66,8 +73,40 @@ from hive.trust.verification.state import TrustState
 from hive.wire.ids import FederationId, Inception, RecordId
 
 if TYPE_CHECKING:
+    from hive.node.listener import Listener, NetworkServices
+    from hive.node.orgs.server_dialler import ServerDialler
     from hive.node.pool.service import Pool
+    from hive.node.retirement.holdings import HoldingsService
+    from hive.node.retirement.service import RetirementService
     from hive.search.index import SearchIndex
+
+
+class Networking:
+    """Available as `node.networking`. `hive.node.assembly.networking` sets the attributes."""
+
+    addresses: AdvertisedAddresses
+    peer_cache: PeerCache
+    servers: Servers
+    org_peers: OrgPeers
+    first_catch_up: FirstCatchUp
+
+    def __init__(self, node: NodeParts) -> None:
+        self._node = node
+
+    @cached_property
+    def listener(self) -> Listener:
+        from hive.node.listener import Listener
+
+        return Listener(self._node)
+
+    @cached_property
+    def server_dialler(self) -> ServerDialler:
+        from hive.node.orgs.server_dialler import ServerDialler
+
+        node = self._node
+        ledger = node.identity.org_requests.ledger
+        proxy = node.settings.outbound_proxy
+        return ServerDialler(ledger, self.servers, self.listener.greet_known, node.log, proxy)
 
 
 class NodeParts:
@@ -105,8 +144,7 @@ class NodeParts:
     standbys: Standbys
     kinds: SharedKinds
     reverts: RevertWatch
-    holdings: HoldingsService
-    retirement: RetirementService
+    write_gate: WriteGate
 
     # Storage.
     indexer: Indexer
@@ -139,7 +177,7 @@ class NodeParts:
         self.log = log
         self.identity = IdentityServices()
         self.storage = StorageServices()
-        self.networking = NetworkServices()
+        self.networking: NetworkServices = Networking(self)
         self.metrics = Metrics()
         self.connections = ConnectionSlots(file_limit(), settings.connections_max)
         self.editing = trio.Lock()
@@ -154,6 +192,18 @@ class NodeParts:
         self.nursery: trio.Nursery
         self.pool: Pool | None = None
         """Only while a node with the setting `http_pool` is online."""
+
+    @cached_property
+    def holdings(self) -> HoldingsService:
+        from hive.node.retirement.holdings import HoldingsService
+
+        return HoldingsService(self, lambda: self.write_gate.is_closed)
+
+    @cached_property
+    def retirement(self) -> RetirementService:
+        from hive.node.retirement.service import RetirementService
+
+        return RetirementService(self, self.write_gate)
 
     def request_stop(self) -> None:
         """Sets `stop`. A node of a pool first hands its work over."""

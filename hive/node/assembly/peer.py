@@ -58,7 +58,7 @@ def build_peer(node: NodeParts) -> None:
 
 
 def build_driver(node: NodeParts) -> None:
-    """Needs the search indexer and the listener."""
+    """Needs the search indexer."""
     node.driver = Driver(
         node.peer,
         node.store,
@@ -68,7 +68,7 @@ def build_driver(node: NodeParts) -> None:
         log=node.log,
         on_news=partial(_on_news, node),
         damage_found=lambda: node.storage.scrubber.request(),
-        issuers_changed=node.networking.listener.issuers_changed,
+        issuers_changed=partial(_issuers_changed, node),
         evaluate=lambda job: node.storage.questions.serve(job),
     )
     node.facades = node.driver.facades
@@ -112,6 +112,11 @@ def _make_peer(node: NodeParts, own: OwnNode) -> Peer:
         ),
         seed=clocks.entropy(SEED_BYTES),
     )
+
+
+def _issuers_changed(node: NodeParts) -> None:
+    if node.driver.links is not None:
+        node.networking.listener.issuers_changed()
 
 
 def _on_news(node: NodeParts, news: events.News) -> None:

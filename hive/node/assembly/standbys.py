@@ -8,8 +8,7 @@ from functools import partial
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
 from hive.node.identity.records import REVOCATIONS_KEPT
-from hive.node.retirement.holdings import HoldingsService
-from hive.node.retirement.service import RetirementService
+from hive.node.retirement.gate import WriteGate
 from hive.node.reverts import RevertWatch
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
@@ -46,8 +45,12 @@ def build_exchange(node: NodeParts) -> None:
     )
     node.standbys.add(SharedMembers(node.trust, node.own.org))
     _share_agents(node)
-    node.holdings = HoldingsService(node, lambda: node.retirement.gate.is_closed)
-    node.retirement = RetirementService(node)
+    node.write_gate = WriteGate(node)
+
+
+def build_retirement(node: NodeParts) -> None:
+    """These services answer other nodes, so they must exist before the ports open."""
+    _ = node.holdings, node.retirement
 
 
 def _has_credentials(node: NodeParts) -> bool:

@@ -40,7 +40,7 @@ def doubts(node: Node, may_read: Callable[[str], bool] = lambda namespace: True)
         *shared_state.outage_findings(node),
         *_missing_forget_findings(node, may_read),
     ]
-    if node.retirement.gate.is_closed:
+    if node.write_gate.is_closed:
         found.append(stopping(Code.STOPPING.finding(gate.CAUSE, gate.REMEDY), READS, WRITES))
     elif node.stop.is_set():
         finding = Code.STOPPING.finding("This node is stopping.", "Use another node.")

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hive.node.config import MIB, NodeConfig
-from hive.node.network.links import LinkConfig
 from hive.protocol.config import PeerConfig
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.discovery.config import DiscoveryConfig
@@ -14,8 +15,11 @@ from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.stream_config import StreamConfig
+
+if TYPE_CHECKING:
+    from hive.node.network.links import LinkConfig
+    from hive.transport.datagrams.config import DatagramConfig
 
 
 def peer_config(settings: NodeConfig) -> PeerConfig:
@@ -63,9 +67,13 @@ def stream_config(settings: NodeConfig) -> StreamConfig:
 
 
 def link_config(settings: NodeConfig) -> LinkConfig:
+    from hive.node.network.links import LinkConfig
+
     return LinkConfig.for_lan() if settings.network == "lan" else LinkConfig.for_internet()
 
 
 def datagram_config(settings: NodeConfig) -> DatagramConfig:
+    from hive.transport.datagrams.config import DatagramConfig
+
     is_lan = settings.network == "lan"
     return DatagramConfig.for_lan() if is_lan else DatagramConfig.for_internet()

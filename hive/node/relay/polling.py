@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import field
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -28,12 +28,14 @@ from hive.node.reporting.logs import Log
 from hive.node.trust.signing import record_time_ms
 from hive.protocol.connections.link_requests import LinkAnswer, LinkRequest
 from hive.protocol.limits.bounded import SharedMap
-from hive.transport.frames import FrameStream
 from hive.transport.tls.proxy import Proxy
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import RELAYED_REQUESTS
+
+if TYPE_CHECKING:
+    from hive.transport.frames import FrameStream
 
 POLLING_COUNT_MAX: Final = 8
 """Half of the anonymous streams that a node accepts."""

@@ -6,15 +6,17 @@ import contextlib
 import json
 import sys
 from datetime import UTC, datetime
-from typing import Final, TextIO
+from typing import TYPE_CHECKING, Final, TextIO
 
 from hive.node import clocks
 from hive.protocol import events
 from hive.protocol.limits.bounded import BoundedMap
 from hive.transport.addresses import Address, format_address
-from hive.transport.datagrams.events import VersionsApart
 from hive.wire.clock import HOUR_US
 from hive.wire.version import Versions
+
+if TYPE_CHECKING:
+    from hive.transport.datagrams.events import VersionsApart
 
 UPGRADE_HINT: Final = (
     "upgrade the older of the two nodes; upgrade a federation one node at a time, oldest first"

@@ -188,7 +188,8 @@ class HoldingsService:
 
 
 class SurveyingHost(Host, Protocol):
-    holdings: HoldingsService
+    @property
+    def holdings(self) -> HoldingsService: ...
 
 
 def name_for(node: Host, region: str, namespace: str) -> str:

@@ -73,9 +73,9 @@ class _Job:
 class RetirementService:
     """Available as `node.retirement`."""
 
-    def __init__(self, node: SurveyingHost) -> None:
+    def __init__(self, node: SurveyingHost, gate: WriteGate) -> None:
         self._node = node
-        self.gate = WriteGate(node)
+        self.gate = gate
         self.invite_chains = InviteChainExchange(node)
         self.moved_agents = MovedAgents(node)
         self._jobs: BoundedMap[tuple[bytes, str], _Job] = BoundedMap(JOB_COUNT_MAX)
