@@ -1,14 +1,15 @@
-"""CPU time of `hive recall` without a node and of `hive up --http`, beside another version.
+"""CPU time of `recall`, `list` and `remember` without a node, and of `hive up --http`.
 
 Whole processes are measured, in user and system CPU time, and the programs take turns. Each uses a
-home that it created, with one memory. `hive up` counts until it has answered `/healthz`. A recall
-builds the whole peer, so it imports the protocol. FastAPI and the MCP SDK are loaded by the first
-request that needs them.
+home that it created, with one memory; `remember` runs last, and adds another in each round.
+`hive up` counts until it has answered `/healthz`. FastAPI and the MCP SDK are loaded by the first
+request that needs them. The goal of the three commands is relative to release 0.11.
 """
 
 from __future__ import annotations
 
 import http.client
+import itertools
 import resource
 import subprocess
 import tempfile
@@ -24,10 +25,11 @@ from hive.testbed.loopback import free_addresses
 
 from ..fixtures.program import cpu_s, environment, init_home, programs, run
 
-GOAL: Final = 0.7
+GOAL: Final = 0.5
 UP_GOAL: Final = 0.6
 """Both goals are relative to the baseline."""
 MEMORY: Final = "Water boils at 100 degrees"
+_SAMPLES: Final = itertools.count()
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +40,19 @@ class StartupReport:
     """A whole `hive recall` process."""
     up_cpu_s: dict[str, float] = field(default_factory=dict)
     """`hive up --http`, until it has answered a health probe."""
+    list_cpu_s: dict[str, float] = field(default_factory=dict)
+    """A whole `hive list` process."""
+    remember_cpu_s: dict[str, float] = field(default_factory=dict)
+    """A whole `hive remember` process."""
+
+    def _rows(self) -> list[tuple[str, dict[str, float], float]]:
+        """Each command, with its times and its goal."""
+        return [
+            ("hive recall", self.cpu_s, GOAL),
+            ("hive list", self.list_cpu_s, GOAL),
+            ("hive remember", self.remember_cpu_s, GOAL),
+            ("hive up --http", self.up_cpu_s, UP_GOAL),
+        ]
 
     @property
     def ratio(self) -> float | None:
@@ -46,8 +61,8 @@ class StartupReport:
 
     @property
     def goal_met(self) -> bool:
-        """Whether neither goal was missed."""
-        return (self.ratio or 0) <= GOAL and (_ratio(self.up_cpu_s) or 0) <= UP_GOAL
+        """Whether no goal was missed."""
+        return all((_ratio(times) or 0) <= goal for _, times, goal in self._rows())
 
     def as_dict(self) -> dict[str, object]:
         """Plain values for `--json`."""
@@ -55,21 +70,26 @@ class StartupReport:
             "cpu_s": self.cpu_s,
             "ratio": self.ratio,
             "goal": GOAL,
-            "up": {"cpu_s": self.up_cpu_s, "ratio": _ratio(self.up_cpu_s), "goal": UP_GOAL},
+            "up": _figures(self.up_cpu_s, UP_GOAL),
+            "list": _figures(self.list_cpu_s, GOAL),
+            "remember": _figures(self.remember_cpu_s, GOAL),
             "goal_met": None if self.ratio is None else self.goal_met,
         }
 
     def text(self) -> str:
         """The figures beside the goals."""
         lines = []
-        rows = ("hive recall", self.cpu_s, GOAL), ("hive up --http", self.up_cpu_s, UP_GOAL)
-        for command, times, goal in rows:
+        for command, times, goal in self._rows():
             lines += [command, *(f"  {name:10}{used:.2f} CPU s" for name, used in times.items())]
             if (ratio := _ratio(times)) is not None:
                 lines.append(f"  {'ratio':10}{ratio:.2f} (goal {goal})")
         if self.ratio is None:
             lines.append("The goals were not checked: they need --baseline.")
         return "\n".join(lines)
+
+
+def _figures(times: dict[str, float], goal: float) -> dict[str, object]:
+    return {"cpu_s": times, "ratio": _ratio(times), "goal": goal}
 
 
 def _ratio(times: dict[str, float]) -> float | None:
@@ -84,7 +104,7 @@ def measure(round_count: int = 9, *, baseline: Path | None = None) -> StartupRep
             init_home(program, Path(folder, name))
             run(program, Path(folder, name), "remember", MEMORY)
         medians = []
-        for timed in (_recall_s, _up_s):
+        for timed in (_recall_s, _up_s, _list_s, _remember_s):
             rounds = [
                 {name: timed(program, Path(folder, name)) for name, program in compared.items()}
                 for _ in range(1 + round_count)
@@ -121,8 +141,28 @@ def _up_s(program: Sequence[str], home: Path) -> float:
 
 
 def _recall_s(program: Sequence[str], home: Path) -> float:
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
-    if MEMORY not in run(program, home, "recall", "boil"):
-        raise StateError(f"{program[0]} did not recall the memory", hint="is it a hive program?")
-    after = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+    return _read_s(program, home, "recall", "boil")
+
+
+def _list_s(program: Sequence[str], home: Path) -> float:
+    return _read_s(program, home, "list")
+
+
+def _read_s(program: Sequence[str], home: Path, command: str, *arguments: str) -> float:
+    before_s = _children_cpu_s()
+    if MEMORY not in run(program, home, command, *arguments):
+        message = f"{program[0]} did not {command} the memory"
+        raise StateError(message, hint="is it a hive program?")
+    return _children_cpu_s() - before_s
+
+
+def _remember_s(program: Sequence[str], home: Path) -> float:
+    """Each text is new, so that every round stores a memory."""
+    before_s = _children_cpu_s()
+    run(program, home, "remember", f"Ice melted in sample {next(_SAMPLES)}")
+    return _children_cpu_s() - before_s
+
+
+def _children_cpu_s() -> float:
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return usage.ru_utime + usage.ru_stime
