@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import cached_property
+from typing import TYPE_CHECKING
 
 from hive.errors import MalformedFrame, StateError
 from hive.protocol.consensus import messages as m
@@ -20,7 +21,6 @@ from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.nodes.members import Members
 from hive.protocol.consensus.nodes.roster import NodeRoster
-from hive.protocol.consensus.raft import Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.requests import Requests
@@ -28,7 +28,6 @@ from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.consensus.storage import Output, SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
 from hive.protocol.consensus.upgrades import Upgrades
-from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
 from hive.protocol.ports import DropMeta, PutMeta
@@ -37,6 +36,9 @@ from hive.trust.verification.archive import RecordArchive
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
+
+if TYPE_CHECKING:
+    from hive.protocol.consensus.voter import VoterRole
 
 
 class GovernanceLog:
@@ -93,7 +95,11 @@ class GovernanceLog:
     @property
     def is_leader(self) -> bool:
         """Whether this node believes that it is the leader."""
-        return self.voter is not None and self.voter.raft.role is Role.LEADER
+        if self.voter is None:
+            return False
+        from hive.protocol.consensus.raft import Role
+
+        return self.voter.raft.role is Role.LEADER
 
     @property
     def index(self) -> int:
@@ -227,6 +233,8 @@ class GovernanceLog:
 
     def make_voter(self, now: Now) -> VoterRole:
         """Creates the `VoterRole` when this node becomes a voter or learner."""
+        from hive.protocol.consensus.voter import VoterRole
+
         return VoterRole(self, now)
 
     @property

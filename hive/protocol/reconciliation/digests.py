@@ -21,7 +21,6 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head
 from hive.protocol.ports import LINE_BYTES, StoreReader
 from hive.protocol.reconciliation.messages import SHORT_BYTES, SLOT_COUNT
-from hive.protocol.reconciliation.short_ids import rows_of
 from hive.protocol.reconciliation.slices import Slice, Work, finish
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
@@ -140,6 +139,8 @@ def lines_between(reader: StoreReader, namespace: str, first: Hlc, last: Hlc) ->
 
 def pairs_of(lines: bytes) -> bytes:
     """The (id, state) pairs of the lines, which is what a digest covers."""
+    from hive.protocol.reconciliation.short_ids import rows_of  # loads numpy
+
     return rows_of(lines)[:, STAMP_BYTES:].tobytes()
 
 

@@ -25,9 +25,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
+from hive.protocol.reconciliation.messages import SYMBOL_BYTES as SYMBOL_BYTES
 from hive.protocol.reconciliation.short_ids import Numbers, is_among
 
-SYMBOL_BYTES: Final = 12
 PEEL_ROUNDS_MAX: Final = 256
 
 _LAYOUT: Final = np.dtype([("items", "<u8"), ("checks", "<u4")])

@@ -12,7 +12,6 @@ from typing import Annotated, Final
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.messages import WantDeltas
-from hive.protocol.reconciliation.iblt import SYMBOL_BYTES
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
@@ -31,6 +30,7 @@ BUCKET_COUNT_MAX: Final = 4_096
 BUCKET_DIGEST_BYTES: Final = 4
 LEVEL_LAST: Final = 3
 SHORT_ID_COUNT_MAX: Final = 65_536
+SYMBOL_BYTES: Final = 12
 SYMBOL_COUNT_MAX: Final = 65_536
 PLACE_BYTES_MAX: Final = 1 << 17
 RANGE_COUNT_MAX: Final = 1_024

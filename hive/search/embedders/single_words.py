@@ -5,10 +5,10 @@ from __future__ import annotations
 from functools import cached_property, lru_cache
 from typing import TYPE_CHECKING, Final
 
-import numpy as np
-from numpy.typing import NDArray
-
 if TYPE_CHECKING:
+    import numpy as np
+    from numpy.typing import NDArray
+
     from hive.search.embedders.static import StaticEmbedder
 
 WORDS_CACHED_MAX: Final = 4_096
@@ -37,7 +37,7 @@ class WordModel:
         return self._embedder.piece_count(word) == 1
 
     def _embed(self, word: str) -> NDArray[np.int32]:
-        return self._embedder.embed_weighted({word: 256}).astype(np.int32)
+        return self._embedder.embed_weighted({word: 256}).astype("int32")
 
 
 WORD_MODEL: Final = WordModel()
