@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import field
+from typing import TYPE_CHECKING
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Header
@@ -16,7 +17,6 @@ from hive.protocol.connections.providers import ProviderConfig
 from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.core import CustodyPort
 from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.erasure.receipts import Progress
@@ -27,14 +27,16 @@ from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.limits.space import Space
 from hive.protocol.machine import Token
-from hive.protocol.membership.config import SwimConfig
-from hive.protocol.membership.rings import HierarchyConfig
-from hive.protocol.membership.view import View
+from hive.protocol.membership.config import HierarchyConfig, SwimConfig
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.state.freshness import FreshnessConfig
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import PeerId
+
+if TYPE_CHECKING:
+    from hive.protocol.discovery.kademlia import Discovery
+    from hive.protocol.membership.view import View
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -106,7 +108,9 @@ class PeerPorts:
     """The room on the volume and in the search index. By default both are unlimited."""
     is_past_window: Callable[[str, int], bool] = lambda namespace, at_ms: False
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
-    make_discovery: Callable[..., Discovery] = Discovery
-    """Builds the machine of the global DHT. A simulated fleet supplies one without traffic."""
     may_reissue: Callable[[Header], bool] = lambda header: True
     """Whether the repair of a fork may write this node's delta again in its namespace."""
+    make_discovery: Callable[..., Discovery] | None = None
+    """Replaces the machine of the global DHT. A simulated fleet supplies one without traffic."""
+    is_networked: bool = True
+    """False if the host never opens a link. The peer then builds its `Overlay` only on demand."""

@@ -83,7 +83,7 @@ class Peer(Assembly):
         self._store_watchers: list[Component] = []
         self._upkeep_at_us = 0
         self._shared_version: tuple[int, ...] = ()
-        (self._raw_reader,) = (each for each in self.components if each.takes_other_frames)
+        self._recovered_at: Now | None = None
         for component in self.components:
             self._add_routes(component)
 
@@ -91,6 +91,18 @@ class Peer(Assembly):
         """Adds a component that `Assembly` does not build. Call it before `recover`."""
         self._add_routes(component)
         self.components.append(component)
+
+    def _add_late(self, components: Iterable[Component]) -> None:
+        for component in components:
+            self.add(component)
+            if self._recovered_at is not None:
+                now = self.core.now or self._recovered_at
+                component.load(now)
+                component.recover(now)
+
+    @property
+    def is_networked(self) -> bool:
+        return self._ports.is_networked
 
     def attach_inbox(self, has_pushes_of: Callable[[PeerId | None], bool]) -> None:
         """Lets the peer ask its driver whether a sender's pushes have arrived and are waiting."""
@@ -103,6 +115,8 @@ class Peer(Assembly):
         cls: type = type(component)
         for hook in _overridden_hooks(cls):
             self._by_hook[hook].append(component)
+        if component.takes_other_frames:
+            self._raw_reader = component
         if component.sees_all_stores:
             self._store_watchers.append(component)
         if "deadline" in _overridden_hooks(cls):
@@ -116,6 +130,7 @@ class Peer(Assembly):
             component.load(now)
         for component in self.components:
             component.recover(now)
+        self._recovered_at = now
         self.core.timers.reschedule_all()
 
     @property
@@ -133,7 +148,7 @@ class Peer(Assembly):
             core.policies.revision,
             core.timeout_clock.stretch,
             self.handshakes.change_count,
-            self.hierarchy.change_count,
+            self.hierarchy.change_count if self._overlay else 0,
             self.watermark_check.held_count,
             len(self.watermark_check.wanted),
         )
@@ -223,6 +238,9 @@ class Peer(Assembly):
         for cls in type(subject).__mro__:
             if cls in self._by_type:
                 return self._by_type[cls]
+        if self._queries is None:
+            _ = self.queries  # builds all the missing components
+            return self._owner_of(subject)
         raise TypeError(f"no component declares {type(subject).__name__}")
 
     def _connected(self, peer: PeerId, now: Now, *, is_new_link: bool) -> Effects:

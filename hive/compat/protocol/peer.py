@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from hive.compat.protocol.recall import RecallCommands
 from hive.memory.deltas.delta import Header
@@ -15,7 +15,6 @@ from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.commands import Recall
 from hive.protocol.core import Core, Effects
 from hive.protocol.discovery.contact import Contact
-from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.ingress.checks import Ingress, policy_allows
 from hive.protocol.ingress.verdicts import Judgement, Step, Verdict, View, Voided
 from hive.protocol.peer import Peer
@@ -23,6 +22,9 @@ from hive.protocol.ports import LawPort
 from hive.protocol.state.rule_table import RuleTable
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import PeerId
+
+if TYPE_CHECKING:
+    from hive.protocol.discovery.kademlia import Discovery
 
 NO_TIME = Now(MonotonicUs(0), WallUs(0))
 

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
-from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.messages import Standing
 from hive.protocol.membership.place import Level, Place
 from hive.wire.ids import PeerId
+
+if TYPE_CHECKING:
+    from hive.protocol.membership.hierarchy import Hierarchy
 
 
 def tree(node: Node) -> View:

@@ -12,8 +12,7 @@ from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
-from hive.protocol.membership.config import SwimConfig
-from hive.protocol.membership.rings import HierarchyConfig
+from hive.protocol.membership.config import HierarchyConfig, SwimConfig
 from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.transport.stream_config import StreamConfig
 

@@ -7,18 +7,20 @@ releases up to 0.5, counts as complete.
 
 from __future__ import annotations
 
-from typing import Annotated, Final
+from typing import TYPE_CHECKING, Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.metering import Metering
 from hive.protocol.core import Core, Effects
-from hive.protocol.reconciliation.reconciler import Reconciler
 from hive.wire.clock import Now
 from hive.wire.codec import Flag
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record, record
 from hive.wire.version import CATCH_UP_NOTICES
+
+if TYPE_CHECKING:
+    from hive.protocol.reconciliation.reconciler import Reconciler
 
 FIRST_CATCH_UP_META: Final = "first-catch-up"
 PENDING: Final = b"pending"

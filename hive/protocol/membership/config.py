@@ -1,4 +1,4 @@
-"""Intervals and limits of the SWIM state machine."""
+"""Intervals and limits of the SWIM state machine, and of the rings of super-peers."""
 
 from __future__ import annotations
 
@@ -141,3 +141,57 @@ class SwimConfig:
     def for_simulation(cls) -> SwimConfig:
         """The LAN settings, but dead members are kept for a day so that long partitions heal."""
         return cls(reap_after_us=24 * HOUR_US)
+
+
+@dataclass(frozen=True, kw_only=True, slots=True)
+class HierarchyConfig:
+    """Settings for a node's rings."""
+
+    cluster: SwimConfig
+    """SWIM settings for the cluster ring."""
+    region: SwimConfig
+    """SWIM settings for the region ring."""
+    contacts_max: int = 4_096
+    """Contacts remembered from other cells. The oldest is evicted first."""
+    seek_interval_us: int = 5 * SECOND_US
+    """Longest delay from a membership change to the next search for groups missing from a ring.
+    1–60 s.
+    """
+    outline_interval_us: int = 10 * SECOND_US
+    """Shortest time between two summaries of a group that changed. 1–60 s."""
+    outline_repeat_us: int = 60 * SECOND_US
+    """Time between repeats of an unchanged summary, and of a member's interests. 10–600 s."""
+    settle_us: int = SECOND_US
+    """A node that is new in its cell or cluster ring joins the ring above only after this long
+    without meeting a new member (see `settling`). 0–10 s.
+    """
+    silent_after_us: int = 30 * SECOND_US
+    """Time after which a peer that never sent a statement in a ring is removed from it. 10–300 s.
+    """
+    answers_burst: int = 8
+    """Burst size for `Speakers` replies to one peer."""
+    answers_refill_us: int = SECOND_US
+    """Time to earn one more such reply."""
+
+    def __post_init__(self) -> None:
+        if not SECOND_US <= self.seek_interval_us <= self.silent_after_us <= HOUR_US:
+            raise ConfigError("rings need 1 s <= seek_interval_us <= silent_after_us <= 1 h")
+        if min(self.contacts_max, self.outline_interval_us, self.answers_burst) < 1:
+            raise ConfigError("ring limits and intervals must be positive")
+        if not 0 <= self.settle_us <= self.silent_after_us:
+            raise ConfigError("settle_us must be between 0 and silent_after_us")
+        if self.outline_repeat_us < self.outline_interval_us or self.answers_refill_us < 1:
+            raise ConfigError(
+                "outline_repeat_us must be at least outline_interval_us, and answers_refill_us "
+                "positive"
+            )
+
+    @classmethod
+    def for_lan(cls) -> HierarchyConfig:
+        """For clusters that each stay within one site. Regions may be anywhere."""
+        return cls(cluster=SwimConfig.for_lan(), region=SwimConfig.for_internet())
+
+    @classmethod
+    def for_internet(cls) -> HierarchyConfig:
+        """For clusters whose cells are as far apart as regions."""
+        return cls(cluster=SwimConfig.for_internet(), region=SwimConfig.for_internet())

@@ -64,7 +64,7 @@ class PolicyService(Component):
         self.approvals = Approvals(core.policies)
         self.leases = Leases(core, log, self._wake)
         self.activation = Activation(core, log, self.approvals, dispatcher.authoring.in_flight)
-        wants = dispatcher.replication.disseminator.wants
+        wants = dispatcher.replication.wants
         pins = dispatcher.replication.pins
         self.handover = Handover(core, log.members, dispatcher.write_queue, wants, pins)
         self.held_writes = HeldWrites(

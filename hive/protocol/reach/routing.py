@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.core import Core, Effects
-from hive.protocol.directory import Directories
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.replication import Replication
 from hive.trust.capability import covers_namespace
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId, digest
+
+if TYPE_CHECKING:
+    from hive.protocol.directory import Directories
+    from hive.protocol.replication import Replication
 
 REMEMBERED_COUNT_MAX: Final = 128
 LINGER_US: Final = 60 * SECOND_US

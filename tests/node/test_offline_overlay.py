@@ -1,0 +1,70 @@
+"""A node that is not online builds its network components only when something asks for them."""
+
+import pytest
+import trio
+
+from hive import initialise
+from hive.federation.governance_files import CharterFile
+from hive.node import clocks
+from hive.node.first_node import open_founder
+from hive.node.home import Home
+from hive.protocol.commands import Done, Subscribe
+from hive.protocol.replication import Replication
+from tests.support.node.node_world import federation, found, living, run, until
+
+pytestmark = pytest.mark.virtual_time
+
+
+@pytest.fixture
+def home(tmp_path):
+    initialise(tmp_path / "home", listen="127.0.0.1:0", upgraded=True)
+    return Home(tmp_path / "home")
+
+
+def component_types(node):
+    return sorted((type(each) for each in node.peer.components), key=str)
+
+
+def test_a_late_overlay_wants_what_was_written_before_and_after_it_was_built(home):
+    async def main():
+        async with living(home, is_online=False, interest=("commons",)) as one:
+            await one.call("remember", text="the pump leaks", namespace="home/before")
+            assert Replication not in component_types(one.node)
+            assert one.node.network.interest == ["commons", "home/before"]
+            await one.call("remember", text="the seal is new", namespace="home/after")
+            assert sorted(one.node.network.interest) == ["commons", "home/after", "home/before"]
+
+    run(main)
+
+
+def test_a_command_for_a_missing_component_builds_all_that_an_online_node_has(home):
+    async def main():
+        async with living(home, is_online=False) as one:
+            answer = await one.node.driver.ask(Subscribe(one.node.own.inception, "home"))
+            assert answer == Done()
+            built = component_types(one.node)
+        async with living(home) as one:
+            assert component_types(one.node) == built
+
+    run(main)
+
+
+def test_a_member_of_a_governed_federation_writes_and_reads_without_an_overlay(tmp_path):
+    async def main():
+        realm = found(tmp_path, orgs=("acme", "bell"))
+        homes = [realm.member("acme"), realm.member("bell")]
+        async with federation(*homes) as (acme, bell):
+            drafted = await acme.call("governance_draft", action="enable", voters=["acme-1"])
+            file = CharterFile.read(drafted["charter"].encode())
+            for org in ("acme", "bell"):
+                keyring = open_founder(realm.founder(org), None)
+                file = file.signed_by(keyring, clocks.now_ms()) or file
+            await acme.call("governance_apply", charter=file.to_text().decode())
+            await until(lambda: len(bell.node.peer.governance.members.nodes) == 2, "the roster")
+        async with living(homes[1], is_online=False) as bell:
+            id = (await bell.call("remember", text="the pump leaks", namespace="bell"))["id"]
+            await trio.sleep(5)  # the peer asks for a link to the voter meanwhile
+            assert [hit["id"] for hit in (await bell.call("recall", text="pump"))["hits"]] == [id]
+            assert Replication not in component_types(bell.node)
+
+    run(main)
