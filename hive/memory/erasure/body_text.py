@@ -33,9 +33,8 @@ def text_and_target(untrusted_body: bytes) -> tuple[str, bytes]:
     try:
         values = decode_typed(untrusted_body, _ANY_SHAPE, bytes_max=BODY_BYTES_MAX)
         text_at, title_at, metadata_at, target_at = _POSITIONS[values[:2]]
-        text = values[text_at]
-        if title_at:
-            text = joined_text(text, values[title_at], values[metadata_at])
+        title, metadata = (values[title_at], values[metadata_at]) if title_at else ("", "")
+        text = joined_text(values[text_at], title, metadata)
         target = values[target_at] if target_at else b""
     except (MalformedFrame, LookupError, TypeError):  # ingress only hashes bodies
         return _NOTHING

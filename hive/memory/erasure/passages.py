@@ -9,10 +9,11 @@ digits, so case, accents, spacing and punctuation make no difference.
                 email address, a long number or a token, also within a sentence
     a row       the cells of a version or of a list item, such as "Ida, Linz, Active". It is found
                 if an entry has most of them, weighted by their length and rarity. One word is
-                never enough
+                never enough. A table's row is a phrase too, so that any separator will do
 
 A passage is *rare* if few other memories had it at the time of the forget, which `Census` counts.
 A title, heading or metadata value is often repeated in a whole file, so it must be rarer still.
+A sentence with a full name, or that is all of a memory, may be more common: those are its copies.
 A small namespace cannot show that "I don't know" is common, so `everyday_words` does.
 
 The text is gone when the digests are used. So a phrase's digest comes with its length and with a
@@ -28,7 +29,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from enum import Enum, auto
 from functools import cached_property
 from hashlib import blake2b
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Final, NamedTuple, TypeVar
 from zlib import crc32
 
@@ -74,7 +75,9 @@ _HEADINGS: Final = re.compile(r"([^\n]*[^\n.!?])\n\n(?=.)")
 """An import puts these before each paragraph of a section."""
 _ITEM_START: Final = re.compile(r"[ \t]*(?:(?:[-*+]|\d{1,9}[.)])[ \t]+(?:\[[ xX]\] )?|\|)")
 _TABLE_HEAD: Final = re.compile(r"^[ \t]*\|.*\n[ \t]*\|[-:| \t]+$", re.M)
-_SENTENCE_END: Final = re.compile(r"((?<=[.!?;])[\"')\]*_\u201d]*\s+|[|\u3002\uff01\uff1f])")
+_SENTENCE_END: Final = re.compile(
+    r"((?<=[.!?;])[\"')\]*_\u201d]*\s+|[|\u061f\u06d4\u0964\u3002\uff01\uff1f])"
+)
 _ABBREVIATION: Final = re.compile(r"\b(?:[^\W\d]|[A-Z][a-z])\.\Z")
 """An initial, or a title such as "Dr."."""
 _TOKEN: Final = re.compile(r"\b(?=\w{0,64}\d)[0-9A-Za-z]{16,}")
@@ -84,6 +87,10 @@ _IDENTIFIER_IN_TEXT: Final = re.compile(
 )
 """An email address, a phone number with its country, or a word with nine digits."""
 _APOSTROPHE: Final = re.compile("['\u2019]")
+_RECORD_SOURCE: Final = re.compile(r"(?:\.(?:[ct]sv|(?:nd)?jsonl?):|#)\d+\Z", re.I)
+"""A row or a message. Unlike a note, its file has no headings or front matter to repeat."""
+_MARKUP: Final = re.compile(r"\]\([^()\n]{0,512}\)|</?[A-Za-z][a-z0-9]{0,9}(?: [^<>\n]{0,512})?/?>")
+"""The target of a Markdown link, or an HTML tag. Its letters interrupt a sentence."""
 _POSITION: Final = re.compile(r"[:#]\d+\Z")
 
 K = TypeVar("K")
@@ -152,6 +159,10 @@ def _words(folded: bytes) -> list[bytes]:
     return folded.translate(_TO_SPACES).split()
 
 
+def _letters(text: str) -> bytes:
+    return _fold(text).translate(None, _BETWEEN_WORDS)
+
+
 def _separated(folded: bytes) -> bytes:
     for end in _CELL_ENDS:
         folded = folded.replace(end, b"\n")
@@ -184,6 +195,8 @@ def _values(metadata: Mapping[str, object] | list[object]) -> list[str]:
 
 def _split_headings(content: Content) -> tuple[list[str], str]:
     found = _HEADINGS.match(content.text) if content.source else None
+    if found and _RECORD_SOURCE.search(content.source) and _word_count(found[1]) >= LONG_WORD_COUNT:
+        found = None  # a message's first line, not the name of an observation's entity
     return (found[1].split(" > "), content.text[found.end() :]) if found else ([], content.text)
 
 
@@ -193,9 +206,15 @@ def whole_text(content: Content) -> str:
 
 
 def joined_text(text: str, title: str, metadata: str) -> str:
-    if not (title or metadata):
-        return text
-    return "\n".join((text, title, *_values(parse_metadata(metadata))))
+    """A text with markup follows once more without it, because a passage can be in either form."""
+    if title or metadata:
+        text = "\n".join((text, title, *_values(parse_metadata(metadata))))
+    return "\n".join((text, *_without_markup([text]))) if "](" in text or "<" in text else text
+
+
+def _without_markup(texts: Iterable[str]) -> list[str]:
+    """Only those that have some."""
+    return [plain for text in texts if (plain := _MARKUP.sub(" ", text)) != text]
 
 
 def is_prose(content: Content) -> bool:
@@ -303,6 +322,8 @@ class _Candidate(NamedTuple):
     is_long: bool
     is_identifier: bool
     is_impersonal: bool
+    is_specific: bool
+    """It has a full name, or is all that its memory has."""
 
 
 class _Candidates(NamedTuple):
@@ -412,6 +433,8 @@ class Census:
         match candidate.part:
             case _Part.TEXT | _Part.CELL if candidate.is_identifier:
                 return self._remaining[digest] < BOILERPLATE_COUNT_MIN
+            case _Part.TEXT if candidate.is_specific and not candidate.is_long:
+                return self._remaining[digest] < BOILERPLATE_COUNT_MIN
             case _Part.CELL | _Part.METADATA if self._is_category(candidate):
                 return False
             case _Part.TEXT | _Part.CELL:
@@ -473,11 +496,19 @@ class Census:
         # Wrapping is a guess, so long phrases also come from each line alone, and from all joined.
         wrapped = [*map(_without_bullet, prose), " ".join(lines)] if len(prose) > 1 else []
         identifiers = _IDENTIFIER_IN_TEXT.findall(text)
+        in_order = b" ".join(_words(_fold(" ".join(fields)))).decode() if len(fields) > 1 else ""
+        in_text = list(self._phrases_in(_Part.TEXT, lines, SENTENCE_WORD_COUNT))
+        if in_text and in_text[0].phrase.length == len(_letters(whole_text(content))):
+            in_text[0] = in_text[0]._replace(is_specific=True)
+        in_metadata = list(self._phrases_in(_Part.METADATA, values, FIELD_WORD_COUNT))
+        if _RECORD_SOURCE.search(content.source):
+            in_metadata += [x._replace(part=_Part.CELL) for x in in_metadata if x.is_long]
         phrases = [
-            *self._phrases_in(_Part.TEXT, lines, SENTENCE_WORD_COUNT),
-            *self._phrases_in(_Part.TEXT, wrapped, LONG_WORD_COUNT),
+            *in_text,
+            *self._phrases_in(_Part.TEXT, [*wrapped, *_without_markup(lines)], LONG_WORD_COUNT),
             *self._phrases_in(_Part.CELL, fields, FIELD_WORD_COUNT),
-            *self._phrases_in(_Part.METADATA, values, FIELD_WORD_COUNT),
+            *self._phrases_in(_Part.CELL, [in_order], SENTENCE_WORD_COUNT),
+            *in_metadata,
             *self._phrases_in(_Part.LABEL, [content.title], FIELD_WORD_COUNT),
             *self._phrases_in(_Part.LABEL, headings, FIELD_WORD_COUNT),
             *self._phrases_in(_Part.TEXT, identifiers, LONG_WORD_COUNT),
@@ -493,7 +524,7 @@ class Census:
         self, part: _Part, texts: Iterable[str], word_count_min: int
     ) -> Iterator[_Candidate]:
         for sentence in (piece for text in texts for piece in _sentences(text)):
-            letters = b"".join(_words(_fold(sentence)))
+            letters = _letters(sentence)
             count = _word_count(sentence)
             is_identifier = _is_identifier(sentence)
             is_everyday = count < LONG_WORD_COUNT and not _subject_word_count(sentence)
@@ -509,6 +540,7 @@ class Census:
                     is_long=count >= LONG_WORD_COUNT and not is_path,
                     is_identifier=is_identifier and count < LONG_WORD_COUNT,
                     is_impersonal=_is_impersonal(sentence),
+                    is_specific=_has_full_name(sentence),
                 )
 
     def _row(
@@ -529,11 +561,17 @@ class Census:
                     )
                     cells[letters] = Cell(
                         digest,
-                        min(len(letters), CELL_WEIGHT_MAX),
+                        _weight(letters),
                         is_in_text,
                         may_match_alone=is_long and has_two_words,
                     )
         return tuple(cells.values())
+
+
+def _weight(letters: bytes) -> int:
+    """A digit counts half, so that an id and a date do not outweigh a name."""
+    digit_count = len(letters) - len(letters.translate(None, b"0123456789"))
+    return min(len(letters) - digit_count // 2, CELL_WEIGHT_MAX)
 
 
 def _can_match(row: Row) -> bool:
@@ -559,7 +597,8 @@ def _word_count(text: str) -> int:
     folded = _fold(text)
     unspaced_count = len(_UNSPACED.findall(folded.decode())) // 2
     words = _words(_UNSPACED.sub("", folded.decode()).encode())
-    named_count = unspaced_count + sum(word.decode().isalpha() for word in words)
+    # Not `isalpha`, which is false for the vowel signs of Indian scripts.
+    named_count = unspaced_count + sum(not any(map(str.isnumeric, x.decode())) for x in words)
     return min(unspaced_count + len(words), 2 * named_count)
 
 
@@ -573,6 +612,13 @@ def _is_impersonal(sentence: str) -> bool:
     first, _, rest = sentence.strip().partition(" ")
     has_name = _subject_word_count(first) or not (first.istitle() and rest.islower())
     return not (has_name or "@" in rest or any(map(str.isdigit, rest)))
+
+
+def _has_full_name(sentence: str) -> bool:
+    """Two capitalised words in a row, in a sentence that also has a word in lower case."""
+    words = sentence.split()
+    are_names = [word[0].isupper() and bool(_subject_word_count(word)) for word in words]
+    return any(map(all, pairwise(are_names))) and any(map(str.islower, words))
 
 
 def _may_be_name(title: str) -> bool:
