@@ -45,7 +45,7 @@ _OPTIONS: Final = (
     ),
     click.option("--dry-run", is_flag=True, help="Show counts and examples, and write nothing."),
     click.option("-y", "--yes", is_flag=True, help="Sync an empty source, or end most of one."),
-    click.option("--again", is_flag=True, help="Also import what was imported and later erased."),
+    click.option("--again", is_flag=True, help="Also import entries that have erased text."),
     click.option("--gitignore", is_flag=True, help="Leave out the files that git ignores."),
     click.option(
         "--url",
