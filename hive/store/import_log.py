@@ -1,4 +1,4 @@
-"""The import history: for each namespace, a set of blocks that only grows.
+"""The import history: for each namespace, a set of blocks that grows until it is retired.
 
 Two histories merge by their union, in any order. A block has digests and ids, and no text or file
 name. It says what was imported; the store says which of that has been erased since. So an old copy
@@ -15,7 +15,7 @@ import json
 import os
 import re
 from collections import defaultdict
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -174,6 +174,23 @@ class ImportLog:
                 f"import progress cannot be saved: {error.strerror}",
                 hint="free disk space, then run the import again to resume",
             ) from None
+
+    def erase_namespaces(self, is_retired: Callable[[str], bool]) -> None:
+        """Overwrites their lines with spaces, so that readers' offsets stay valid.
+
+        Raises `OSError`.
+        """
+        if not self.path.exists():
+            return
+        with self.path.open("r+b") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            offset = 0
+            for line in file:
+                name = line.partition(b" ")[0].decode("ascii", "replace").strip()
+                if name and is_retired(name):
+                    os.pwrite(file.fileno(), b" " * len(line.rstrip(b"\n")), offset)
+                offset += len(line)
+            system.fsync(file.fileno())
 
     def _carry_over(self) -> None:
         """Starts the file with the marks of a release before 0.9."""

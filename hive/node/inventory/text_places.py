@@ -36,9 +36,11 @@ from hive.protocol.ports import Write, all_cut_offs
 from hive.store.backups.backup import cut_offs_as_in, logs_as_in
 from hive.store.errors import fault_of
 from hive.store.import_history import has_plain_names, marks_file, remove_plain_names
+from hive.store.import_log import ImportLog
 from hive.store.lmdb.erasure.rewrite import erased_count, is_scrubbed, unscrubbed_count
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.progress import erasure_backlog, is_attached
+from hive.trust.capability import covers_namespace
 
 if TYPE_CHECKING:
     from hive.node.pool.service import Pool
@@ -217,13 +219,17 @@ class Claims(_NodePlace):
 
 
 class ImportHistory(_NodePlace):
-    """The names of imported files, which releases 0.2 to 0.5 recorded in plain text."""
+    """The names of imported files, which releases 0.2 to 0.5 recorded in plain text.
+
+    It also removes the history of retired namespaces, which has their names.
+    """
 
     def __init__(self, node: Holding) -> None:
         super().__init__(node)
         self._path = marks_file(node.home.path)
         self._clean_version: tuple[int, ...] = ()
         """The inode, size and time of the file when it was last found to have no names."""
+        self._erased_prefixes: set[str] = set()
 
     def _has_names(self) -> bool:
         try:
@@ -239,11 +245,25 @@ class ImportHistory(_NodePlace):
         return False
 
     async def review(self) -> None:
-        if self._has_names() and not self._store.is_read_only:
-            try:
+        if self._store.is_read_only:
+            return
+        try:
+            if self._has_names():
                 await trio.to_thread.run_sync(remove_plain_names, self._path)
-            except (HiveError, OSError) as error:  # the pass goes on, and receipts wait
-                self._node.log.write("error", "erasure_failed", reason=str(error))
+            await self._erase_retired()
+        except (HiveError, OSError) as error:  # the pass goes on, and receipts wait
+            self._node.log.write("error", "erasure_failed", reason=str(error))
+
+    async def _erase_retired(self) -> None:
+        prefixes = set(tombstones(self._store))
+        if prefixes <= self._erased_prefixes:
+            return
+
+        def is_retired(namespace: str) -> bool:
+            return any(covers_namespace(prefix, namespace) for prefix in prefixes)
+
+        await trio.to_thread.run_sync(ImportLog(self._node.home.path).erase_namespaces, is_retired)
+        self._erased_prefixes = prefixes
 
     def pending_count(self) -> int:
         """Keeps a pass due. An erasure that `Logs` counts does that already."""

@@ -127,10 +127,14 @@ class ErasedPassages(Kind):
                     self._keys[block.namespace] = min(key, self._keys.get(block.namespace, key))
 
     def rows(self) -> Iterable[Row]:
-        return list(self._rows.values())
+        return filter(None, map(self.read, list(self._rows)))
 
     def read(self, key: bytes) -> Row | None:
-        return self._rows.get(key)
+        row = self._rows.get(key)
+        return None if row is None or self._is_retired(row.namespaces[0]) else row
+
+    def _is_retired(self, namespace: str) -> bool:
+        return self._node.access.policies.is_retired(namespace)
 
     async def merge(self, rows: Sequence[Row]) -> None:
         with parsing(self):
@@ -138,7 +142,7 @@ class ErasedPassages(Kind):
         size_max = FREE_BYTES + BYTES_PER_DELTA_MAX * self._node.store.last_row()
         if self._size_bytes > size_max:
             raise StoreError("the erased passages have reached their size limit", hint="report it")
-        await self._store(blocks)
+        await self._store([block for block in blocks if not self._is_retired(block.namespace)])
 
     async def revision(self) -> None:
         await self._follow_file()

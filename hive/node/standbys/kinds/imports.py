@@ -68,7 +68,9 @@ class ImportHistory(Kind):
 
     async def merge(self, rows: Sequence[Row]) -> None:
         await self._follow_file()
-        if blocks := [_block_in(row) for row in rows if self.read(row.key) is None]:
+        is_retired = self._node.access.policies.is_retired
+        new = (_block_in(row) for row in rows if self.read(row.key) is None)
+        if blocks := [block for block in new if not is_retired(block.namespace)]:
             await trio.to_thread.run_sync(self._log.append, blocks)
             await self._follow_file()
 
