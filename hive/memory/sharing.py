@@ -240,6 +240,11 @@ class Sharing(NamedTuple):
         return self.stopped
 
     @property
+    def started_here(self) -> bool:
+        """Whether this machine chose to share in the present namespace."""
+        return self.decision == Decision.SHARED and self.is_decided_here
+
+    @property
     def started_elsewhere(self) -> str:
         """The namespace that another of the person's machines chose to share; or empty."""
         return self.bound if self.decision == Decision.SHARED and not self.is_decided_here else ""

@@ -38,7 +38,9 @@ async def preview_of(
     contents = await paced_map(lambda held: views.content_in(held.delta), plan.entries)
     memories = [held for held, content in zip(plan.entries, contents, strict=True) if content]
     present = await _current_memories(call, layout) if with_present else []
-    examples = [*present[:EXAMPLE_COUNT], *memories][:EXAMPLE_COUNT]
+    pairs = zip(plan.entries, contents, strict=True)
+    texts = [held for held, content in pairs if content and not content.is_removal]
+    examples = [*present[:EXAMPLE_COUNT], *texts][:EXAMPLE_COUNT]
     for held in examples:
         call.disclose(held.delta.header.namespace, [held.delta.id])
     return Preview(

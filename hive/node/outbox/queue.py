@@ -19,6 +19,7 @@ from hive.memory.namespaces import prefixes_of
 from hive.memory.reissue import is_copy_of
 from hive.node import clocks
 from hive.node.approvals.held_review import Reviewing
+from hive.node.erasure.withdrawals import is_withdrawn
 from hive.node.outbox.families import Families
 from hive.protocol.commands import Declined
 from hive.protocol.erasure.receipts import erasable
@@ -219,7 +220,8 @@ class Outbox:
         """Erases the writes that a stored forget has reached, such as the edits that keep its text.
 
         A new text survives a forget that did not know it. An unconditional put is still sent, and
-        any other version is refused, which reports it.
+        any other version is refused, which reports it. A withdrawal does not end the memory, so
+        a new text or an invalidation stays for its private copy.
         """
         node = self._node
         based = [write for write in writes if write.base and not self.builds_on_hidden(write)]
@@ -231,6 +233,7 @@ class Outbox:
             base, version = family.base_of(each), family.whole.get(each.id)
             held = erasable(node.store, self.real_id(each.base)) if each.base else None
             is_gone = base.is_forgotten if base else held and held.state is State.FORGOTTEN
+            is_gone = is_gone and not (held and is_withdrawn(node.store, held))
             is_gone = is_gone or (held and held.delta.id in missed)
             if version.is_forgotten if version else is_gone and not each.content:
                 erased.append(each.id)

@@ -35,7 +35,13 @@ from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.facades.network import Network
 from hive.node.hosts.capture_history import is_captured
 from hive.node.hosts.privacy import require_private
-from hive.node.memories.admission import Admitting, Naming, SharingStopped, require_admissible
+from hive.node.memories.admission import (
+    Admitting,
+    Naming,
+    SharingStopped,
+    require_admissible,
+    require_open,
+)
 from hive.node.outbox.queue import FORGOTTEN_CONFLICT, Outbox
 from hive.protocol import refusals
 from hive.protocol.commands import Author, Declined, Refetch
@@ -200,6 +206,10 @@ class OutboxSender:
         if earlier:
             return ""
         try:
+            # A conflict in a namespace that the project has left must not prevent a private copy.
+            write = batch[0].write
+            naming = Naming(write.namespace, batch[0].at_ms)
+            require_open(self._node, write.namespace, [each.write.kind for each in batch], naming)
             drafts = {each.id: await self._drafts(each) for each in batch}
             if omitted := [id for id, some in drafts.items() if not some]:
                 await self._outbox.refuse(
@@ -208,6 +218,8 @@ class OutboxSender:
             batch = [each for each in batch if drafts[each.id]]
             flat = [draft for some in drafts.values() for draft in some]
             return await self._submit(batch, flat) if batch else ""
+        except SharingStopped:  # the relocator copies the batch privately, and then removes it
+            return SHARING_STOPPED
         except (_Conflict, DeltaTooLarge) as error:
             await self._outbox.refuse(batch, str(error))
             return ""
@@ -226,8 +238,8 @@ class OutboxSender:
                 await require_admissible(node, agent, write.namespace, drafts, naming=naming)
             if any(is_captured(node.store, each.id, each.content) for each in batch):
                 require_private(node, write.namespace)
-        except SharingStopped:  # the relocator copies the batch privately, and then removes it
-            return SHARING_STOPPED
+        except SharingStopped:
+            raise
         except (ConfigError, NotPermitted, Refused, StateError) as error:
             raise _Conflict(str(error)) from None
         if write.kind != Kind.FORGET and node.facades.writes.depends_on_replicas(write.namespace):

@@ -19,6 +19,7 @@ from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated, fir
 from hive.memory.sharing import Role
 from hive.node import clocks
 from hive.node.config import NodeConfig
+from hive.node.erasure.withdrawals import forget_reasons as forget_reasons
 from hive.node.hosts.bindings import Binding
 from hive.node.identity.agents import Agents
 from hive.node.outbox.reader import OutboxReader, Queueing
@@ -26,7 +27,7 @@ from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
 from hive.node.relocation.state import RelocationState, placeholder
 from hive.node.storage.memory_reader import MemoryReader
-from hive.protocol.ports import StoreReader, binding_forgets
+from hive.protocol.ports import StoreReader
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 
@@ -80,15 +81,6 @@ class Copies(NamedTuple):
             if is_erased_before and version.signed_ms == first_signed_ms(header):
                 return version.id
         return None
-
-
-def forget_reasons(store: StoreReader, held: Held) -> list[str]:
-    """The reason of each stored forget that erased a delta."""
-    if held.state is not State.FORGOTTEN:
-        return []
-    forgets = (store.delta(forget.forgetting) for forget in binding_forgets(store, held.delta))
-    bodies = (views.body_of(forget.delta) for forget in forgets if forget)
-    return [body.reason for body in bodies if isinstance(body, ForgetBody)]
 
 
 def hint_across_gap(store: StoreReader, held: Held) -> bytes:
@@ -255,12 +247,18 @@ class CopyFinder:
             layout.preference if layout else lambda _: 0,
             forgotten={id for id, held in deltas.items() if self._is_forgotten_everywhere(held)},
             expired={id for id, end_ms in ends_ms.items() if end_ms <= self._now_ms},
-            unlinked_copies=[
-                (id, other) for id in deltas for other in self._state.same_content.get(id, ())
-            ],
+            unlinked_copies=self._pairs_with_one_value(deltas),
         )
         has_queued_forget = any(id in self.reader.forgets for id in deltas)
         return Copies(memory, deltas, layout, ends_ms, has_queued_forget)
+
+    def _pairs_with_one_value(self, deltas: dict[bytes, Held]) -> Iterator[tuple[bytes, bytes]]:
+        for id, held in deltas.items():
+            yield from ((id, other) for other in self._state.same_content.get(id, ()))
+            # If a write was queued while the clock was ahead, its copy has an earlier date.
+            for origin in origins_of(held.delta.header)[-1:]:
+                if origin.author == ELSEWHERE and origin.id in self.reader.writes:
+                    yield id, origin.id
 
     def _is_forgotten_everywhere(self, held: Held) -> bool:
         store = self._node.store

@@ -10,7 +10,8 @@ All work is one idempotent step, the *review* of a memory. It finds the memory's
 A memory is reviewed when this organisation writes to it, when its project's namespaces change, and
 when it is due to expire. That also covers a crash, an outage and a second machine's late write.
 
-Only `relocate` approves a new text for a shared namespace. A private one needs no approval.
+Only `relocate` approves a new text for a shared namespace. A private one needs no approval. A late
+invalidation therefore reaches the shared copy of its memory without its reason.
 """
 
 from __future__ import annotations
@@ -123,7 +124,9 @@ class Relocator:
             return None
         since_ms = max(self._changed_here_ms(layout.sharing), node.projects.restored_ms)
         is_named = covers_namespace(layout.root_of(namespace), naming.namespace)
-        return None if is_named and naming.at_ms > since_ms else layout
+        # A date in the future means that the clock was set back, so it may precede the stop.
+        is_later = not is_delayed or since_ms < naming.at_ms <= clocks.now_ms()
+        return None if is_named and is_later else layout
 
     def _layouts_with(self, namespace: str) -> list[Layout]:
         """The present layouts of the projects that may include a namespace."""
@@ -465,6 +468,8 @@ class Relocator:
                 is_due |= await self._copy_due(finder, writer, copies, layout, destination)
                 if layout == copies.layout and not erased:
                     is_due |= await writer.replace_outdated(copies, destination)
+        if copies.layout and not (erased or self._is_approved(copies, copies.layout)):
+            is_due |= await writer.invalidate_shared_copy(copies, copies.layout)
         return is_due
 
     async def _copy_due(
@@ -478,10 +483,9 @@ class Relocator:
         """Writes what one of a project's `_destinations` lacks, and returns whether it did."""
         node = self._node
         memory = copies.memory
-        approved = self._state.approved
         if (current := copies.current) is None:
             return False
-        is_approved = _approval(destination) in map(approved.get, copies.names)
+        is_approved = self._is_approved(copies, destination)
         if not (is_approved or self._lacks_private_copy(finder, layout, destination, copies)):
             return False
         missing = memory.missing_from(destination.in_home(memory.namespace))
@@ -495,6 +499,9 @@ class Relocator:
             await writer.copy_history(copies, history, destination)
             return True
         return bool(due)
+
+    def _is_approved(self, copies: Copies, destination: Layout) -> bool:
+        return _approval(destination) in map(self._state.approved.get, copies.names)
 
     def _approve(self, id: bytes, destination: Layout) -> None:
         """Notes a copy as due until it is written. The person's consent to a shared one stays."""

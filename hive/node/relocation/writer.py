@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Protocol
 
 import trio
@@ -13,8 +14,9 @@ from hive.memory.deltas.bodies import TARGET_COUNT_MAX, ForgetBody, InvalidateBo
 from hive.memory.deltas.delta import ACTION_OF, SALT_BYTES, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, version_of
-from hive.memory.reissue import cited_parents
+from hive.memory.reissue import cited_parents, is_relocated
 from hive.memory.relocation import HistoryCopy, relocation_draft
+from hive.memory.sharing import Role
 from hive.node import clocks
 from hive.node.coordination.key_order import KeyOrder
 from hive.node.memories.admission import Admitting, error_of, require_admissible
@@ -86,6 +88,30 @@ class RelocationWriter:
             )
         return True
 
+    async def invalidate_shared_copy(self, copies: Copies, layout: Layout) -> bool:
+        """Repeats an invalidation from a left namespace in a shared home, without its reason.
+
+        Hosts read the home's copy of a memory, which would otherwise stay current. Only the machine
+        that chose the home does this. Returns whether anything was due.
+        """
+        memory = copies.memory
+        held = copies.current
+        if layout.is_private or not layout.sharing.started_here or held is None:
+            return False
+        if held.delta.header.kind != Kind.INVALIDATE:
+            return False
+        header = held.delta.header
+        # One that was taken back from an outbox exists only as a private copy.
+        was_for_partners = layout.role_of(header.namespace) is Role.LEFT or is_relocated(header)
+        if not was_for_partners or layout.is_joint(header.namespace):
+            return False
+        if not memory.missing_from(layout.in_home(header.namespace)):
+            return False
+        if not is_by_person(self._node, self._finder, held.delta.header):
+            return False
+        await self._reissue_after(None, copies, held, layout, keeps_reason=False)
+        return held.delta.id in self._unwritten or held.delta.id in self.failures
+
     async def restore(self, cut_off: Held, layout: Layout) -> DeltaId | None:
         """Copies a cut-off entry to a private home, as history if its memory has a newer version.
 
@@ -132,7 +158,13 @@ class RelocationWriter:
         return True
 
     async def _reissue_after(
-        self, life: Life | None, copies: Copies, original: Held, layout: Layout
+        self,
+        life: Life | None,
+        copies: Copies,
+        original: Held,
+        layout: Layout,
+        *,
+        keeps_reason: bool = True,
     ) -> None:
         """`life` is what the memory already has in the home."""
         delta = original.delta
@@ -160,6 +192,8 @@ class RelocationWriter:
             and views.text_of(replaced.delta) == views.text_of(delta),
             first=copies.first_version,
         )
+        if isinstance(draft.body, InvalidateBody) and not keeps_reason:
+            draft = replace(draft, body=replace(draft.body, reason=""))
         await self._add(namespace, draft, [original])
         self._unwritten.update(copies.deltas)
 
