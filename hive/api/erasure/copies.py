@@ -14,7 +14,8 @@ from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
 from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, HistoryCopy
-from hive.node.relocation.copies import Copies, forget_reasons
+from hive.node.erasure.withdrawals import forget_reasons
+from hive.node.relocation.copies import Copies
 from hive.node.relocation.planning import plan_history
 from hive.node.relocation.writer import RelocationWriter
 from hive.wire.ids import DeltaId, RecordId

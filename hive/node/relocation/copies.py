@@ -19,7 +19,7 @@ from hive.memory.relocation import MOVED_WITHOUT_LINK, WITHDRAWN, Relocated, fir
 from hive.memory.sharing import Role
 from hive.node import clocks
 from hive.node.config import NodeConfig
-from hive.node.erasure.withdrawals import forget_reasons as forget_reasons
+from hive.node.erasure.withdrawals import forget_reasons
 from hive.node.hosts.bindings import Binding
 from hive.node.identity.agents import Agents
 from hive.node.outbox.reader import OutboxReader, Queueing
