@@ -31,6 +31,11 @@ class Network:
         self._peer = peer
 
     @property
+    def is_online(self) -> bool:
+        """False for a node that a command or an embedded client opened without a network."""
+        return self._peer.is_networked
+
+    @property
     def is_alone(self) -> bool:
         """True if none of the known peers answers."""
         return self._handshakes.is_alone
