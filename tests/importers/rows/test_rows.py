@@ -155,8 +155,11 @@ def test_texts_and_links_of_one_name_do_not_end_each_other(space):
 def test_a_dry_run_an_unchanged_source_and_a_refused_sync_write_nothing(space):
     sync = ("--sync", "--source", "parts")
     space.load("1.csv", table("1,a", "2,b", "3,c"), *sync)
-    before = written(space)
+    log, _ = written(space)
     assert space.load("2.csv", table("3,c", "2,b", "1,a"), *sync)["known"] == 3
+    before = written(space)  # the history now has this file's path, for `forget --source`
+    assert before[0] == log
+    assert space.load("2.csv", table("1,a", "3,c", "2,b"), *sync)["known"] == 3
     done = space.load("3.csv", table("1,a", "2,B", "4,d"), *sync, "--dry-run")
     assert done["examples"] == {"add": ["d"], "update": ["b -> B"], "end": ["c"]}
     refused = {
