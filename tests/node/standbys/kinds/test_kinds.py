@@ -133,8 +133,10 @@ def test_state_about_a_namespace_stays_in_its_regions(in_world):
         await operators.enrol_standby(world.machines[FIRST], world.add("acme-3"), region="us")
         await world.advance(35)
         kinds = world.node("acme-3").standbys.kinds
-        for kind in ("subject-cases", "erasure-receipts", "imports"):
+        for kind in ("subject-cases", "erasure-receipts"):
             assert [row.namespaces for row in kinds[kind].rows()] == [("acme/any",)], kind
+        history = list(kinds["imports"].rows())  # it also has the erased passages and their key
+        assert [row.namespaces for row in history] == [("acme/any",)] * 3
         assert list(kinds["captures"].rows()) == []
 
     in_world(scenario, names=(FIRST,))
