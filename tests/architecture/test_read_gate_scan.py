@@ -87,7 +87,7 @@ EXEMPTIONS = {
     ],
     "It reads forgets, read logs or hive's own messages, and no memory's text.": [
         *("hive/api/admin/clock.py", "hive/api/audit/entries.py", "hive/api/audit/operations.py"),
-        "hive/api/watches/index.py",
+        *("hive/api/watches/index.py", "hive/node/erasure/withdrawals.py"),
         *("hive/node/coordination/displaced.py", "hive/protocol/erasure/forget_exchange.py"),
         *("hive/api/erasure/requests.py", "hive/node/hosts/projects.py"),
     ],
