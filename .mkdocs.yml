@@ -5,6 +5,8 @@ strict: true
 exclude_docs: |
   *.py
   __pycache__/
+not_in_nav: | # pages that moved, and whose old paths released messages print
+  /*.md
 hooks: [docs/site_links.py]
 validation:
   omitted_files: warn
