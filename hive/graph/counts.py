@@ -10,12 +10,12 @@ from collections import Counter, defaultdict
 from collections.abc import Hashable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 from operator import itemgetter
 from typing import Any, Final, Generic, TypeVar
 
 from hive.graph.marks import in_turns, stance_of
-from hive.graph.model import Direction, Link, Origin
+from hive.graph.model import Direction, Edge, Link, Origin
 from hive.graph.queries import NEAR_ENDS, Graph, LinkLookup
 from hive.graph.sample import Batch, LinkRow, Quota, Sample
 from hive.graph.shapes import EntityCount, RelationCount, Summary
@@ -95,6 +95,17 @@ class Tally:
         if len(examples := self.examples[link.origin.org]) < EXAMPLES_PER_ORG:
             examples.append((link, depth))
             self._example_count += 1
+
+    def add_edge_examples(self, edges: Iterable[Edge]) -> None:
+        """Decodes each organisation's first links."""
+        by_org: dict[str, list[Edge]] = defaultdict(list)
+        for edge in edges:
+            if len(own := by_org[edge.origin.org]) < EXAMPLES_PER_ORG:
+                own.append(edge)
+        first = list(chain.from_iterable(by_org.values()))
+        links = self._view.decode(first)
+        for edge in first:
+            self.add_example(links[edge.id]._replace(via=edge.via))
 
     def add_examples(self, rows: Sequence[LinkRow], depth: int = 0, via: str = "") -> None:
         """Loads the links of a batch that are among their organisation's first."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import unicodedata
+from collections.abc import Mapping
 from dataclasses import field
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
@@ -87,6 +88,23 @@ class Hop(NamedTuple):
     far: str
     """The name at the end that was not looked up."""
     via: str = ""
+
+
+class Edge(NamedTuple):
+    """What a comparison of names needs of a link. Like a `Hop`, it is read from an index alone."""
+
+    hlc: int
+    id: bytes
+    row: int
+    subject: str
+    relation: str
+    object: str
+    origin: Origin
+    via: str = ""
+
+
+Intervals = Mapping[int, tuple[int, int]]
+"""By a link's row: its start, and its end after the invalidations in scope."""
 
 
 @dataclass(frozen=True, slots=True)

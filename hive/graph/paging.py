@@ -20,7 +20,7 @@ from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
 from hive.graph.index import GraphIndex
-from hive.graph.model import Hop, Link, Scope
+from hive.graph.model import Edge, Hop, Link, Scope
 from hive.graph.queries import Graph, Variant
 from hive.graph.shapes import Summary
 from hive.graph.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
@@ -46,7 +46,7 @@ class Undecoded(NamedTuple, Generic[T]):
     """A result of a walk. `decode` makes its item, which has the same key, from the hops' links."""
 
     key: bytes
-    hops: Sequence[Hop]
+    hops: Sequence[Hop | Edge]
     decode: Callable[[Graph, Sequence[Link]], Item[T]]
 
 

@@ -15,7 +15,7 @@ from typing import Any, TypeVar
 from hive.errors import StateError
 from hive.graph.deltas import Deltas, FetchedDeltas
 from hive.graph.index import GraphIndex
-from hive.graph.model import Link, Origin, Scope
+from hive.graph.model import Edge, Origin, Scope
 from hive.graph.paging import Page, Pager, Query
 from hive.graph.view import End, NameUse, Naming, View, WorkLimitReached
 from hive.graph.words import ID, folded, key_of, plain_spelling
@@ -81,9 +81,9 @@ class _RecordingView(View):
         self._lookups[end, name] = None
         return super()._look_up(columns, end, name, org)
 
-    def links_by_subject(self) -> Iterator[Link]:
+    def edges_by_subject(self) -> Iterator[Edge]:
         self._lookups["all", ""] = None
-        return super().links_by_subject()
+        return super().edges_by_subject()
 
     def with_namings(self, names: Iterable[str]) -> set[str]:
         """Any name may have statements that are not fetched yet."""

@@ -3,7 +3,8 @@
 Each query is a generator whose order depends only on the deltas in scope, so a page costs what it
 returns and is the same on every node. A generator raises `WorkLimitReached` when it must stop.
 
-Traversals, timelines and paths walk hops, which are ids and the names that they lead to. The pager
+Traversals, timelines and paths walk hops, which are ids and the names that they lead to. The search
+for contradictions compares edges, and reads intervals only where two could conflict. The pager
 decodes the links of a page afterwards.
 
 Between two links, a traversal or path also *crosses* to names that differ only in case or accents.
@@ -20,7 +21,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from hive.graph.entities import Entities
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
-from hive.graph.model import Direction, Hop, Link
+from hive.graph.model import Direction, Edge, Hop, Intervals
 from hive.graph.view import SPELLINGS_PER_ORG, End, NameUse, View
 from hive.graph.words import corrected_terms, key_of, likeness, spelling, split_name
 
@@ -60,12 +61,12 @@ class LinkLookup(NamedTuple):
     via: str
 
 
-class Contradiction(NamedTuple):
+class Conflict(NamedTuple):
     """Links that give one subject and relation different objects at the same time."""
 
     subject: str
     relation: str
-    links: list[Link]
+    edges: list[Edge]
 
 
 class Variant(NamedTuple):
@@ -179,14 +180,14 @@ class Graph:
                         reached += self.entities.names(hop.org, hop.far)
             frontier = reached
 
-    def links_around(self, entity: str, direction: Direction) -> Iterator[Link]:
-        """The links of a traversal of depth 1, for a query that compares their contents."""
-        returned: set[bytes] = set()
-        for end, name, org, via in self._lookups([entity], direction):
-            for link in self.view.links_at(end, name, org):
-                if link.id not in returned:
-                    returned.add(link.id)
-                    yield link._replace(via=via) if via else link
+    def edges_around(self, entity: str, direction: Direction) -> Iterator[Edge]:
+        """The links of a traversal of depth 1, for a query that compares their names."""
+        returned: set[int] = set()
+        for lookup in self._lookups([entity], direction):
+            for edge in self.view.edges_at(*lookup):
+                if edge.row not in returned:
+                    returned.add(edge.row)
+                    yield edge
 
     def level(
         self, reached: Iterable[str], expanded: set[str], direction: Direction
@@ -273,57 +274,66 @@ class Graph:
                 toward.append(level)
             yield from extend((), (source,), {source}, length)
 
-    def contradictions(self, entity: str | None) -> Iterator[Contradiction]:
+    def conflicts(self, entity: str | None) -> Iterator[Conflict]:
         """The contradictions about one subject, or about all in order of their names."""
-        reported: set[tuple[bytes, ...]] = set()
-        for subject, links in self._links_per_subject(entity):
-            by_relation: dict[str, list[Link]] = defaultdict(list)
-            for link in links:
-                self.view.note_work()
-                if stance_of(link.relation, link.object) is not MarkKind.CONFIRMATION:
-                    by_relation[link.relation].append(link)
+        reported: set[tuple[int, ...]] = set()
+        for subject, edges in self._edges_per_subject(entity):
+            by_relation = self._contestable(edges)
+            intervals = self.view.intervals(chain.from_iterable(by_relation.values()))
             for relation in self._sorted(list(by_relation)):
                 found = self._sorted(by_relation[relation])
                 if relation != CONTRADICTS:
-                    found = self._conflicting(found)
-                ids = tuple(link.id for link in found)
-                if ids and ids not in reported:
-                    reported.add(ids)
-                    yield Contradiction(subject, relation, found)
+                    found = self._conflicting(found, intervals)
+                rows = tuple(edge.row for edge in found)
+                if rows and rows not in reported:
+                    reported.add(rows)
+                    yield Conflict(subject, relation, found)
 
-    def _links_per_subject(self, entity: str | None) -> Iterator[tuple[str, list[Link]]]:
+    def _edges_per_subject(self, entity: str | None) -> Iterator[tuple[str, Iterable[Edge]]]:
         if entity is not None:
-            yield entity, list(self.links_around(entity, "out"))
+            yield entity, self.edges_around(entity, "out")
             return
         done: set[str] = set()
-        for subject, same in groupby(self.view.links_by_subject(), key=lambda link: link.subject):
+        for subject, same in groupby(self.view.edges_by_subject(), key=lambda edge: edge.subject):
             if not self.entities.references(subject) and not self.followed(subject):
-                yield subject, list(same)
+                yield subject, same
                 continue
             for name in sorted({name for name, _, _ in self._spellings(subject)} - done):
                 done.add(name)
-                yield from self._links_per_subject(name)
+                yield from self._edges_per_subject(name)
 
-    def _conflicting(self, links: Sequence[Link]) -> list[Link]:
+    def _contestable(self, edges: Iterable[Edge]) -> dict[str, list[Edge]]:
+        """One subject's links by relation, without the relations that have a single fact."""
+        by_relation: dict[str, list[Edge]] = defaultdict(list)
+        for edge in edges:
+            if stance_of(edge.relation, edge.object) is not MarkKind.CONFIRMATION:
+                by_relation[edge.relation].append(edge)
+        return {
+            relation: same
+            for relation, same in by_relation.items()
+            if len(same) > 1 or relation == CONTRADICTS
+        }
+
+    def _conflicting(self, edges: Sequence[Edge], intervals: Intervals) -> list[Edge]:
         """The links that overlap one with another object: a sweep over their start times."""
-        found: list[Link] = []
+        found: list[Edge] = []
         ends: dict[frozenset[str], int] = {}
-        undisputed: dict[frozenset[str], list[Link]] = defaultdict(list)
-        for link in self._sorted(links, key=lambda link: link.valid_from_ms):
-            start, end = link.valid_from_ms, link.valid_until_ms
+        undisputed: dict[frozenset[str], list[Edge]] = defaultdict(list)
+        for edge in self._sorted(edges, key=lambda edge: intervals[edge.row][0]):
+            start, end = intervals[edge.row]
             if start == end:
                 continue
             # Two objects agree if they share their written or canonical name.
-            names = frozenset((link.object, self.entities.canonical(link.origin.org, link.object)))
+            names = frozenset((edge.object, self.entities.canonical(edge.origin.org, edge.object)))
             if self.view.scope.follow:
-                names = frozenset(map(spelling, (*names, *self.followed(link.object))))
+                names = frozenset(map(spelling, (*names, *self.followed(edge.object))))
             self.view.charge(len(undisputed))
             for other in [each for each in undisputed if names.isdisjoint(each)]:
-                found += [each for each in undisputed.pop(other) if each.valid_until_ms > start]
+                found += [each for each in undisputed.pop(other) if intervals[each.row][1] > start]
             if self._has_rival(ends, names, start):
-                found.append(link)
+                found.append(edge)
             else:
-                undisputed[names].append(link)
+                undisputed[names].append(edge)
             ends[names] = max(end, ends.get(names, end))
         return self._sorted(found)
 

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 from typing import Final, TypedDict
 
-from hive.graph.model import Direction, Hop, Link, format_time
+from hive.graph.model import Direction, Edge, Hop, Link, format_time
 from hive.graph.paging import Item, Undecoded
 from hive.graph.queries import Graph
 from hive.graph.shapes import LinkView as LinkView
@@ -47,6 +47,10 @@ def timeline(graph: Graph, entity: str, direction: Direction) -> Iterator[Undeco
         yield Undecoded(_key_of(hop), (hop,), decode)
 
 
+def undecoded(edge: Edge) -> Undecoded[LinkView]:
+    return Undecoded(_key_of(edge), (edge,), partial(_single_link, 0))
+
+
 def _single_link(depth: int, graph: Graph, links: Sequence[Link]) -> Item[LinkView]:
     return link_item(graph, links[0], depth)
 
@@ -77,20 +81,27 @@ def _path_item(graph: Graph, path: Sequence[Link]) -> Item[PathView]:
 
 def contradictions(
     graph: Graph, entity: str | None, between_orgs: bool
-) -> Iterator[Item[ContradictionView]]:
-    for subject, relation, found in graph.contradictions(entity):
-        if between_orgs and len({link.origin.org for link in found}) < 2:
+) -> Iterator[Undecoded[ContradictionView]]:
+    for subject, relation, found in graph.conflicts(entity):
+        if between_orgs and len({edge.origin.org for edge in found}) < 2:
             continue
-        content, links = _group(graph, found[-CONTRADICTION_LINK_COUNT_MAX:])
         key = hashlib.sha256(json.dumps((subject, relation)).encode()).digest()
-        view = ContradictionView(
-            subject=subject,
-            relation=relation,
-            link_count=len(found),
-            truncated=len(links) < len(found),
-            links=links,
-        )
-        yield Item(key, key + len(found).to_bytes(8) + content, view)
+        decode = partial(_contradiction_item, key, subject, relation, len(found))
+        yield Undecoded(key, found[-CONTRADICTION_LINK_COUNT_MAX:], decode)
+
+
+def _contradiction_item(
+    key: bytes, subject: str, relation: str, link_count: int, graph: Graph, newest: Sequence[Link]
+) -> Item[ContradictionView]:
+    content, links = _group(graph, newest)
+    view = ContradictionView(
+        subject=subject,
+        relation=relation,
+        link_count=link_count,
+        truncated=len(links) < link_count,
+        links=links,
+    )
+    return Item(key, key + link_count.to_bytes(8) + content, view)
 
 
 def _group(graph: Graph, links: Sequence[Link]) -> tuple[bytes, list[LinkView]]:
@@ -103,7 +114,7 @@ def _group_key(links: Sequence[Hop | Link]) -> bytes:
     return hashlib.sha256(b"".join(map(_key_of, links))).digest()
 
 
-def _key_of(link: Hop | Link) -> bytes:
+def _key_of(link: Hop | Edge | Link) -> bytes:
     return link.hlc.to_bytes(8) + link.id
 
 

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 from dataclasses import replace
+from itertools import chain
 from typing import Any, Final
 
 from hive.graph import counts
@@ -56,7 +57,7 @@ def of_disagreements(
         for link in group:
             # The links of one disagreement may spell its relation differently.
             tally.add((group[0].relation, "", 0), link.origin, 1, {number})
-            tally.add_example(link)
+    tally.add_edge_examples(chain.from_iterable(search.groups))
     found = tally.summary() if search.is_complete else counts.as_lower_bounds(tally.summary())
     if not page.items:
         return found | _unknown_relation(entity, graph)

@@ -13,15 +13,15 @@ from __future__ import annotations
 import copy
 import json
 import sqlite3
+from array import array
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
-from operator import itemgetter
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from hive.graph.index import GraphIndex
 from hive.graph.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
-from hive.graph.model import Hop, Link, Origin, Scope
+from hive.graph.model import Edge, Hop, Intervals, Link, Origin, Scope
 from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
@@ -47,6 +47,9 @@ _VALID_UNTIL: Final = (
 )
 _LINK_COLUMNS: Final = f"""l.hlc, l.id, subject, relation, object, valid_from, {_VALID_UNTIL},
     observed_by, e.id"""
+_EDGE_COLUMNS: Final = "l.hlc, l.id, l.row, subject, relation, object"
+_IN_ROWS: Final = "l.row IN (SELECT value FROM json_each(:rows))"
+_TIMELINE_BATCH_COUNT: Final = 128
 _HLC_MAX: Final = 2**63 - 1
 
 End = Literal["subject", "object"]
@@ -234,28 +237,74 @@ class View:
     ) -> Iterator[tuple[int, Hop]]:
         """`hops_at`, each after the start of its interval, in that order.
 
-        It sorts here, because a sort in SQLite could not pause.
+        It sorts row numbers, and reads a hop when its turn comes. A sort in SQLite could not pause.
         """
-        origins = self._index.origins
-        columns = f"valid_from, l.hlc, l.id, l.row, {FAR_END[end]}"
-        rows = []
-        for found in self._look_up(columns, end, name, org):
+        starts_ms = array("q")
+        numbers = array("q")
+        for start_ms, row, _ in self._look_up("valid_from, l.row", end, name, org):
             self.note_work()
-            rows.append(found)
-        for start_ms, hlc, id, row, far, origin in self._charged(sorted(rows, key=itemgetter(0))):
-            yield start_ms, Hop(hlc, id, row, origins[origin].org, far, via)
+            starts_ms.append(start_ms)
+            numbers.append(row)
+        rows = (numbers[at] for at in sorted(range(len(numbers)), key=starts_ms.__getitem__))
+        sql = f"""SELECT valid_from, l.hlc, l.id, l.row, {FAR_END[end]}, l.origin
+            FROM json_each(?) j CROSS JOIN links l ON l.row = j.value ORDER BY j.key"""
+        origins = self._index.origins
+        self.charge()
+        while batch := list(islice(rows, _TIMELINE_BATCH_COUNT)):
+            found = self._index.db.execute(sql, (json.dumps(batch),)).fetchall()
+            for start_ms, hlc, id, row, far, origin in found:
+                self.charge()
+                yield start_ms, Hop(hlc, id, row, origins[origin].org, far, via)
+
+    def edges_at(self, end: End, name: str, org: str | None, via: str = "") -> Iterator[Edge]:
+        """`hops_at` for a query that compares the names in links."""
+        return self._as_edges(self._rows_at(_EDGE_COLUMNS, end, name, org), via)
+
+    def edges_by_subject(self) -> Iterator[Edge]:
+        found = self._scan(_EDGE_COLUMNS, "1", {}, order=f"subject, {_STAMP_ORDER}")
+        return self._as_edges(self._charged(found))
+
+    def _as_edges(self, rows: Iterable[_Row], via: str = "") -> Iterator[Edge]:
+        """Edges share their subject and relation, which saves a quarter of a hub's memory."""
+        origins = self._index.origins
+        relations: dict[str, str] = {}
+        subject = ""
+        for hlc, id, row, name, relation, object, origin in rows:
+            if name != subject:
+                subject = name
+                relations.clear()
+            shared = relations.setdefault(relation, relation)
+            yield Edge(hlc, id, row, subject, shared, object, origins[origin], via)
+
+    def intervals(self, edges: Iterable[Edge]) -> Intervals:
+        """When these links are true. It charges no steps."""
+        sql = f"""SELECT l.row, valid_from, {_VALID_UNTIL} FROM {self._link_tables}
+            WHERE {_IN_ROWS}"""
+        rows = (edge.row for edge in edges)
+        intervals = {}
+        while batch := list(islice(rows, PAUSE_STEP_COUNT)):
+            found = self._index.db.execute(sql, self._values | {"rows": json.dumps(batch)})
+            intervals.update({row: (start_ms, end_ms) for row, start_ms, end_ms in found})
+            self.note_work(len(batch))
+        return intervals
 
     def links_at(self, end: End, name: str, org: str | None) -> Iterator[Link]:
-        """`hops_at` for a query that compares the contents of the links."""
+        """`hops_at` for a caller that needs every link whole."""
         return self._as_links(self._rows_at(_LINK_COLUMNS, end, name, org))
 
-    def decode(self, hops: Iterable[Hop]) -> dict[bytes, Link]:
-        """The links of these hops by id, without `via`. It charges no steps."""
+    def decode(self, hops: Iterable[Hop | Edge]) -> dict[bytes, Link]:
+        """The links of these hops by id, without `via`. It charges no steps.
+
+        They may have any relation, because a search can accept other spellings of the scope's.
+        """
+        sql = f"""SELECT {_LINK_COLUMNS}, l.origin FROM {self._link_tables}
+            WHERE {_IN_ROWS} AND {self._in_scope("l")} AND {self._holds}"""
         rows = sorted({hop.row for hop in hops})
         links = {}
         for start in range(0, len(rows), PAUSE_STEP_COUNT):
             batch = rows[start : start + PAUSE_STEP_COUNT]
-            links.update({link.id: link for link in self.links_in(batch)})
+            found = self._index.db.execute(sql, self._values | {"rows": json.dumps(batch)})
+            links.update({link.id: link for link in self._as_links(found)})
             self.note_work(len(batch))
         return links
 
@@ -408,7 +457,7 @@ class View:
 
     def links_in(self, rows: Sequence[int]) -> list[Link]:
         """Those of these rows that are in scope. It charges no steps: the caller limits them."""
-        sql = f"{self._links_sql} AND l.row IN (SELECT value FROM json_each(:rows))"
+        sql = f"{self._links_sql} AND {_IN_ROWS}"
         found = self._index.db.execute(sql, self._values | {"rows": json.dumps(rows)})
         return list(self._as_links(found))
 

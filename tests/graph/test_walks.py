@@ -1,4 +1,4 @@
-"""Traversals, timelines and paths walk ids, and decode only the links of a page."""
+"""Graph queries walk ids, and decode only the links of a page."""
 
 import pytest
 
@@ -7,7 +7,16 @@ from hive.graph.paging import Pager, Query
 from hive.graph.queries import Graph
 from hive.graph.view import View
 from tests.graph.graph_oracle import feed
-from tests.graph.helpers import COMMONS, alias, around, ended, fact
+from tests.graph.helpers import (
+    COMMONS,
+    alias,
+    around,
+    ask,
+    contradictions,
+    disagreements,
+    ended,
+    fact,
+)
 
 SPOKE_COUNT = 300
 LINK_WIDTH = 10
@@ -51,6 +60,40 @@ def test_a_page_decodes_only_its_own_links(index, decoded, query):
         assert sorted(decoded) == sorted(returned)
 
 
+@pytest.mark.parametrize("subject", ["Hub", None])
+def test_a_contradiction_decodes_only_the_links_that_it_shows(index, decoded, subject):
+    feed(index, [fact("HUB|r|n0"), fact("Hub|single|value")])
+    page = Pager().page(index, COMMONS, contradictions(subject), 20, None)
+    (group,) = page.items
+    assert (group["link_count"], len(group["links"])) == (SPOKE_COUNT, 100)
+    assert sorted(decoded) == sorted(link["id"] for link in group["links"])
+    assert {each["name"] for each in page.summary["differently_spelled"]} == {"Hub", "HUB"}
+
+
+def test_a_search_for_disagreements_decodes_only_its_page_and_examples(index, decoded):
+    feed(index, [fact("Hub|r|elsewhere", "bell", at_ms=SPOKE_COUNT + 1)])
+    page = Pager().page(index, COMMONS, disagreements("Hub"), 5, None)
+    assert page.summary["link_count"] == SPOKE_COUNT + 1
+    assert [link["object"] for link in page.summary["crowded_out"]] == ["elsewhere"]
+    assert set(decoded) == {link["id"] for link in (*page.items, *page.summary["crowded_out"])}
+
+
+def test_a_disagreement_is_decoded_in_every_spelling_of_the_relation_asked_for(index):
+    feed(index, [fact("Ada|born_in|Leeds"), fact("Ada|wasBornIn|York", "bell", at_ms=2)])
+    page = ask(index, disagreements("Ada"), relation="born_in")
+    assert [link["object"] for link in page.items] == ["Leeds", "York"]
+    page = ask(index, disagreements("Ada"), 1, relation="born_in")
+    assert [link["object"] for link in page.summary["crowded_out"]] == ["York"]
+
+
+def test_a_long_timeline_is_ordered_by_start_and_then_by_stamp(index):
+    starts = {f"n{number}": 1 + number * 7 % 40 for number in range(SPOKE_COUNT)}
+    dated = enumerate(starts.items(), 1)
+    feed(index, [fact(f"Hub|r|{name}", at_ms=at, during=(ms, 0)) for at, (name, ms) in dated][::-1])
+    page = Pager().page(index, COMMONS, Query(results.timeline, ("Hub", "out")), 1_000, None)
+    assert [link["object"] for link in page.items] == sorted(starts, key=starts.get)
+
+
 def test_a_page_that_reaches_the_work_limit_still_resolves_aliases(index):
     feed(index, [alias("One", "n1", "acme")])
     feed(index, [fact(f"Hub|r|n{number}", at_ms=1 + number) for number in range(50)])
@@ -90,3 +133,6 @@ def test_the_released_walks_still_give_links(index):
     assert [link.relation for link in path] == ["r", "s"]
     (link,) = graph.view.links_at("subject", "Hub", None, by_validity=True)
     assert link.object == "Spoke"
+    feed(index, [fact("Hub|r|Other", at_ms=3)])
+    (found,) = Graph(View(index, COMMONS)).contradictions("Hub")
+    assert [link.object for link in found.links] == ["Spoke", "Other"]

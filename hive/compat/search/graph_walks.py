@@ -3,13 +3,26 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, NamedTuple
 
-from hive.graph.model import Direction, Hop, Link
+from hive.graph.model import Direction, Edge, Hop, Link
 
 if TYPE_CHECKING:
     from hive.graph.queries import Graph
     from hive.graph.view import End, View
+
+
+class Contradiction(NamedTuple):
+    """Links that give one subject and relation different objects at the same time."""
+
+    subject: str
+    relation: str
+    links: list[Link]
+
+
+def contradictions(self: Graph, entity: str | None) -> Iterator[Contradiction]:
+    for subject, relation, edges in self.conflicts(entity):
+        yield Contradiction(subject, relation, [_link(self.view, edge) for edge in edges])
 
 
 def traverse(
@@ -38,5 +51,5 @@ def links_at(
     return (_link(self, hop) for _, hop in self.hops_by_validity(end, name, org))
 
 
-def _link(view: View, hop: Hop) -> Link:
+def _link(view: View, hop: Hop | Edge) -> Link:
     return view.decode([hop])[hop.id]._replace(via=hop.via)
