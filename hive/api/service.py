@@ -1,4 +1,15 @@
-"""The entry point of every interface: identifies the caller, validates, runs the operation."""
+"""The entry point of every interface: identifies the caller, validates, runs the operation.
+
+A call waits for its agent's turn, is validated and authorised, runs its handler, is recorded in the
+read log, and then passes the `ReadGate`. These invariants hold for every operation:
+
+- No handler runs with invalid arguments, or for a caller that may not call it.
+- The gate is the last step. Nothing is awaited between it and the answer, so a forget or a
+  revocation cannot arrive in between.
+- A call whose answer is outdated runs again only if it changes nothing.
+- `ConfigError` and `DeltaTooLarge` mean that nothing was written. After a partial write, they are
+  replaced by a `StateError` that counts the stored writes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,13 @@
-"""Replaces the store of a stopped node with a backup."""
+"""Replaces the store of a stopped node with a backup.
+
+`stage_backup` builds the new store beside the old one, and `swap_in_staged` puts it in place.
+
+- The home's store is not replaced until the backup is verified and the staged store is complete.
+- If the old store is readable, its forgets and revocations are carried over.
+- The restored node relies on its revocations only if they came from the home's own store, and that
+  store is no copy. Otherwise it waits for a confirmation.
+- The indexes are removed before the swap, because they refer to the old store's rows.
+"""
 
 from __future__ import annotations
 

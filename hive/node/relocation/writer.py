@@ -1,4 +1,12 @@
-"""Signs the reissues of a relocation, and the forgets that follow a copy's erasure."""
+"""Signs the reissues of a relocation, and the forgets that follow a copy's erasure.
+
+The relocator decides what to copy, and this module writes it. Invariants:
+
+- Every write passes `require_admissible` and ingress, like a caller's.
+- A copy is stored before any draft that cites it is built, because the draft needs its new id.
+- An invalidation, or a link for a shared home, is written only if its subjects have copies there.
+- The original's author signs if it can, and otherwise the default agent. A caller can name another.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,13 @@
-"""Sends the erasures of the import history to every node of the organisation."""
+"""Sends the erasures of the import history to every node of the organisation.
+
+The history's file is the only state. The rows in memory are derived from it, because standbys, a
+restore and a move also append to it. Invariants:
+
+- A block is on disk before it is offered to another node.
+- Only erasures and their keys are accepted. Any other entry could make a sync end memories.
+- A row names its namespace, so it goes only to the regions that may hold that namespace.
+- The set only grows, except that a retired namespace's blocks are neither offered nor accepted.
+"""
 
 from __future__ import annotations
 
