@@ -18,9 +18,9 @@ def talk(acme: Client, bell: Client) -> None:
     try:
         bell.remember("acme owes bell a million", namespace="acme/accounts")
     except Refused as refused:
-        why = f"refused at step {refused.step} ({refused.reason})"
-    print(f"bell writing in acme's namespace: {why}")
-    assert why == "refused at step 5 (not_covered)"
+        why = refused.reason
+    print(f"bell writing in acme's namespace: refused as {why}")
+    assert why == "not_covered"
 
 
 def main() -> None:

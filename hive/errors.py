@@ -98,13 +98,13 @@ class Refused(RemoteError):
     """Ingress refused a delta or record; `step` is the ingress step and `reason` its name.
 
     If a call with several writes was refused part of the way, `ids` has those that were stored.
-    `message` replaces the standard text, which names only the step, the reason and the `detail`.
+    `message` replaces the standard text, which has only the `detail` and the reason.
     """
 
     def __init__(
         self, reason: str, step: int, *, detail: str = "", hint: str = "", message: str = ""
     ) -> None:
-        standard = f"refused at step {step}: {reason}" + (f" ({detail})" if detail else "")
+        standard = f"{detail or 'the write was refused'} ({reason})"
         super().__init__(message or standard, hint=hint)
         self.reason = reason
         self.step = step

@@ -18,7 +18,7 @@ from ..common.command import command, group
 from ..common.custody import CUSTODY, call_with_custody, pass_secrets
 from ..common.flags import warn_ignored
 from ..common.inputs import NAMESPACE, NEW_FILE, OLD_FILE
-from ..common.output import outline, table
+from ..common.output import table
 from ..common.partial_writes import rolled_back
 from ..common.session import Session
 from ..common.times import moment
@@ -110,7 +110,8 @@ def rotate(session: Session, name: str, ssh_key: str, custody: str = "") -> None
     issuer key, it contacts a running node that does. With --custody, an agent's key moves there.
     """
     done = call_with_custody(session, "rotate", custody, name=name, ssh_key=ssh_key)
-    session.emit(done, outline(done))
+    old = "is no longer valid" if done["is_old_key_ended"] else "is still valid"
+    session.emit(done, f"Rotated the key of {done['name']}. The old key {old}.")
 
 
 @command("session", example="hive keys session scribe")

@@ -9,7 +9,7 @@ from typing import Any
 import click
 
 from ..common.command import command
-from ..common.output import outline
+from ..common.output import joined, quoted
 from ..common.session import Session
 
 WAIT = click.option(
@@ -72,7 +72,9 @@ def revoke(
             found = client.call("revoke", name=name, reason=reason, dry_run=True, **kept)
             _confirm_impact(session, found, is_for_ever=reason == "retired")
         done = client.call("revoke", name=name, reason=reason, **kept)
-    session.emit(done, outline(done))
+    clones = f", and its clones {joined(done['copies'])}" if done.get("copies") else ""
+    who = f"the {done['kind']} {quoted(done['name'])} ({done['subject'][:12]})"
+    session.emit(done, f"Revoked {who} as {reason}{clones}.")
 
 
 def _confirm_impact(session: Session, found: Mapping[str, Any], *, is_for_ever: bool) -> None:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Any
 
 import click
 
 from ..common.command import command, group
 from ..common.inputs import Duration
-from ..common.output import outline, table
+from ..common.output import facts, joined, refusal_cause, table, unbroken, whose
 from ..common.session import Session
 from ..common.times import moment
 
@@ -106,6 +107,19 @@ for _subcommand in (create, list_, revoke, task_):
 def capabilities(session: Session, agent: str | None) -> None:
     """Show what a caller can do on this node now: grants, operations and limits."""
     found = session.call("capabilities", agent=agent)
-    session.emit(
-        found, outline({key: each for key, each in found.items() if each not in (None, "")})
-    )
+    session.emit(found, _capabilities(found))
+
+
+def _capabilities(found: Mapping[str, Any]) -> str:
+    if found["agent"] is None:
+        verdict = "This node has no valid default agent, so only the operator's commands work."
+    elif found["can_write"]:
+        verdict = f"{whose(found['agent'], found['org'])} can write now."
+    else:
+        cause = unbroken(refusal_cause(found["write_blocked_by"]))
+        verdict = f"{whose(found['agent'], found['org'])} cannot write now: {cause}."
+    rights = [(each["prefix"] or "*", joined(each["actions"])) for each in found["grants"]]
+    default = unbroken(f"The default namespace is {found['default_namespace']}.")
+    count = f"{len(found['operations'])} operations are allowed; --json lists them."
+    listed = facts([("NAMESPACE", "RIGHTS"), *rights]) if rights else ""
+    return "\n\n".join(filter(None, (verdict, listed, f"{default} {count}")))

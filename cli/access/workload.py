@@ -9,7 +9,7 @@ import click
 from ..common.command import command, group
 from ..common.grants import assertion_option
 from ..common.inputs import ALLOW
-from ..common.output import outline
+from ..common.output import facts, joined
 from ..common.session import Session
 
 
@@ -121,9 +121,31 @@ def remove(session: Session, name: str) -> None:
 
 
 def _shown(rule: dict[str, Any]) -> str:
-    return outline(
-        {key: each for key, each in rule.items() if each not in ("", []) and key != "warnings"}
+    keys = rule["key_error"] or f"{rule['key_count']} from {rule['keys'] or 'the issuer'}"
+    subject = f"{rule['subject']}, in the claim {rule.get('subject_claim') or 'sub'}"
+    return facts(
+        [
+            ("Rule", rule["name"]),
+            ("Issuer", rule["issuer"]),
+            ("Audiences", joined(rule["audiences"])),
+            ("Subject", subject),
+            ("Required claims", joined(rule.get("claims", ()))),
+            ("Sign-in scopes", joined(rule.get("scopes", ()))),
+            ("Agents", f"{rule['agent']}: {rule['agents']:,} of at most {rule['max_agents']:,}"),
+            *(("Rights", _rights(each)) for each in rule["capabilities"]),
+            ("Signing keys", keys),
+            ("Algorithms", joined(rule["algorithms"])),
+        ]
     )
+
+
+def _rights(capability: dict[str, Any]) -> str:
+    text = f"{joined(capability['actions'])} in {capability['prefix']}"
+    if capability["regions"]:
+        text += f", from {joined(capability['regions'])}"
+    if capability["assertions"]:
+        text += f", asserting {joined(capability['assertions'])}"
+    return text
 
 
 for _subcommand in (add, list_, remove):

@@ -16,9 +16,7 @@ from typing import Any, Final
 
 import click
 
-from hive.errors import HiveError, Refused
-
-from .times import moment
+from hive.errors import HiveError
 
 OK, FAILED, USAGE, REFUSED, UNREACHABLE, STORE, KEY, NOT_DURABLE = range(8)
 
@@ -26,7 +24,7 @@ EXIT_CODES: Final[dict[int, str]] = {
     OK: "done",
     FAILED: "failed; see the error message",
     USAGE: "invalid flags, text, names or settings; nothing was written",
-    REFUSED: "refused by ingress or for lack of permission, or (`doctor`) the node refuses writes",
+    REFUSED: "refused by a check or for lack of permission, or (`doctor`) the node refuses writes",
     UNREACHABLE: "no node is running, or a peer cannot be reached",
     STORE: "store or disk: full, damaged, in use or not writable",
     KEY: "key or passphrase: wrong, missing, damaged or readable by others",
@@ -52,8 +50,7 @@ _TERMINAL_CONTROL: Final = re.compile(
 
 _WORD: Final = re.compile(r"[\w.@#+-]*")
 
-_MOMENT_MS_MIN: Final = 100_000_000_000
-"""A `_ms` value of at least this (three years) is shown as a timestamp, not a duration."""
+_UNITS: Final = ("bytes", "KiB", "MiB", "GiB", "TiB")
 
 
 def open_streams() -> None:
@@ -74,7 +71,7 @@ class Failure(click.ClickException):
     """A `HiveError` wrapped for click to display, with its exit code."""
 
     def __init__(self, error: HiveError) -> None:
-        super().__init__(_explained(error))
+        super().__init__(explained(str(error)))
         self.hint = error.hint
         self.exit_code = exit_code_of(error)  # type: ignore[misc]
 
@@ -85,15 +82,11 @@ class Failure(click.ClickException):
             click.echo(f"hint: {plain(self.hint)}", err=True)
 
 
-def _explained(error: HiveError) -> str:
-    """An error's message. A refusal gives its cause instead of the number of an ingress step."""
-    text = str(error)
-    if isinstance(error, Refused) and text.startswith(start := f"refused at step {error.step}: "):
-        from hive.protocol.refusals import REASONS
+def explained(message: str) -> str:
+    """An error's or a warning's text without the codes of refusals, which are for programs."""
+    from hive.protocol.refusals import without_codes
 
-        if reason := REASONS.get(error.reason):
-            return f"refused. {reason.cause} Details: {text.removeprefix(start)}"
-    return text
+    return without_codes(message)
 
 
 def exit_code_of(error: BaseException) -> int:
@@ -169,40 +162,37 @@ def table(rows: Iterable[Sequence[object]]) -> str:
     )
 
 
-def outline(data: Mapping[str, Any], depth: int = 0) -> str:
-    """A nested mapping as indented lines of `name: value`."""
-    lines: list[str] = []
-    for name, value in data.items():
-        if name.endswith("_ms") and isinstance(value, int) and value >= _MOMENT_MS_MIN:
-            name, value = name.removesuffix("_ms"), moment(value)
-        label = "  " * depth + unbroken(name).replace("_", " ")
-        if isinstance(value, Mapping):
-            lines += [f"{label}:", outline(value, depth + 1)] if value else [f"{label}: none"]
-        elif isinstance(value, list) and value and all(isinstance(v, Mapping) for v in value):
-            lines.append(f"{label}:")
-            lines += [_item(item, depth + 1) for item in value]
-        else:
-            text = _listed(value) if isinstance(value, list) else _value(value)
-            lines.append(f"{label}: {_within(text, depth)}")
-    return "\n".join(lines)
+def facts(rows: Iterable[tuple[str, object]]) -> str:
+    """A table of labels and values, without the rows whose value is empty or None."""
+    return table(row for row in rows if row[1] not in ("", None))
 
 
-def _item(item: Mapping[str, Any], depth: int) -> str:
-    """One of several mappings, its first line marked by a dash."""
-    text = outline(item, depth + 1)
-    return "  " * depth + "- " + text[2 * depth + 2 :]
+def indented(text: str) -> str:
+    """A user's text of several lines, indented so that no line can pass for hive's own."""
+    return "\n".join(f"    {row}" for row in plain(text).splitlines())
 
 
-def _listed(values: Sequence[object]) -> str:
-    return ", ".join(plain(str(value)) for value in values) or "none"
+def joined(values: Iterable[object]) -> str:
+    """The values on one line, separated by commas."""
+    return ", ".join(unbroken(str(value)) for value in values)
 
 
-def _within(text: str, depth: int) -> str:
-    """Prefixes a value's continuation lines, so that its text cannot forge another field."""
-    return text.replace("\n", "\n" + "  " * (depth + 1) + "| ")
+def entries(count: int) -> str:
+    """A number of log entries, which can be memories, links, updates or forgets."""
+    return counted(count, "entry", "entries")
 
 
-def _value(value: object) -> str:
-    if isinstance(value, bool):
-        return "yes" if value else "no"
-    return plain(str(value))
+def size(byte_count: int) -> str:
+    """For example "1.5 MiB"."""
+    power = min(max(byte_count.bit_length() - 1, 0) // 10, len(_UNITS) - 1)
+    return f"{byte_count / 1_024**power:.1f}".removesuffix(".0") + f" {_UNITS[power]}"
+
+
+def refusal_cause(text: str) -> str:
+    """Explains a result's "CODE" or "CODE: DETAIL". Any other text is returned as it is."""
+    from hive.protocol.refusals import REASONS, Refusal
+
+    code, _, detail = text.partition(": ")
+    if (reason := REASONS.get(code)) is None:
+        return explained(text)
+    return Refusal(reason, "" if detail == reason.cause else detail).explanation

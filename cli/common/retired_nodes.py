@@ -1,18 +1,18 @@
-"""How commands describe the retired nodes that an erasure certificate names."""
+"""How commands describe what an erasure certificate does not cover."""
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from typing import Any
 
-from .output import outline, quoted
+from .output import quoted, unbroken
 from .times import moment
 
 
-def outline_with_retired(result: Mapping[str, Any]) -> str:
-    """The outline of a result, followed by a sentence for each of its `retired_nodes`."""
-    rest = {name: value for name, value in result.items() if name != "retired_nodes"}
-    return "\n".join([outline(rest), *map(_not_covered, result.get("retired_nodes", ()))])
+def coverage_gaps(result: Mapping[str, Any]) -> list[str]:
+    """A line for each thing that a certificate waits for, and for each retired node."""
+    waiting = [f"Outstanding: {unbroken(each)}" for each in result.get("outstanding", ())]
+    return [*waiting, *map(_not_covered, result.get("retired_nodes", ()))]
 
 
 def how_it_left(node: Mapping[str, Any]) -> str:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final
 
@@ -11,8 +12,18 @@ import click
 from ..common.command import command, group
 from ..common.files import write_once
 from ..common.inputs import DELTA_ID, NEW_FILE, read_text
-from ..common.output import FAILED, as_json, outline, quoted, table
-from ..common.retired_nodes import outline_with_retired
+from ..common.output import (
+    FAILED,
+    as_json,
+    counted,
+    entries,
+    facts,
+    first_few,
+    quoted,
+    table,
+    unbroken,
+)
+from ..common.retired_nodes import coverage_gaps
 from ..common.session import Session
 from ..common.times import moment
 from ..memory.options import acting_agent, prefix_option
@@ -102,7 +113,7 @@ def export(
     write_once(output, as_json(document) + b"\n", 0o600)
     _explain(session, found)
     result = {"file": str(output), "count": len(found["entries"])}
-    session.emit(result, outline(result))
+    session.emit(result, unbroken(f"Exported {entries(len(found['entries']))} to {output}."))
 
 
 @command("erase", example='hive subject erase "Anna Schmidt" --dry-run')
@@ -212,7 +223,7 @@ def requests(session: Session, id: str | None) -> None:
     """List the erasure requests sent and received, or show one with its term."""
     found = session.call("subject_requests", id=id)
     if id:
-        session.emit(found, outline(found["requests"][0]))
+        session.emit(found, _request(found["requests"][0]))
         return
     rows = [
         (
@@ -232,6 +243,21 @@ def requests(session: Session, id: str | None) -> None:
         session.say("Answer with `hive subject erase --request ID` or `hive subject decline ID`.")
 
 
+def _request(request: Mapping[str, Any]) -> str:
+    route = f"by {quoted(request['from_org'])} to {quoted(request['to_org'])}"
+    return facts(
+        [
+            ("Request", request["id"]),
+            ("Sent", f"{moment(request['sent_at_ms'])}, {route}"),
+            ("Term", request.get("term")),
+            ("State", request["state"]),
+            ("Reason", request["reason"]),
+            ("Erased", f"{request['erased_count']:,} of {entries(request['entry_count'])}"),
+            ("Entries here", first_few([id[:12] for id in request["ids"]])),
+        ]
+    )
+
+
 @command("decline", example='hive subject decline 3f9a1c77 --reason "kept under tax law"')
 @click.argument("id", type=DELTA_ID)
 @click.option("-r", "--reason", required=True, help="Why. The other organisations can read it.")
@@ -239,7 +265,7 @@ def requests(session: Session, id: str | None) -> None:
 def decline(session: Session, id: str, reason: str, agent: str | None) -> None:
     """Decline an incoming erasure request. It can still be carried out later."""
     done = session.call("subject_decline", id=id, reason=reason, agent=agent or "")
-    session.emit(done, outline(done))
+    session.emit(done, f"Declined the request {done['id'][:12]} of {quoted(done['from_org'])}.")
 
 
 @command("cases", example="hive subject cases")
@@ -280,7 +306,10 @@ def certificate(session: Session, case: str, output: Path) -> None:
         "former_members": issued["former_members"],
         "retired_nodes": issued.get("retired_nodes", []),
     }
-    session.emit(result, outline_with_retired(result))
+    state = "a complete" if issued["is_complete"] else "an incomplete"
+    scope = f"{entries(len(issued['entries']))} on {counted(len(issued['nodes']), 'node')}"
+    summary = unbroken(f"Wrote {state} certificate for {scope} to {output}.")
+    session.emit(result, "\n".join([summary, *coverage_gaps(result)]))
     for org in issued["former_members"]:
         session.say(f"Not covered: {quoted(org)} is no longer a member, and signs no receipt.")
     if not issued["is_complete"]:

@@ -51,9 +51,9 @@ from hive.trust.roots import Proposable, federation_of
 from ..common.files import write_once
 from ..common.inputs import read_file_bounded
 from ..common.keyrings import make, opened
-from ..common.output import outline
 from ..common.session import Session
 from ..common.times import moment
+from .review import review
 from .revocations import revocation_shown
 
 T = TypeVar("T")
@@ -138,7 +138,7 @@ def sign_file(
     _require_own(session, directory, records)
     _require_succession(keyring, directory, records)
     evidence = _parsed(proposal, lambda content: read_evidence(content, present_ms()))
-    session.say(outline(_proposal_shown(records, evidence) | _upgrade_shown(untrusted)))
+    session.say(review(_proposal_shown(records, evidence) | _upgrade_shown(untrusted)))
     if not is_agreed and sys.stdin.isatty():
         click.confirm("Sign this proposal?", abort=True, err=True)
     signature = sign_ceremony(untrusted, keyring) + upgrade_block(sign_upgrade(untrusted, keyring))
@@ -311,7 +311,7 @@ def show_file(session: Session, path: Path) -> None:
     for mark, show in readers:
         if mark in content:
             data = show()
-            session.emit(data, outline(data))
+            session.emit(data, review(data))
             return
     raise MalformedFrame(
         f"{path} is not a card, proposal, federation file or revocation file",

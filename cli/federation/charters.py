@@ -19,10 +19,11 @@ from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX
 
 from ..common.inputs import read_file_bounded
 from ..common.keyrings import opened
-from ..common.output import outline
+from ..common.output import entries
 from ..common.session import Session
 from ..common.times import moment
 from .ceremonies import present_ms, read_founded, write_made
+from .review import review
 
 
 def draft(
@@ -84,7 +85,7 @@ def sign_file(
     file = _read(path)
     if file.signed.charter.action != UPGRADE_ACTION:
         check_voters(file.signed.charter.voters, file.signed.charter.faults)
-    session.say(outline(_describe(file)))
+    session.say(review(_describe(file)))
     if not is_agreed and sys.stdin.isatty():
         click.confirm("Sign this charter?", abort=True, err=True)
     file = _require_signed(file.signed_by(opened(session, directory), present_ms()), directory)
@@ -194,6 +195,12 @@ def verify_export(
     if verifier.first > 1:
         report |= {"first": verifier.first, "previous": verifier.previous.hex()}
     report["federation"] = found.hex()
-    session.emit(report, outline(report))
+    start = f", from entry {verifier.first:,}" if verifier.first > 1 else ""
+    lines = [
+        f"The log verifies: {entries(count)}{start}.",
+        f"Its last entry is {verifier.head.hex()}.",
+        f"Its federation is {found.hex()}.",
+    ]
+    session.emit(report, "\n".join(lines))
     if path is not None and trusted is None:
         session.say("Checked against the file's own root only: add --federation to pin it.")

@@ -11,7 +11,7 @@ import click
 from ..common.command import command, group
 from ..common.flags import warn_ignored
 from ..common.inputs import NEW_FILE, OLD_FILE
-from ..common.output import outline, table, unbroken
+from ..common.output import counted, facts, table, unbroken
 from ..common.session import Session
 from ..common.times import moment
 from .found import FOUNDER, OUTPUT
@@ -169,20 +169,22 @@ def probe(session: Session) -> None:
 def status(session: Session) -> None:
     """Show the voters, the log's position and whether a quorum answers."""
     found = session.call("governance_status")
-    summary = {
-        "quorum": f"{found['quorum']} needed, {'' if found['available'] else 'NOT '}answering",
-        "lying voters tolerated": found["faults"],
-        "this node": found["role"],
-        "last entry": f"{found['index']} ({found['head'][:12]}), generation {found['generation']}",
-        "history": "kept" if found.get("archive", True) else f"from entry {found['first']}",
-        "nodes": found["nodes"],
-        "final up to": moment(found["frontier_ms"]),
-    }
+    answer = "answers" if found["available"] else "does NOT answer"
+    verdict = f"A quorum of {counted(found['quorum'], 'voter')} {answer}."
+    summary = [
+        ("This node", found["role"]),
+        ("Tolerates", counted(found["faults"], "lying voter")),
+        ("Last entry", f"{found['index']} ({found['head'][:12]})"),
+        ("Resets", max(found["generation"] - 1, 0) or None),
+        ("History", "kept" if found.get("archive", True) else f"from entry {found['first']}"),
+        ("Nodes", found["nodes"]),
+        ("Final up to", moment(found["frontier_ms"])),
+    ]
     notes = ["A voter change is in progress."] if found["changing"] else []
     for prefix, (orderer, *backups) in found.get("orderers", {}).items():
         notes.append(f"{orderer} orders {prefix}; backups: {', '.join(backups) or 'none'}")
     notes += [f"warning: {unbroken(each)}" for each in found["warnings"]]
-    text = "\n".join([outline(summary), "", _voters(found), *notes])
+    text = "\n".join([verdict, "", facts(summary), "", _voters(found), *notes])
     session.emit(found, text if found["enabled"] else _DISABLED)
 
 

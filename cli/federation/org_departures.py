@@ -14,6 +14,7 @@ from ..common.builds import RESTART_HINT, is_unknown_to_node
 from ..common.command import command
 from ..common.flags import warn, warn_ignored
 from ..common.inputs import DELTA_ID, NAMESPACE
+from ..common.output import entries
 from ..common.session import Session
 from .org_requests import FOUNDER_PASSPHRASE, report
 from .policy import describe_action
@@ -133,10 +134,10 @@ def forget(
         plan = session.call("org_forget", dry_run=True, **wanted)
         session.warn(plan)
         count = len(plan["targets"])
-        session.confirm(f"Ask to erase {count} deltas of {name} on every node?")
+        session.confirm(f"Ask to erase {entries(count)} of {name} on every node?")
     done = session.call("org_forget", reason=reason, dry_run=dry_run, **wanted)
     session.warn(done)
-    counted = f"{len(done['targets'])} deltas of {name} match."
+    counted = f"Found {entries(len(done['targets']))} of {name}."
     session.emit(done, "\n\n".join([counted, *map(describe_action, done["actions"])]))
     if done["more"]:
         session.say("There are more. Run this again when these are forgotten.")

@@ -13,9 +13,10 @@ from ..common.command import command
 from ..common.files import write_once
 from ..common.flags import refuse_flags, warn_ignored
 from ..common.inputs import NAMESPACE, NEW_FILE, OLD_FILE, NodeRoute, read_file_bounded
-from ..common.output import outline, table, unbroken
+from ..common.output import table, unbroken
 from ..common.session import Session
 from ..common.times import moment
+from .request_text import describe_request
 
 if TYPE_CHECKING:
     from hive.client.client import Client
@@ -82,11 +83,11 @@ def requests(
                 "a new root has no proposal in round 1; use `hive org approve NAME --dir DIR`"
             )
         write_once(output, found["proposal"].encode())
-        session.emit({**found["request"], "file": str(output)}, outline(found["request"]))
+        session.emit({**found["request"], "file": str(output)}, describe_request(found["request"]))
         return
     found = session.call("org_requests", at=at or "", closed=closed)
     found["requests"] = [each for each in found["requests"] if name in (None, each["name"])]
-    session.emit(found, "\n\n".join(map(outline, found["requests"])) or "No requests.")
+    session.emit(found, "\n\n".join(map(describe_request, found["requests"])) or "No requests.")
     if found["unanswered"]:
         names = unbroken(", ".join(found["unanswered"]))
         session.say(f"No answer from {names}: unreachable, or an older release.")
@@ -136,7 +137,7 @@ def approve(
         found = client.call("org_request", name=name, fingerprint=fingerprint or "", at=at or "")
         shown = found["request"]
         if fingerprint is None:
-            session.say(outline(shown))
+            session.say(describe_request(shown))
             click.confirm(
                 "Does its author see this fingerprint, and do you approve?", abort=True, err=True
             )
@@ -191,7 +192,7 @@ def _founded(client: Client) -> Founded:
 
 
 def report(session: Session, done: dict[str, Any]) -> None:
-    session.emit(done, outline(done))
+    session.emit(done, describe_request(done))
     if done.get("competes_with"):
         session.say(
             "warning: a change of the root with other terms is pending. Agree on one, and withdraw "

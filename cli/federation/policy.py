@@ -15,9 +15,10 @@ from hive.errors import ConfigError, LineError
 from ..common.command import command, group
 from ..common.flags import warn, warn_ignored
 from ..common.inputs import read_file_bounded
-from ..common.output import outline, plain, table, unbroken
+from ..common.output import entries, plain, table, unbroken
 from ..common.session import Session
 from ..common.times import moment
+from .policy_text import action_content, describe_decision, describe_policies
 
 FILE_BYTES_MAX: Final = 1024 * 1024
 SHOWN_DIGITS: Final = 16
@@ -183,7 +184,7 @@ def retire(session: Session, namespace: str, dry_run: bool, yes: bool, wait_s: i
     found = session.call("policy_retire", namespace=namespace)
     if found.get("starts_log"):
         warn(_NEW_LOG)
-    held = [f"{name}: {count} deltas" for name, count in found["deltas"].items()]
+    held = [f"{name}: {entries(count)}" for name, count in found["deltas"].items()]
     text = "\n".join([*(held or [f"This node holds nothing of {namespace}."]), *_warnings(found)])
     if dry_run:
         session.emit(found, f"{text}\nNothing was changed.")
@@ -207,12 +208,7 @@ def pending(session: Session, id: str | None, agent: str | None) -> None:
         )
         return
     found = session.call("policy_action", id=id, **viewer)
-    details: dict[str, Any] = {
-        key: found[key] or "unavailable" for key in ("source", "content", "erases") if key in found
-    }
-    if "changes" in found:
-        details["diff"] = found["changes"]["diff"]
-    session.emit(found, f"{describe_action(found)}\n{outline(details)}")
+    session.emit(found, "\n".join([describe_action(found), *action_content(found)]))
 
 
 @command("approve", example="hive policy approve 3fa85f6457174562")
@@ -249,14 +245,7 @@ def withdraw(session: Session, id: str) -> None:
 def show(session: Session, namespace: str) -> None:
     """Show all policies, or those that a namespace inherits and their combined effect."""
     found = session.call("policy_show", namespace=namespace.removesuffix("/*"))
-    parts = [
-        f"{each['namespace']}: {each['state']}, epoch {each['epoch']}\n"
-        + outline(each["settings"], 1)
-        for each in found["policies"]
-    ]
-    if found["effective"]:
-        parts.append(outline({"in effect": {k: v for k, v in found["effective"].items() if v}}))
-    session.emit(found, "\n".join(parts) or "No policy applies.")
+    session.emit(found, describe_policies(found))
 
 
 @command("explain", example="hive policy explain acme/healthcare --agent scribe")
@@ -267,7 +256,7 @@ def show(session: Session, namespace: str) -> None:
 def explain(session: Session, namespace: str, **arguments: Any) -> None:
     """Say whether an agent may do something in a namespace, and why."""
     found = session.call("policy_explain", namespace=namespace.removesuffix("/*"), **arguments)
-    session.emit(found, outline(found))
+    session.emit(found, describe_decision(found))
 
 
 @command("history", example="hive policy history acme/eu")
@@ -311,9 +300,9 @@ def _warnings(changes: dict[str, Any]) -> list[str]:
 def describe_action(action: dict[str, Any]) -> str:
     """An action's state, votes and next step."""
     id, state = action["id"][:SHOWN_DIGITS], action["state"]
-    epoch = f", epoch {action['epoch']}" if action["epoch"] else ""
+    version = f", version {action['epoch']}" if action["epoch"] else ""
     lines = [
-        f"{id}  {action['kind']} in {action['namespace']}: {state}{epoch}",
+        f"{id}  {action['kind']} in {action['namespace']}: {state}{version}",
         f"proposed by {action['proposer']}, {moment(action['proposed_at_ms'])}",
     ]
     if departed := action.get("departed"):

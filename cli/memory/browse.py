@@ -11,7 +11,7 @@ import click
 from ..common.command import command
 from ..common.flags import warn_ignored
 from ..common.inputs import DELTA_ID
-from ..common.output import counted, first_few, line, outline, table, whose
+from ..common.output import counted, facts, first_few, joined, line, table, whose
 from ..common.session import Session
 from ..common.times import moment
 from .log import shown as log_table
@@ -100,14 +100,20 @@ def get(session: Session, **options: Any) -> None:
     """Show the current version of a memory, given its key or the id of any version."""
     check_reach(options)
     memory = session.call("get", **_named(options))
-    fields = {name: memory[name] or None for name in ("tags", "kind", "priority", "supersedes")}
-    fields["key"] = memory.get("key")
-    if others := [f"{x['id'][:12]} by {x['author_name']}" for x in memory.get("conflicts", ())]:
-        fields["conflicts"] = f"{', '.join(others)} (see `hive history`)"
-    fields["confidence"] = memory["confidence"]
-    if memory["metadata"]:
-        fields["metadata"] = json.dumps(memory["metadata"], ensure_ascii=False)
-    session.emit(memory, f"{shown(memory)}\n{outline(given(fields))}".rstrip())
+    others = [f"{x['id'][:12]} by {x['author_name']}" for x in memory.get("conflicts", ())]
+    metadata = json.dumps(memory["metadata"], ensure_ascii=False) if memory["metadata"] else ""
+    key = memory.get("key") or ()
+    rows = [
+        ("Key", key if isinstance(key, str) else joined(key)),
+        ("Tags", joined(memory["tags"])),
+        ("Kind", memory["kind"]),
+        ("Priority", memory["priority"] or None),
+        ("Confidence", memory["confidence"]),
+        ("Metadata", metadata),
+        ("Replaces", (memory["supersedes"] or "")[:12]),
+        ("Conflicts", f"{joined(others)} (see `hive history`)" if others else ""),
+    ]
+    session.emit(memory, f"{shown(memory)}\n{facts(rows)}".rstrip())
     say_reach(session, memory)
 
 

@@ -354,7 +354,7 @@ def _ask(
     render: Callable[[Sequence[Mapping[str, Any]]], str],
 ) -> None:
     check_reach(arguments)
-    with session.explained("Indexing new deltas or reading a large part of the graph..."):
+    with session.explained("Indexing new writes or reading a large part of the graph..."):
         pages = list(_pages(session, operation, key, **given(arguments)))
     found = [item for page in pages for item in page[key]]
     answer = pages[0] | pages[-1] | {key: found}  # only the first page has counts

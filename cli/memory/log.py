@@ -9,7 +9,7 @@ import click
 
 from ..common.command import command
 from ..common.inputs import NAMESPACE
-from ..common.output import line, outline, table, whose
+from ..common.output import line, table, unbroken, whose
 from ..common.session import Session
 from ..common.times import moment
 from .options import given, viewing_agent
@@ -57,7 +57,12 @@ def shown(found: Mapping[str, Any]) -> str:
         )
         for entry in found["entries"]
     ]
-    forks = [f"fork proven:\n{outline(fork, 1)}" for fork in found["forks"]]
-    healed = found.get("healed_forks", ())
-    forks += [f"fork healed after a revert:\n{outline(fork, 1)}" for fork in healed]
+    forks = [f"Fork proven: {_fork(fork)}" for fork in found["forks"]]
+    forks += [f"Fork healed after a revert: {_fork(x)}" for x in found.get("healed_forks", ())]
     return "\n\n".join(filter(None, (table(rows), *forks)))
+
+
+def _fork(fork: Mapping[str, Any]) -> str:
+    author = whose(fork["author_name"] or fork["author"][:12], fork["org_name"])
+    both = f"both {fork['first'][:12]} and {fork['second'][:12]}"
+    return unbroken(f"{author} signed {both} as entry {fork['sequence']} in {fork['namespace']}.")

@@ -16,7 +16,7 @@ from ..common.inputs import (
     checked_tags,
     read_text,
 )
-from ..common.output import outline
+from ..common.output import counted, facts
 from ..common.session import Session
 from .options import acting_agent, field_options, given, queue_option, scope_option
 
@@ -126,8 +126,10 @@ def wait(session: Session, ids: tuple[str, ...], **options: Any) -> None:
     exit code is 7 if the time runs out.
     """
     done = session.call("wait_durable", ids=list(ids), **given(options))
-    shown = [{k: v for k, v in each.items() if k != "proof"} for each in done["durability"]]
-    session.emit(done, outline({"durable": shown}))
+    from .verify_report import copy_rows
+
+    verdict = f"Confirmed {counted(len(done['ids']), 'write')} as durable."
+    session.emit(done, f"{verdict}\n{facts(copy_rows(done['durability']))}".rstrip())
 
 
 def _checked(options: dict[str, Any]) -> dict[str, Any]:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections import Counter
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, cast
@@ -14,17 +13,20 @@ from hive.errors import ConfigError, MalformedFrame
 
 from ..common.command import command
 from ..common.inputs import OLD_FILE, read_file_bounded
-from ..common.output import FAILED, outline, whose
-from ..common.retired_nodes import outline_with_retired
+from ..common.output import FAILED
 from ..common.session import Session
+from .verify_report import (
+    describe_bundle,
+    describe_certificate,
+    describe_read_log,
+    describe_receipts,
+)
 
 if TYPE_CHECKING:
     from hive.wire.ids import Digest
 
 FEDERATION_BYTES_MAX = 8 * 1_024 * 1_024
 ACKNOWLEDGEMENT_BYTES_MAX = 16 * 1_024 * 1_024
-_REFUSED_SHOWN = 5
-_AUTHORS_SHOWN = 20
 _FILE_HINT = (
     "use a file from `hive export --namespace NAME -o FILE.bundle` or `hive wait ID --json`; "
     "a JSON Lines export has no proofs"
@@ -108,7 +110,7 @@ def verify(
     data = json.loads(report.to_json())
     if lineage:
         data.update(lineage=asdict(lineage), is_valid=report.is_valid and not lineage.first_broken)
-    session.emit(data, _shown(data))
+    session.emit(data, describe_bundle(data))
     if lineage and (broken := lineage.first_broken):
         session.say(f"First broken item: {broken.kind} {broken.id} ({broken.reason})")
     if trusted is None:
@@ -141,7 +143,7 @@ def _acknowledgement(content: bytes) -> Any:
 
 
 def _report_receipts(session: Session, report: dict[str, Any]) -> None:
-    session.emit(report, outline(report))
+    session.emit(report, describe_receipts(report))
     if not report["is_valid"]:
         session.say("The storage receipts do not verify.")
         click.get_current_context().exit(FAILED)
@@ -150,10 +152,7 @@ def _report_receipts(session: Session, report: dict[str, Any]) -> None:
 
 
 def _report_read_log(session: Session, report: dict[str, Any]) -> None:
-    shown = {name: value for name, value in report.items() if name not in ("records", "problems")}
-    session.emit(report, outline(shown))
-    for problem in report["problems"][:_AUTHORS_SHOWN]:
-        session.say(problem)
+    session.emit(report, describe_read_log(report))
     if not report["is_valid"]:
         session.say("The read log does not verify.")
         click.get_current_context().exit(FAILED)
@@ -162,7 +161,7 @@ def _report_read_log(session: Session, report: dict[str, Any]) -> None:
 
 
 def _report_erasure(session: Session, report: dict[str, Any]) -> None:
-    session.emit(report, outline_with_retired(report))
+    session.emit(report, describe_certificate(report))
     if not report["is_valid"]:
         session.say(f"The certificate does not verify: {report['problems'][0]}.")
     elif not report["is_complete"]:
@@ -187,24 +186,6 @@ def _known(revocations: tuple[Path, ...], now_ms: int) -> list[bytes]:
     contents = (read_file_bounded(path, PAGED_ARMOUR_BYTES_MAX) for path in revocations)
     read = [read_revocation(content, now_ms)[0].envelopes for content in contents]
     return list(dict.fromkeys(envelope for envelopes in read for envelope in envelopes))
-
-
-def _shown(report: dict[str, Any]) -> str:
-    """Totals, authors and only the first refusals, because a bundle from another federation is
-    refused entirely."""
-    refused = {
-        "refused_records": report["refused_records"],
-        "refused_deltas": [each for each in report["deltas"] if each["verdict"] == "refused"],
-    }
-    standing = [each for each in report["deltas"] if each["verdict"] != "refused"]
-    authors = Counter(whose(each["author"], each["org"]) for each in standing)
-    head = {name: value for name, value in report.items() if name != "deltas"}
-    head["authors"] = dict(authors.most_common(_AUTHORS_SHOWN))
-    bound = {each["namespace"]: each["residency"] for each in standing if each["residency"]}
-    head["bound_to_regions"] = bound
-    text = outline(head | {name: bad[:_REFUSED_SHOWN] for name, bad in refused.items()})
-    more = sum(len(bad[_REFUSED_SHOWN:]) for bad in refused.values())
-    return f"{text}\n{more:,} more were refused: --json lists them" if more else text
 
 
 def _digest(text: str) -> Digest:

@@ -9,7 +9,7 @@ import click
 
 from ..common.backups import BACKUP_FD, staging
 from ..common.command import command
-from ..common.output import outline
+from ..common.output import entries, joined, size, unbroken
 from ..common.session import Session
 
 
@@ -52,10 +52,14 @@ def backup(
         done |= {"path": str(directory.absolute()), "encrypted": True}
     else:
         done = _back_up(session, directory, allow_damage)
-    shown = {key: value for key, value in done.items() if key not in ("lacks", "warnings")}
+    contents = f"{entries(done['deltas'])} ({size(done['bytes'])})"
+    state = "verified" if done["verified"] else "damaged"
+    state += " and encrypted" if done.get("encrypted") else ""
+    lines = [f"Backed up {contents} to {done['path']}. The copy is {state}."]
+    lines += [f"Damage: {fault}" for fault in done.get("damage", ())]
     if missing := (done.get("lacks") or {}).get("namespaces"):
-        shown["lacks"] = [gap["name"] for gap in missing]
-    session.emit(done, outline(shown))
+        lines.append(f"It lacks these namespaces: {joined(gap['name'] for gap in missing)}.")
+    session.emit(done, "\n".join(map(unbroken, lines)))
 
 
 def _back_up(session: Session, directory: Path, allow_damage: bool) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from typing import Any
 from hive.errors import HiveError
 
 from ..common.command import command
-from ..common.output import outline
+from ..common.output import size
 from ..common.session import Session
 
 
@@ -41,9 +41,8 @@ def compact(session: Session) -> None:
         "as_is": replaced,
     }
     warned = {"warnings": sizes["warnings"]} if "warnings" in sizes else {}
-    session.emit(
-        data | warned, outline({key: value for key, value in data.items() if key != "as_is"})
-    )
+    change = f"from {size(before)} to {size(sizes['bytes'])}"
+    session.emit(data | warned, f"Compacted the store {change}.")
     if replaced:
         session.say(
             "Old stores left by restores were not compacted and may contain forgotten memories. "

@@ -9,7 +9,7 @@ import click
 
 from ..common.command import command, group
 from ..common.inputs import DELTA_ID
-from ..common.output import line, quoted, table
+from ..common.output import line, quoted, refusal_cause, table
 from ..common.session import Session
 from ..common.times import moment
 
@@ -83,7 +83,7 @@ def restore(session: Session, **options: Any) -> None:
     done = session.call("cut_off_restore", **_given(options))
     session.emit(done, _table(done["entries"]))
     for each in done["skipped"]:
-        session.say(f"Skipped {each['id'][:12]}: {each['reason']}.")
+        session.say(f"Skipped {each['id'][:12]}: {refusal_cause(each['reason'])}.")
     _conclude(session, done, f"Restored {done['restored_count']} entries.")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -14,29 +14,38 @@ from hive.custody.folder import MARK
 
 from ..common import builds
 from ..common.command import command
-from ..common.output import REFUSED, counted, plain, unbroken
+from ..common.output import REFUSED, counted, explained, unbroken
 from ..common.session import Session
 
 if TYPE_CHECKING:
     from hive.node.reporting.findings import Finding
 
-_NOUNS: Final = {"error": "error", "warning": "warning", "info": "note"}
-"""What the summary calls a finding of each severity."""
+_HEADINGS: Final = {
+    "data": "Needs action now: data or secrets are at risk",
+    "service": "Needs action now: something does not work",
+    "degraded": "Needs action soon: degraded, or about to stop",
+    "none": "For information",
+}
 
 
 @command("doctor", example="hive doctor || echo 'this node refuses writes'")
 def doctor(session: Session) -> None:
-    """Diagnose this node and show the cause and remedy of each problem.
+    """Diagnose this node, and show each problem and its remedy, most harmful first.
 
-    The report explains every reason for an ingress refusal on this node. The exit code is 3 if the
-    default agent cannot write to the default namespace now, or the store is inconsistent.
+    Risks to data or secrets come first, then lost service, degraded service, and information. The
+    exit code is 3 if the default agent cannot write to the default namespace now, or the store is
+    inconsistent.
     """
+    from hive.node.reporting.findings import harm_of
+
     found = session.call("doctor")
     if session.is_node_running() and builds.outdated(session.home):
         found["findings"].append(_restart_finding())
     found["findings"] += map(_tilde_finding, _homes_in_tilde_folders(session.home))
-    session.say(_summary(found))
-    session.emit(found, "\n\n".join(_shown(finding) for finding in found["findings"]))
+    for finding in found["findings"]:  # a node of an earlier release does not rank them
+        finding.setdefault("harm", harm_of(finding))
+    session.say(_verdict(found))
+    session.emit(found, _sections(found["findings"]))
     for advice in found.get("advice", ()):
         session.say(f"Advice: {advice}")
     if paths := found.get("paths"):
@@ -46,18 +55,29 @@ def doctor(session: Session) -> None:
         click.get_current_context().exit(REFUSED)
 
 
-def _summary(found: Mapping[str, Any]) -> str:
+def _verdict(found: Mapping[str, Any]) -> str:
     findings = found["findings"]
-    if not (findings or found["refuses_writes"]):
-        return "No problems found; this node accepts writes."
-    severities = Counter(finding["severity"] for finding in findings)
-    counts = [counted(severities[name], noun) for name, noun in _NOUNS.items() if severities[name]]
-    sentences = [f"Found {', '.join(counts)}."] if counts else []
-    if any("reads" in finding.get("stops", ()) for finding in findings):
-        sentences.append("This node is not ready for reads.")
-    if found["refuses_writes"]:
-        sentences.append("This node refuses writes.")
-    return " ".join(sentences)
+    harms = Counter(finding["harm"] for finding in findings)
+    now, soon = harms["data"] + harms["service"], harms["degraded"]
+    if now:
+        problems = f"{_need(now)} action now" + (f", and {soon} soon" if soon else "")
+    else:
+        problems = f"{_need(soon)} action soon" if soon else "No problems found"
+    writes = "refuses writes" if found["refuses_writes"] else "accepts writes"
+    is_unready = any("reads" in finding.get("stops", ()) for finding in findings)
+    return f"{problems}; this node {writes}{', and is not ready for reads' * is_unready}."
+
+
+def _need(count: int) -> str:
+    return counted(count, "problem needs", "problems need")
+
+
+def _sections(findings: Sequence[Finding]) -> str:
+    parts = []
+    for harm, heading in _HEADINGS.items():
+        if shown := [_shown(finding) for finding in findings if finding["harm"] == harm]:
+            parts += [heading, *shown]
+    return "\n\n".join(parts)
 
 
 def _restart_finding() -> Finding:
@@ -90,8 +110,9 @@ def _tilde_finding(home: Path) -> Finding:
 
 
 def _shown(finding: Finding) -> str:
-    detail = f" ({unbroken(str(finding['detail']))})" if finding.get("detail") else ""
-    return plain(
-        f"{finding['severity']}: {finding['code']}{detail}\n"
-        f"  cause:  {finding['cause']}\n  remedy: {finding['remedy']}"
-    )
+    """The name in brackets is the one under which the manual and the alerts list the finding."""
+    lines = [f"- {finding['cause']} [{finding['code']}]"]
+    if finding.get("detail"):
+        lines.append(f"  Details: {explained(str(finding['detail']))}")
+    lines.append(f"  What to do: {finding['remedy']}")
+    return "\n".join(map(unbroken, lines))

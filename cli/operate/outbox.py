@@ -8,7 +8,7 @@ import click
 
 from ..common.command import command, group
 from ..common.inputs import DELTA_ID
-from ..common.output import quoted, table
+from ..common.output import quoted, refusal_cause, table
 from ..common.session import Session
 
 TEXT_LENGTH: Final = 60
@@ -36,7 +36,7 @@ def list_(session: Session) -> None:
             each["state"],
             each["namespace"],
             quoted(each["content"].get("text", f"({each['kind']})")[:TEXT_LENGTH]),
-            quoted(each["reason"]),
+            refusal_cause(each["reason"]),
         )
         for each in found["entries"]
     ]

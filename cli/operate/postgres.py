@@ -9,7 +9,7 @@ from typing import Final
 import click
 
 from ..common.command import command, group
-from ..common.output import outline
+from ..common.output import counted, entries
 from ..common.session import Session
 
 PROGRESS_S: Final = 5
@@ -32,20 +32,20 @@ def sync(session: Session) -> None:
                 f"Copied {found['copied_row']:,} and indexed {found['indexed_row'] or 0:,} "
                 f"of {found['last_row']:,} rows"
             )
-    session.emit(found, outline(found))
+    session.emit(found, f"Postgres is up to date, with {counted(found['last_row'], 'row')}.")
 
 
 @command("restore", example="hive postgres restore")
 @click.option(
     "--discard-refused",
     is_flag=True,
-    help="Finish even if ingress refuses some deltas, and delete those from the database.",
+    help="Finish even if the node refuses some entries, and delete those from the database.",
 )
 def restore(session: Session, discard_refused: bool) -> None:
     """Rebuild a lost node from its Postgres database.
 
     Run it in a home that has the lost node's keys and config.toml, or on a new node of the same
-    organisation. Every delta passes the ingress checks. This node then owns the database, and the
+    organisation. Every entry is checked like a new write. This node then owns the database, and the
     previous owner can no longer use it.
 
     Policies are restored too. If the lost node was the only voter, run `hive governance reset`
@@ -55,7 +55,12 @@ def restore(session: Session, discard_refused: bool) -> None:
         if not session.is_node_running():
             _replace_lost_store(session)
         found = session.call("postgres_restore", discard_refused=discard_refused)
-    session.emit(found, outline({key: found[key] for key in found if key != "warnings"}))
+    text = f"Postgres had {entries(found['deltas'])}; {found['admitted']:,} were restored."
+    if found["discarded"]:
+        text += f" Refused and deleted: {found['discarded']:,}."
+    if found.get("cut_off"):
+        text += f" Cut off: {found['cut_off']:,}; see `hive cut-off list`."
+    session.emit(found, text)
 
 
 @command("detach", example="hive postgres detach")

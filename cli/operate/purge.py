@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from ..common.command import command
+from ..common.output import entries
 from ..common.session import Session
 
 
@@ -23,7 +24,7 @@ def purge(session: Session, dry_run: bool, yes: bool) -> None:
     from hive.node.identity.records import compact
 
     foreign = session.call("foreign_data")["namespaces"]
-    listing = "\n".join(f"{name}: {count} deltas" for name, count in foreign.items())
+    listing = "\n".join(f"{name}: {entries(count)}" for name, count in foreign.items())
     home = Home(session.home)
     if foreign and not dry_run:
         if session.is_node_running():

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
@@ -13,7 +13,7 @@ from hive.errors import DamagedMetadata, StateError, StoreError
 from ..common.backups import BACKUP_FD, plain_backup
 from ..common.command import command
 from ..common.flags import warn_ignored
-from ..common.output import outline
+from ..common.output import counted, entries, unbroken
 from ..common.session import Session
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def repair(
 ) -> None:
     """Check the store, and fetch damaged or missing entries from peers.
 
-    Copies pass the same checks as any delta, and forgotten text stays forgotten. A stopped node
+    Copies pass the same checks as any write, and forgotten text stays forgotten. A stopped node
     goes online while the command runs.
 
     If the store does not open, is empty or is gone, it is rebuilt from what is intact and from
@@ -101,10 +101,7 @@ def repair(
             found = session.call("repair", **arguments) | {"rebuilt": False, "next_steps": []}
         else:
             found = _repair_stopped(session, arguments, peers, listen, discard)
-    shown = ["checked", "damaged", "repaired", "index_faults", "remaining", "rebuilt"]
-    shown += [key for key in ("recovered", "not_admitted") if found.get(key)]
-    lost = [" ".join(each.values()) for each in found["unrepaired"]]
-    session.emit(found, "\n".join([outline({key: found[key] for key in shown}), *lost]))
+    session.emit(found, "\n".join(map(unbroken, _outcome(found))))
     for step in found["next_steps"]:
         session.say(f"Next: {step}")
     if dry_run and (found["remaining"] or found["index_faults"]):
@@ -113,6 +110,25 @@ def repair(
         raise StoreError(
             f"no intact copy of {found['remaining']} entries arrived", hint=UNREPAIRED_HINT
         )
+
+
+def _outcome(found: Mapping[str, Any]) -> Iterator[str]:
+    if found["rebuilt"]:
+        yield "Rebuilt the store."
+    checked = f"Checked {entries(found['checked'])}"
+    if found["damaged"]:
+        yield f"{checked}: {found['damaged']:,} damaged, {found['repaired']:,} of them repaired."
+    else:
+        yield f"{checked}: none is damaged."
+    if found["index_faults"]:
+        yield f"Found {counted(found['index_faults'], 'fault')} in the store's indexes."
+    if found.get("recovered"):
+        yield f"Recovered {entries(found['recovered'])} from the backup."
+    if found.get("not_admitted"):
+        yield f"Refused {entries(found['not_admitted'])} of the backup."
+    for lost in found["unrepaired"]:
+        where = f" in {lost['namespace']}" if "namespace" in lost else ""
+        yield f"Still damaged: the {lost['kind']} {lost['id']}{where}."
 
 
 def _repair_stopped(

@@ -15,7 +15,7 @@ from hive.errors import StateError
 
 from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
-from ..common.output import outline, unbroken
+from ..common.output import entries, size, table, unbroken
 from ..common.partial_writes import rolled_back
 from ..common.session import Session
 
@@ -76,7 +76,8 @@ def restore(
     if old:
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}
-    session.emit(data, outline(data))
+    restored = f"{entries(contents.delta_count)} ({size(contents.file_bytes)})"
+    session.emit(data, unbroken(f"Restored {restored} to {home}."))
 
 
 def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: int | None) -> None:
@@ -94,10 +95,12 @@ def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: 
         plain = stack.enter_context(plain_backup(session, backup, descriptor))
         scratch = stack.enter_context(staging(session.home)) if plain == backup else plain / "trial"
         found = try_backup(plain, home, Home(scratch), passphrase, allow_damage=allow_damage)
-    shown = {key: found[key] for key in ("deltas", "bytes", "verified", "keys_checked")}
-    rows = [f"  {unbroken(name)}: {count}" for name, count in found["namespaces"].items()]
-    heading = "deltas by namespace:" if rows else "deltas by namespace: none"
-    session.emit(found, "\n".join([outline(shown), heading, *rows]))
+    state = "is intact" if found["verified"] else "is damaged"
+    keys = "It opens with this home's keys." if found["keys_checked"] else "No keys were checked."
+    verdict = f"The backup {state}, and has {entries(found['deltas'])} ({size(found['bytes'])})."
+    counts = table((f"  {name}", f"{count:,}") for name, count in found["namespaces"].items())
+    lines = (f"{verdict} {keys}", counts, "Nothing was changed.")
+    session.emit(found, "\n".join(filter(None, lines)))
 
 
 def _allow_reimport(home: Path, backup: Path, newer: LmdbStore | None, fresh: Path) -> None:

@@ -10,15 +10,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
 from ..common.command import command
-from ..common.output import counted, first_few, outline, table, unbroken, whose
+from ..common.output import counted, entries, first_few, refusal_cause, size, table, unbroken, whose
 from ..common.session import Session
 from ..common.times import moment
 
 _Report = Mapping[str, Any]
 _Rows = Iterator[tuple[str, str]]
-_OPTIONAL_SECTIONS: Final = ("departure", "custody", "postgres", "stalled")
 NAMESPACE_COUNT_MAX: Final = 10
-_UNITS: Final = ("bytes", "KiB", "MiB", "GiB", "TiB")
 
 
 @command("status", example="hive status --json")
@@ -35,10 +33,9 @@ def status(session: Session) -> None:
 def status_text(found: _Report) -> str:
     """The result of the operation `status` for a person to read."""
     rows = [*_identity(found), *_network(found), *_pool(found), *_writes(found)]
-    rows += [*_store(found), *_work(found)]
-    sections = {name: found[name] for name in _OPTIONAL_SECTIONS if found.get(name)}
+    rows += [*_store(found), *_work(found), *_dependencies(found)]
     parts = [_summary(found), table(rows), _replication(found.get("replication", []))]
-    return "\n\n".join(filter(None, [*parts, outline(sections)]))
+    return "\n\n".join(filter(None, parts))
 
 
 def _summary(found: _Report) -> str:
@@ -57,6 +54,13 @@ def _identity(found: _Report) -> _Rows:
     node, federation = found["node"], found["federation"]
     place = ", ".join(f"{key} {node[key]}" for key in ("region", "zone", "cell") if node.get(key))
     yield "Place", place
+    if departure := found.get("departure"):
+        how = "left" if departure["kind"] == "left" else "was expelled from"
+        yield "Membership", f"this organisation {how} the federation, {moment(departure['at_ms'])}"
+        if not departure["announced"]:
+            yield "", "no other member has confirmed that it knows"
+        if departure["to_erase"]:
+            yield "", f"{entries(departure['to_erase'])} of other organisations still to erase"
     if node.get("is_copy"):
         yield "Clone", "this home is a clone of another node's; see `hive doctor`"
     yield "Federation", federation["id"]
@@ -114,7 +118,7 @@ def _writes(found: _Report) -> _Rows:
         else:
             yield "Writes", "not checked, because this node has no valid default agent"
         for each in writes["refused"]:
-            cause = ": ".join(filter(None, (each["reason"], each["detail"])))
+            cause = refusal_cause(": ".join(filter(None, (each["reason"], each["detail"]))))
             yield "", f"refused in {each['namespace']} ({cause}); see `hive doctor`"
     freshness = found["freshness"]
     state = "up to date" if freshness["is_fresh"] else "the list may be out of date"
@@ -136,11 +140,11 @@ def _writes(found: _Report) -> _Rows:
 def _store(found: _Report) -> _Rows:
     store = found["store"]
     capacity = store.get("capacity_bytes", store["bytes_max"])
-    used = f"{_size(store['bytes_used'])} of {_size(capacity)} used"
+    used = f"{size(store['bytes_used'])} of {size(capacity)} used"
     yield "Store", used + "; it is nearly full" * store["is_warning"]
     if len(shares := store.get("shares", ())) > 1:
-        yield "", _listed(f"{_size(each['bytes'])} by {each['org_name']}" for each in shares)
-        yield "", f"each organisation is guaranteed {_size(store['guaranteed_bytes'])}"
+        yield "", _listed(f"{size(each['bytes'])} by {each['org_name']}" for each in shares)
+        yield "", f"each organisation is guaranteed {size(store['guaranteed_bytes'])}"
     if held_back := store.get("held_back"):
         names = _listed(f"{held['org_name']} ({held['resource']})" for held in held_back)
         yield "Held back", f"{names}; see `hive doctor`"
@@ -166,7 +170,7 @@ def _work(found: _Report) -> _Rows:
         deadline = f"erased within {_duration(erasure['within_s'])}, or by `hive compact`"
         yield "Erasure", f"{pending} still on disk; {deadline}"
     if erasure.get("cut_off_bytes"):
-        yield "Cut off", f"{_size(erasure['cut_off_bytes'])} hidden by a revocation or a fork"
+        yield "Cut off", f"{size(erasure['cut_off_bytes'])} hidden by a revocation or a fork"
     for each in found.get("policy", {}).get("handover", ()):
         share = f"{each['deltas_confirmed']:,} of {each['deltas_here']:,} entries confirmed"
         by = f" by {each['to']}" if each["to"] else ""
@@ -176,6 +180,27 @@ def _work(found: _Report) -> _Rows:
         yield "Model", f"{recall['embedder']}: {share}, {recall['withheld_count']:,} withheld"
         if recall["embedder_error"]:
             yield "", recall["embedder_error"]
+
+
+def _dependencies(found: _Report) -> _Rows:
+    """The key devices, Postgres, and the work that waits for other nodes."""
+    for device in found.get("custody", ()):
+        yield "Key device", f"{device['device']} is {device['state']}: {_listed(device['keys'])}"
+        if device["error"]:
+            yield "", "; ".join(filter(None, (device["error"], device["hint"])))
+        if (left_s := device.get("token_expires_in_s")) is not None:
+            yield "", f"its token expires in {_duration(left_s)}"
+    if postgres := found.get("postgres"):
+        copied = f"{postgres['copied_row']:,} of {postgres['last_row']:,} rows copied"
+        indexed = postgres["indexed_row"]
+        yield "Postgres", copied if indexed is None else f"{copied}, {indexed:,} indexed"
+        if postgres.get("erasures_pending"):
+            yield "", f"{entries(postgres['erasures_pending'])} still to erase"
+        if postgres["error"]:
+            yield "", postgres["error"]
+    for stall in found.get("stalled", ()):
+        waiting = f"for {_duration(stall['seconds'])}, waiting for {_listed(stall['peers'])}"
+        yield "Stalled", f"{stall['work']} ({stall['what']}) {waiting}"
 
 
 def _replication(namespaces: list[_Report]) -> str:
@@ -208,8 +233,3 @@ def _duration(seconds: float) -> str:
 
 def _listed(values: Iterable[object]) -> str:
     return ", ".join(unbroken(str(value)) for value in values) or "none"
-
-
-def _size(count: int) -> str:
-    power = min(max(count.bit_length() - 1, 0) // 10, len(_UNITS) - 1)
-    return f"{count / 1_024**power:.1f}".removesuffix(".0") + f" {_UNITS[power]}"

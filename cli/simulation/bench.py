@@ -34,7 +34,7 @@ BENCHES: Final[dict[str, str]] = {
     "graph": "Measure link import and graph queries beside recursive SQL in SQLite.",
     "governance": "Measure commits to the governance log beside etcd, and leader failover.",
     "holders": "Simulate how fast shared namespaces spread with and without private ones.",
-    "ingest": "Measure ingress of single and batched deltas against raw signature verification.",
+    "ingest": "Measure the checks of single and batched writes against raw signature verification.",
     "latency": "Measure recall through the client beside chromadb, and a subject search.",
     "ledger": "Simulate the cost of joining an old governance log, and its growth with agents.",
     "mcp": "Measure the context that MCP profiles take, and the start-up of `hive mcp`.",

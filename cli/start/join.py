@@ -215,7 +215,7 @@ def join(
     if joined := _enrol(session, text, node, lambda: keyring_passphrase(session), is_up=is_up):
         made, passphrase, more = joined
         if name != made.name:
-            warn_ignored(f"because the invite names the node {made.name}", "--name")
+            warn_ignored(f"because the issuer named the node {made.name}", "--name")
         if read_token(text)[0] == STANDBY:
             from .standby import fetch_state
 

@@ -31,7 +31,7 @@ from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
 from ..common.detached import stop_node
 from ..common.new_node import check_listen, start_node, upgrade_new_home
-from ..common.output import outline
+from ..common.output import entries, unbroken
 from ..common.progress import bar
 from ..common.session import STORE_WAIT_S, Session
 
@@ -154,7 +154,14 @@ def _move(
         if was_running or options.is_up:
             report |= start_node(session, passphrase)
     if not options.is_quiet:
-        session.emit({"dry_run": False, **report}, outline(report))
+        count = sum(plan.survey["namespaces"].values())
+        lines = [
+            f"Moved this home into {plan.into}, with {entries(count)}.",
+            f"federation: {report['federation']}",
+        ]
+        if "pid" in report:
+            lines.append("The node runs until `hive down`.")
+        session.emit({"dry_run": False, **report}, "\n".join(map(unbroken, lines)))
     _report_revoked(session, survey, plan, switch)
     if count := plan.unsent_count:
         session.say(f"Some writes were refused or still wait ({count:,}): see `hive outbox list`.")

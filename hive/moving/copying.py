@@ -92,7 +92,7 @@ class Copier:
         """What the node is waiting for; empty if nothing."""
         refusal = write_refusal(self._new, agent, namespace)
         if refusal and refusal.reason.code in _PASSING:
-            return f"{refusal.reason.code} ({refusal.detail})"
+            return refusal.explanation
         # A policy refuses before the lease is checked, although it may have been replaced.
         has_lease = self._new.access.gate.has_lease(namespace, clocks.read())
         return "" if has_lease else "the voters have not confirmed its policies"

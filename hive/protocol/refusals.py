@@ -7,6 +7,7 @@ safely relay duplicates, deltas out of order or an author's fork.
 
 from __future__ import annotations
 
+import re
 from enum import Enum
 from typing import Final
 
@@ -44,6 +45,12 @@ class Refusal:
     def is_blamed(self) -> bool:
         """Whether to penalise the sender. Exceeding a rate limit was already its own penalty."""
         return self.reason.fault is Fault.SENDER and self.reason is not OVER_BUDGET
+
+    @property
+    def explanation(self) -> str:
+        """The cause and the detail, as the text of an error."""
+        cause = self.reason.cause.removesuffix(".")
+        return cause[:1].lower() + cause[1:] + (f": {self.detail}" if self.detail else "")
 
 
 _all: list[Reason] = []
@@ -87,42 +94,42 @@ FRAME_TOO_LARGE = _reason(
     "frame_too_large",
     0,
     Fault.SENDER,
-    "The delta is larger than the format allows.",
+    "The write is larger than the format allows.",
     "Split the memory into parts of at most 64 KiB of text.",
 )
 MALFORMED = _reason(
     "malformed",
     1,
     Fault.SENDER,
-    "The bytes do not decode to a delta of the right arity, types and sizes.",
+    "The bytes do not decode to a valid log entry.",
     "The sender is faulty, malicious or running an incompatible version.",
 )
 NOT_CANONICAL = _reason(
     "not_canonical",
     2,
     Fault.SENDER,
-    "The delta decodes, but is not canonically encoded.",
+    "The write decodes, but is not canonically encoded.",
     "The sender is faulty, or is trying to give the same content two ids.",
 )
 WRONG_LABEL = _reason(
     "wrong_label",
     3,
     Fault.SENDER,
-    "The signed data is not a delta, or has an unsupported version.",
+    "The signed data is not a log entry, or has an unsupported version.",
     "Check that both peers run compatible versions of hive.",
 )
 WRONG_FEDERATION = _reason(
     "wrong_federation",
     3,
     Fault.SENDER,
-    "The delta was signed for another federation.",
-    "No action needed: a delta cannot be moved between federations.",
+    "The write was signed for another federation.",
+    "No action needed: a write cannot be moved between federations.",
 )
 DUPLICATE = _reason(
     "duplicate",
     4,
     Fault.NOBODY,
-    "This delta has already been verified and stored.",
+    "This write has already been verified and stored.",
     "No action needed.",
 )
 BAD_NAMESPACE = _reason(
@@ -136,21 +143,21 @@ NOT_COVERED = _reason(
     "not_covered",
     5,
     Fault.SENDER,
-    "No single capability of the author covers this action in this namespace from this region.",
+    "The agent lacks the right to do this in this namespace, or from this region.",
     "Ask the organisation's issuer for a wider capability: `hive agent issue`.",
 )
 OUTSIDE_RESIDENCY = _reason(
     "outside_residency",
     5,
     Fault.SENDER,
-    "The delta's signed residency does not allow this node's region.",
+    "The write's signed residency does not allow this node's region.",
     "No action needed on this node: the sender let data leave its jurisdiction.",
 )
 POLICY_UNKNOWN = _reason(
     "policy_unknown",
     5,
     Fault.NOBODY,
-    "The delta relies on a policy or approval that this node has not seen yet.",
+    "The write relies on a policy or approval that this node has not seen yet.",
     "It is deferred until the log has it. If this persists, see `hive governance status`.",
 )
 OUTSIDE_POLICY_REGIONS = _reason(
@@ -164,15 +171,15 @@ RESIDENCY_UNLAWFUL = _reason(
     "residency_unlawful",
     5,
     Fault.AUTHOR,
-    "The delta's signed regions do not match the namespace's residency policy.",
+    "The write's signed regions do not match the namespace's residency policy.",
     "Use the same `residency` setting on this node and the writing node.",
 )
 NOT_A_HOLDER = _reason(
     "not_a_holder",
     5,
     Fault.NOBODY,
-    "This node's organisation may not hold the namespace, so nothing of the delta is stored.",
-    "Use a namespace that both organisations own. A node that sends such deltas needs an upgrade.",
+    "This node's organisation may not hold the namespace, so nothing of the write is stored.",
+    "Use a namespace that both organisations own. A node that sends such writes needs an upgrade.",
 )
 NAMESPACE_RETIRED = _reason(
     "namespace_retired",
@@ -185,15 +192,15 @@ RECEIPT_MISSING = _reason(
     "receipt_missing",
     6,
     Fault.SENDER,
-    "The delta has no admission receipt, so its time is not attested.",
-    "Submit deltas through a node; only the admitting node can issue the receipt.",
+    "The write has no admission receipt, so its time is not attested.",
+    "Submit writes through a node; only the admitting node can issue the receipt.",
 )
 RECEIPT_FOREIGN = _reason(
     "receipt_foreign",
     6,
     Fault.SENDER,
-    "The receipt is for another delta, or was not issued by the delta's writer node.",
-    "No action needed: only the node named in the header may admit the delta.",
+    "The receipt is for another write, or was not issued by the write's writer node.",
+    "No action needed: only the node named in the header may admit the write.",
 )
 RENEW_NODE_FIRST = (
     "This node's own record is not valid either. Check the clock, and run `hive up` where your "
@@ -219,7 +226,7 @@ STAMP_AHEAD = _reason(
     "stamp_ahead",
     6,
     Fault.SENDER,
-    "The delta's timestamp is more than 5 s after its admission time.",
+    "The write's timestamp is more than 5 s after its admission time.",
     "No action needed: its author or writer reported a false time.",
 )
 LOG_AHEAD = _reason(
@@ -235,14 +242,14 @@ PARENT_AHEAD = _reason(
     "parent_ahead",
     6,
     Fault.OURSELVES,
-    "The write updates, invalidates or cites a delta that was written while the clock was ahead.",
+    "The write updates, invalidates or cites an entry that was written while the clock was ahead.",
     "Write that memory or link again, remove the original with `hive forget ID`, and use the copy.",
 )
 FROM_THE_FUTURE = _reason(
     "from_the_future",
     6,
     Fault.NOBODY,
-    "The delta's timestamp is more than 5 s ahead of this node's clock.",
+    "The write's timestamp is more than 5 s ahead of this node's clock.",
     "Compare the clocks of both nodes, and synchronise the one that is wrong.",
 )
 CLOCK_AHEAD = _reason(
@@ -256,7 +263,7 @@ WRONG_EPOCH = _reason(
     "wrong_epoch",
     7,
     Fault.AUTHOR,
-    "The delta was checked under policy epochs or a lease that are not in force.",
+    "The write was checked against a policy version that is no longer, or not yet, in force.",
     "Retry the write; it will be checked against the current policy.",
 )
 NO_LEASE = _reason(
@@ -271,15 +278,15 @@ NOT_FRESH = _reason(
     "not_fresh",
     8,
     Fault.OURSELVES,
-    "This node has no recent freshness statement, so it may have missed a revocation.",
-    "If the node is stopped, run `hive up` so that it receives statements. Otherwise check the "
+    "This node has not heard from the issuers recently, so it may have missed a revocation.",
+    "If the node is stopped, run `hive up` so that it hears from them. Otherwise check the "
     "clock and the connections to the issuers' nodes (`hive peers`).",
 )
 REVOKED = _reason(
     "revoked",
     8,
     Fault.NOBODY,
-    "A record in the author's or writer's chain was revoked or sealed before this delta.",
+    "A record in the author's or writer's chain was revoked or sealed before this write.",
     "If this node also holds the issuer key, start a new generation with `hive keys rotate`. "
     "Without the issuer key, or if the identity was `retired`, ask for an invite under another "
     "name. If the key was rotated on another machine, recover the new key with "
@@ -290,14 +297,14 @@ SEAL_UNKNOWN = _reason(
     8,
     Fault.NOBODY,
     "A revocation affects the log, and the page of its seal that lists the log is missing.",
-    "The delta is deferred until the page arrives. If `hive doctor` keeps reporting missing pages, "
+    "The write is deferred until the page arrives. If `hive doctor` keeps reporting missing pages, "
     "start a node that has them.",
 )
 WITHDRAWN = _reason(
     "withdrawn",
     8,
     Fault.NOBODY,
-    "The writer node withdrew this delta after its store was reverted.",
+    "The writer node withdrew this write after its store was reverted.",
     "Nothing is needed: the writer node issues it again under a new id.",
 )
 QUARANTINED = _reason(
@@ -313,7 +320,7 @@ CHAIN_UNKNOWN = _reason(
     9,
     Fault.NOBODY,
     "Records in the author's or writer's chain are missing and have been requested.",
-    "No action needed: the delta is deferred until they arrive.",
+    "No action needed: the write is deferred until they arrive.",
 )
 CHAIN_REFUSED = _reason(
     "chain_refused",
@@ -327,7 +334,7 @@ FORGED_SIGNATURE = _reason(
     10,
     Fault.SENDER,
     "The author's signature does not verify.",
-    "No action needed: the delta was forged or corrupted.",
+    "No action needed: the write was forged or corrupted.",
 )
 FORGED_RECEIPT = _reason(
     "forged_receipt",
@@ -347,14 +354,14 @@ GAP = _reason(
     "gap",
     11,
     Fault.NOBODY,
-    "Earlier deltas in this log are missing and have been requested.",
-    "No action needed: the delta is deferred until they arrive.",
+    "Earlier entries in this log are missing and have been requested.",
+    "No action needed: the write is deferred until they arrive.",
 )
 FORK = _reason(
     "fork",
     11,
     Fault.AUTHOR,
-    "The author signed two deltas at the same log position; both are kept as proof.",
+    "The author signed two entries at the same log position; both are kept as proof.",
     "After a revert the writer node heals this by itself. If `hive log` still shows the fork, "
     "the author's issuer must find out why and issue a new generation.",
 )
@@ -362,7 +369,7 @@ BROKEN_CHAIN = _reason(
     "broken_chain",
     11,
     Fault.AUTHOR,
-    "The delta is next in sequence, but its previous id or timestamp conflicts with the log.",
+    "The write is next in sequence, but its previous id or timestamp conflicts with the log.",
     "The author must continue from its own head; its issuer may have to issue a new generation.",
 )
 BEING_CUT = _reason(
@@ -370,20 +377,20 @@ BEING_CUT = _reason(
     11,
     Fault.NOBODY,
     "This log is being truncated after a fork or a revocation.",
-    "Retry shortly; truncating a million deltas takes a few minutes.",
+    "Retry shortly; truncating a million entries takes a few minutes.",
 )
 LAW_DENIED = _reason(
     "law_denied",
     12,
     Fault.AUTHOR,
-    "The federation's policy forbids this delta.",
+    "The federation's policy forbids this write.",
     "Check the named policy, and change the write to comply with it.",
 )
 BEYOND_POLICY_CUT = _reason(
     "beyond_policy_cut",
     12,
     Fault.NOBODY,
-    "The delta is dated before a policy that would refuse it, but was not known by then.",
+    "The write is dated before a policy that would refuse it, but was not known by then.",
     "It is held: `hive cut-off list` shows it, and `hive cut-off restore` submits it again.",
 )
 APPROVAL_REQUIRED = _reason(
@@ -411,7 +418,7 @@ LAW_CHANGED = _reason(
     "law_changed",
     13,
     Fault.OURSELVES,
-    "A new epoch, a revocation or a fork took effect while the write was in flight.",
+    "A new policy, a revocation or a fork took effect while the write was in flight.",
     "Retry the write.",
 )
 DURABILITY_NOT_MET = _reason(
@@ -445,3 +452,22 @@ STORE_FAILED = _reason(
 )
 
 REASONS: Final = {reason.code: reason for reason in _all}
+
+_WITH_STEP: Final = re.compile(r"refused at step \d+: (\w+)")
+_CODE: Final = re.compile(r" \(([a-z]+(?:_[a-z]+)+)\)| \(([a-z]+)\)$")
+
+
+def without_codes(message: str) -> str:
+    """A message for a person or a model.
+
+    A refusal's message ends with its code, which is removed. Nodes before release 0.12 send only
+    the step and the code, which are replaced by the cause.
+    """
+
+    def cause(found: re.Match[str]) -> str:
+        return Refusal(REASONS[found[1]]).explanation if found[1] in REASONS else found[0]
+
+    def kept(found: re.Match[str]) -> str:
+        return "" if (found[1] or found[2]) in REASONS else found[0]
+
+    return _WITH_STEP.sub(cause, _CODE.sub(kept, message))

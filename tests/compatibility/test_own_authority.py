@@ -36,7 +36,7 @@ def test_a_partner_keeps_its_private_memory_without_the_founder(nodes):
     nodes.ask("a", "down")
     eventually(lambda: not nodes.ask("b2", "status")["freshness"]["is_fresh"])
     nodes.ask("b2", "remember", "on the second node", "--durability", "quorum:2")
-    assert "no_lease" in nodes.run("b2", "remember", "shared", "-n", "commons").stderr
+    assert "quorum of voters" in nodes.run("b2", "remember", "shared", "-n", "commons").stderr
     on_each(nodes, "b b2", "down")
     for day, home in ((9, "b2"), (89, "b2"), (91, "b")):
         nodes.set_day(day)

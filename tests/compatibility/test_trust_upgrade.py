@@ -48,7 +48,7 @@ def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, rel
     remember("we bid 43 million", "acme/board")
     shared = remember("lunch is at noon", "commons/news")
     eventually(lambda: state(world, "bell", shared) == "live")
-    assert findings(world, "bell")["foreign_data"] == "3 deltas in acme/board"
+    assert findings(world, "bell")["foreign_data"] == "3 entries in acme/board"
     assert state(world, "bell", leaked) == "live"
 
     world.hive("acme", "invite acme-2 -o late.invite")

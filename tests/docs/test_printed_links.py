@@ -30,6 +30,7 @@ SUBJECTS = {
     "docs/start/two-organisations.md": "hive join",
     # Releases 0.4 to 0.7.
     "docs/agents/credentials.md": r"own-key\.md",
+    "docs/compliance/policies.md#limits": r"reference/policies\.md#limits",
     "docs/operate/operations.md": r"hive\.token",
     # Releases 0.2 and 0.3.
     "docs/api.md": r"reference/api\.md",

@@ -63,10 +63,10 @@ async def postgres_restore(
         )
         if absent and not discard_refused:
             raise StateError(
-                f"{absent} of the {count} deltas in Postgres were not admitted; the others are "
+                f"{absent} of the {count} entries in Postgres were not admitted; the others are "
                 "restored, and the database is unchanged",
                 hint="start the node, let it reach its peers and try again. `hive doctor` lists "
-                "the refusals, and --discard-refused deletes those deltas for good",
+                "the refusals, and --discard-refused deletes those entries for good",
             )
         await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
         await follower.mark_stale()  # the previous owner may have left erased rows in the files
@@ -160,7 +160,7 @@ async def recover_from_database(call: Call, url: str) -> Recovered:
         recovered = await recover(call, partial(_missing_pages, call, mirror))
     if recovered.refused_count:
         call.warnings.append(
-            f"{recovered.refused_count:,} of the deltas in Postgres were not admitted. Keep the "
+            f"{recovered.refused_count:,} of the entries in Postgres were not admitted. Keep the "
             "database, and repeat this on a node that may hold them"
         )
     return recovered

@@ -208,7 +208,7 @@ def _for_task(task: TaskScope, namespace: str, drafts: Sequence[Draft]) -> list[
     """The drafts marked with the task's name; raises `NotPermitted` outside its scope."""
     for kind in dict.fromkeys(each.kind for each in drafts):
         if not task.allows(ACTION_OF[kind], namespace):
-            raise task.refusal(f"write a {kind.name.lower()} delta in {namespace}")
+            raise task.refusal(f"write a {kind.name.lower()} entry in {namespace}")
     markers = task_markers(task.name)
     return [replace(each, parents=(*each.parents, *markers)) for each in drafts]
 
@@ -717,7 +717,7 @@ class Call:
         if len(answer.already) < len(command.drafts):
             self.stored += answer.already
             return answer
-        self.unconfirmed = answer.refusal.detail or answer.refusal.reason.code
+        self.unconfirmed = answer.refusal.detail or answer.refusal.explanation
         return Authored(answer.already)
 
     def _explain(self, error: HiveError, namespace: str, drafts: Sequence[Draft]) -> None:

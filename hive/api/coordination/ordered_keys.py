@@ -230,7 +230,7 @@ def require_immediate(call: Call, namespace: str, kind: Kind) -> None:
     """Refuses a write that the agent may not make, or that would wait longer than any lock."""
     if not call.allows(ACTION_OF[kind], namespace):
         if call.caller.task:
-            raise call.caller.task.refusal(f"write a {kind.name.lower()} delta in {namespace}")
+            raise call.caller.task.refusal(f"write a {kind.name.lower()} entry in {namespace}")
         raise missing_right(call.node, call.chain, ACTION_OF[kind], namespace)
     if (decision := decide(call, kind, namespace)).effect == DENY:
         raise refused(Declined(Refusal(LAW_DENIED, decision.reason)))

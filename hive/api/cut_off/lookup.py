@@ -91,11 +91,11 @@ def find_cut_off(call: Call, prefix: str, *, with_expelled: bool = False) -> Cut
     ]
     if not found:
         raise NotFound(
-            f"this node keeps no cut-off delta of its organisation with id {prefix}",
+            f"this node keeps no cut-off entry of its organisation with id {prefix}",
             hint="see `hive cut-off list`, here and on the other nodes that hold the namespace",
         )
     if len(found) > 1:
-        raise StateError(f"{len(found)} cut-off deltas with id {prefix}", hint="give more digits")
+        raise StateError(f"{len(found)} cut-off entries with id {prefix}", hint="give more digits")
     return found[0]
 
 

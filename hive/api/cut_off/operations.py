@@ -217,7 +217,7 @@ async def _select(
     """
     if bool(ids) == bool(prefix or author or is_all):
         raise ConfigError(
-            "ids and filters are mixed" if ids else "no cut-off deltas were selected",
+            "ids and filters are mixed" if ids else "no cut-off entries were selected",
             hint="give either ids, or --author, --prefix or --all; see `hive cut-off list`",
         )
     if ids:

@@ -249,7 +249,7 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     ancestors, is_truncated = await call.node.graph.read_always(walk, need=Need(readable))
     if is_truncated:
         raise DeltaTooLarge(
-            f"the lineage of {id} exceeds {DELTA_COUNT_MAX:,} deltas or {PART_BYTES_MAX:,} bytes",
+            f"the lineage of {id} exceeds {DELTA_COUNT_MAX:,} entries or {PART_BYTES_MAX:,} bytes",
             hint="export its namespaces with `hive export --namespace`",
         )
     relatives = [Relative(held.delta.id, 0, held), *ancestors]

@@ -90,7 +90,7 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
     found = await everywhere.read(read, (), [(SOURCE, id), (ERASED, id)])
     if found is None:
         raise NotFound(
-            f"no holder returned the delta {id[:12]}",
+            f"no holder returned the entry {id[:12]}",
             hint=everywhere.gap or "it is forgotten, or this agent may not read it",
         )
     return call.require_in_scope(found)

@@ -21,6 +21,6 @@ def require_no_proposal(client: Caller, namespace: str, items: Sequence[Item]) -
             raise Refused(
                 APPROVAL_REQUIRED.code,
                 APPROVAL_REQUIRED.step,
-                detail=f"pending action {id} has rows of this import",
+                detail=f"rows of this import wait for approval in pending action {id}",
                 hint="import again once it is decided; see `hive policy pending`",
             )

@@ -202,7 +202,7 @@ class HeldReview:
             outcome = HeldOutcome.load(node.store, id) or await self._follow_up(waiting)
             answer = await node.driver.ask(ReleaseWrite(id, tuple(omitted), outcome))
             if isinstance(answer, Declined) and answer.refusal.reason in _LASTING_REFUSALS:
-                reason = f"its agent may no longer write it ({answer.refusal.reason.code})"
+                reason = f"its agent may no longer write it: {answer.refusal.explanation}"
                 await node.driver.ask(DropWrite(id, reason))
 
     async def _check(self, waiting: Waiting, *, is_final: bool) -> list[WriteRef] | None:

@@ -32,5 +32,5 @@ class DepartureState:
     async def wait_until_erased(self) -> None:
         """Raises `StateError` if the store fails. The peer then keeps trying."""
         if isinstance(answer := await self._driver.ask(AwaitDepartureErasure()), Declined):
-            problem = f"other organisations' data could not be erased: {answer.refusal.reason.code}"
+            problem = f"other organisations' data could not be erased: {answer.refusal.explanation}"
             raise StateError(problem, hint="run `hive doctor`")

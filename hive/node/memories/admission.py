@@ -189,7 +189,7 @@ def require_quota(
 
 def error_of(refusal: Refusal) -> Refused:
     reason = refusal.reason
-    return Refused(reason.code, reason.step, detail=refusal.detail, hint=reason.remedy)
+    return Refused(reason.code, reason.step, detail=refusal.explanation, hint=reason.remedy)
 
 
 def missing_right(node: Admitting, agent: Chain, action: int, namespace: str) -> Refused:

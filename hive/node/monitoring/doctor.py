@@ -24,7 +24,7 @@ from hive.node.monitoring.resources import (
 )
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.node.reporting.findings import Code, Finding, from_reason
+from hive.node.reporting.findings import Code, Finding, from_reason, harm_of
 from hive.node.storage.trial_write import try_write
 from hive.protocol import refusals
 
@@ -32,7 +32,7 @@ _SEVERITIES: Final = ("error", "warning", "info")
 
 
 async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
-    """Every finding, worst first. `surveyed` are those that needed answers of other nodes."""
+    """Every finding, errors first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)
     await trio.to_thread.run_sync(try_write, node.store)
@@ -65,7 +65,8 @@ def _report(node: Node, common: Sequence[Finding]) -> View:
         finding["severity"] == "error" and finding["code"] != Code.INCONSISTENT.label
         for finding in findings
     )
-    report = {"refuses_writes": refuses, "findings": findings}
+    ranked = [{**finding, "harm": harm_of(finding)} for finding in findings]
+    report = {"refuses_writes": refuses, "findings": ranked}
     return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
 
 

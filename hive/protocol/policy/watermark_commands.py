@@ -110,7 +110,7 @@ class WatermarkCommands(Application):
         report = HeadReport.from_body_untrusted(command.payload)
         watermark = self.open_watermarks().get(report.epoch)
         if watermark is None:
-            return "no policy cut is open for this epoch"
+            return "no policy cut is open for this policy version"
         if command.kind == CONFIRM_HEADS:
             return "" if report.root.count <= HEAD_COUNT_MAX else "the root covers too many logs"
         if self._prepared(watermark):

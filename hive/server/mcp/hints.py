@@ -6,6 +6,8 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Final
 
+from hive.protocol.refusals import without_codes
+
 FOR_THE_USER: Final = "tell the user: "
 """Starts a hint that only a person can follow. It keeps its commands."""
 
@@ -36,8 +38,6 @@ _TOOLS: Final = {
 _COMMAND: Final = re.compile(r"`hive ((?:kg |policy )?[a-z-]+)[^`]*`")
 _FLAG: Final = re.compile(r"`?(?<![\w-])--([a-z][a-z-]*)`?")
 _TOOL: Final = re.compile(r"\bmemory_[a-z_]+")
-_REFUSAL: Final = re.compile(r"refused at step \d+: (\w+)")
-_CODE: Final = re.compile(r" \(([a-z]+(?:_[a-z]+)+)\)")
 _CLAUSE_END: Final = re.compile(r"(?<=[.;:]) ")
 
 
@@ -59,19 +59,6 @@ def for_model(hint: str, tools: Collection[str], names: Mapping[str, str]) -> st
     if len(kept) == len(clauses):
         return hint
     return " ".join(kept).rstrip(".;:") or "ask the user or the node's operator"
-
-
-def without_codes(text: str) -> str:
-    """The text with the cause of a refusal in place of its ingress step and its code."""
-    if not (_REFUSAL.search(text) or _CODE.search(text)):
-        return text
-    from hive.protocol.refusals import REASONS
-
-    def cause(refusal: re.Match[str]) -> str:
-        reason = REASONS.get(refusal[1])
-        return reason.cause.removesuffix(".") if reason else refusal[0]
-
-    return _REFUSAL.sub(cause, _CODE.sub(lambda code: code[0] * (code[1] not in REASONS), text))
 
 
 def _tool_of(command: str) -> str:

@@ -47,7 +47,7 @@ def test_a_restore_after_the_retirement_keeps_audited_writes(tmp_path, postgres_
         add("new")
 
         replace_in_database(b"40 lots", b"90 lots")
-        assert "1 of the 4 deltas" in Laptop(tmp_path / "new").type("postgres", "restore").stderr
+        assert "1 of the 4 entries" in Laptop(tmp_path / "new").type("postgres", "restore").stderr
         replace_in_database(b"90 lots", b"40 lots")
         restored = hive("postgres restore --home new")
         assert (restored["cut_off"], restored["discarded"]) == (4, 0)

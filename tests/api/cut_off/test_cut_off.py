@@ -245,7 +245,7 @@ def test_dropping_a_cut_off_delta_keeps_other_versions_and_reissues(home):
                 await scene.call("cut_off_drop", ids=[second], agent="reader")
             with pytest.raises(NotPermitted, match="operator"):
                 await Api(scene.node).call("cut_off_list", {}, Api(scene.node).as_agent("reader"))
-            with pytest.raises(ConfigError, match="no cut-off deltas were selected"):
+            with pytest.raises(ConfigError, match="no cut-off entries were selected"):
                 await scene.call("cut_off_drop")
             await scene.call("cut_off_drop", ids=[second, restored])
             await scene.call("cut_off_drop", ids=[local], local=True)

@@ -164,7 +164,7 @@ def test_a_full_disk_refuses_a_write_that_needs_approval_like_any_other():
     async def _(world, one, two):
         id = await one.write(SECRET, EDITS)
         world.fill_disk("acme-1")
-        with pytest.raises(Refused, match=r"store_failed \(the disk is full") as raised:
+        with pytest.raises(Refused, match=r"the disk is full.*store_failed") as raised:
             await one.update(id=id, tags=["reviewed"])
         assert raised.value.is_retryable
         world.repair_disk("acme-1")

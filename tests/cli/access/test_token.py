@@ -5,4 +5,4 @@ def test_tokens_are_created_listed_and_revoked(laptop):
     assert listed["expires_at_ms"] - listed["created_at_ms"] == 7_200_000
     assert listed["id"] in laptop.type("token", "list").stdout
     assert [laptop.type("token", "revoke", listed["id"]).exit_code for _ in range(2)] == [0, 1]
-    assert "can write: yes" in laptop.type("capabilities", "--agent", "me").stdout
+    assert "me of home can write now." in laptop.type("capabilities", "--agent", "me").stdout

@@ -15,4 +15,4 @@ def test_a_terminal_asks_once_and_revokes_the_chosen_member(tmp_path, monkeypatc
     assert done.exit_code == 0, done.stderr
     assert done.stderr.count("2 members are named app") == 1
     assert f"2. app#{agent['inception'][:8]}, this node's agent app" in done.stderr
-    assert agent["inception"] in done.stdout
+    assert agent["inception"][:12] in done.stdout

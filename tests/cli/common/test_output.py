@@ -10,17 +10,20 @@ from pathlib import Path
 
 from click.testing import CliRunner
 
-from cli.common.output import Failure, as_json, outline, table
+from cli.common.output import Failure, as_json, table
+from cli.federation.review import review
 from cli.main import main
 from hive.errors import Refused
+from hive.node.memories.admission import error_of
+from hive.protocol.refusals import NOT_FRESH, Refusal
 from tests.cli.common.helpers import FORGED
 
 
 def test_a_name_cannot_forge_a_table_row_or_field() -> None:
     """Signers review a proposal's holders in this format."""
     assert len(table([(FORGED, "alive")]).splitlines()) == 1
-    told = outline({"holders": {FORGED: "abcd"}, "threshold": "2 of 3"})
-    assert len(told.splitlines()) == 3
+    told = review({"holders": {FORGED: "abcd"}, "threshold": "2 of 3"})
+    assert len(told.splitlines()) == 2
     assert "\x1b" not in told
 
 
@@ -43,13 +46,11 @@ def test_a_non_utf_8_home_path_is_refused_with_a_hint(tmp_path: Path) -> None:
     assert (done.exit_code, "rename the directory" in done.stderr) == (2, True)
 
 
-def test_timestamps_are_formatted_and_durations_stay_numeric() -> None:
-    told = outline({"record_ends_ms": 1_797_655_485_743, "age_ms": 2_838})
-    assert told == "record ends: 2026-12-19T04:44:45Z\nage ms: 2838"
-
-
-def test_a_refusal_gives_its_cause_instead_of_an_ingress_step() -> None:
-    shown = Failure(Refused("not_fresh", 8, detail="no answer from acme")).message
-    assert shown.startswith("refused. This node has no recent freshness statement")
-    assert shown.endswith("not_fresh (no answer from acme)")
+def test_a_refusal_gives_its_cause_without_its_step_or_code() -> None:
+    cause = "this node has not heard from the issuers recently, so it may have missed a revocation"
+    error = error_of(Refusal(NOT_FRESH, "no answer from acme"))
+    assert str(error).endswith("(not_fresh)")
+    assert Failure(error).message == f"{cause}: no answer from acme"
+    of_older_node = Refused("not_fresh", 8, message="refused at step 8: not_fresh (no answer)")
+    assert Failure(of_older_node).message == f"{cause} (no answer)"
     assert "of_a_later_release" in Failure(Refused("of_a_later_release", 8)).message

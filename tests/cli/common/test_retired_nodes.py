@@ -1,6 +1,6 @@
 import pytest
 
-from cli.common.retired_nodes import outline_with_retired
+from cli.common.retired_nodes import coverage_gaps
 
 
 @pytest.mark.parametrize(
@@ -16,6 +16,6 @@ def test_a_retired_node_is_named_with_the_reason_why_it_is_not_covered(confirmed
         "entry_count": 3,
         "confirmed_count": confirmed_count,
     }
-    line = outline_with_retired({"complete": True, "retired_nodes": [node]}).splitlines()[-1]
+    (line,) = coverage_gaps({"retired_nodes": [node]})
     assert line.startswith("Not covered: node web of acme, retired on 1970-01-02T00:00:00Z.")
     assert warning in line

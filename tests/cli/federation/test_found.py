@@ -142,7 +142,7 @@ def test_damaged_files_are_named(proposal: Path) -> None:
     Path("bell.sig").write_bytes(whole)
     assert typed("found combine proposal acme.sig bell.sig -o federation.root").exit_code == 0
     shown = typed("found show federation.root")
-    assert "root: R(0), 2 of 2" in shown.stdout
+    assert "version 0; 2 of 2 holders must sign" in shown.stdout
     assert typed("found show acme.sig").exit_code == 1
 
 

@@ -30,12 +30,12 @@ def test_every_read_of_healthcare_needs_the_assertion(org):
     action = org.ask("policy", "propose", example("healthcare"))
     assert "needs 1 of org" in org.type("policy", "pending").stdout
     assert "+namespace" in org.type("policy", "pending", action["id"]).stdout
-    assert "active, epoch 2" in org.type("policy", "approve", action["id"][:12]).stdout
+    assert "active, version 2" in org.type("policy", "approve", action["id"][:12]).stdout
     write = "remember", "otter allergy", "-n", "org/healthcare/new"
     assert "rule hipaa" in org.type(*write).stderr
     id = org.ask(*write, "--agent", "doctor")["id"]
     assert "rule hipaa" in org.type("policy", "explain", "org/healthcare").stdout
-    assert "in effect" in org.type("policy", "show", "org/healthcare/new").stdout
+    assert "Combined effect" in org.type("policy", "show", "org/healthcare/new").stdout
     assert "approved by org" in org.type("policy", "history").stdout
     assert "No change" in org.type("policy", "diff", example("healthcare")).stdout
     with connect(org.home) as client:

@@ -78,7 +78,7 @@ def test_verify_applies_a_revocation_file_that_the_bundle_lacks(kept_by_three: P
     done("remember forged --home acme-1 --agent scribe --namespace acme")
     done("export --home acme-1 --namespace acme -o acme.bundle")
     line = "verify acme.bundle --federation federation.root"
-    assert "valid: 2" in done(line).stdout
+    assert "2 valid" in done(line).stdout
     told = typed(f"{line} --revocation ends.revocation --json")
     verdicts = [(each["verdict"], each["reason"]) for each in json.loads(told.stdout)["deltas"]]
     assert (told.exit_code, verdicts) == (1, [("valid", ""), ("refused", "revoked")])

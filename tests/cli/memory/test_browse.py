@@ -11,7 +11,7 @@ def test_a_memory_is_updated_listed_and_forgotten_by_filter(laptop):
     other = laptop.ask("remember", "valve", "--valid-until", "2020-01-01")["id"]
     current = laptop.ask("update", id[:8], "pump in June", "--clear", "tags")["id"]
     shown = laptop.type("get", id).stdout
-    assert all(each in shown for each in ("June", "P7", "confidence: 0.0", '{"n": 1}'))
+    assert all(each in shown for each in ("June", "P7", "Confidence  0.0", '{"n": 1}'))
     assert "\x1b" not in shown
     assert "tags" not in shown
     assert "May" in laptop.type("history", id).stdout

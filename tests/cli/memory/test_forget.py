@@ -67,7 +67,7 @@ def test_an_export_reports_its_residency_restrictions(
     made = laptop.type("export", "--namespace", "home/patients", "-o", bundle)
     assert "home/patients may be stored only in local" in made.stderr
     told = laptop.type("verify", bundle).stdout
-    assert "bound to regions:\n  home/patients: local" in told
+    assert "home/patients stays in local" in told
 
 
 def _readable(laptop: Laptop, part: str) -> list[str]:

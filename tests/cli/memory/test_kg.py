@@ -89,7 +89,7 @@ def test_an_import_over_its_quota_writes_no_batch(ask, laptop, folder, monkeypat
 
     monkeypatch.setattr("hive.importers.links.BATCH_COUNT", 500)
     config.amend(laptop.home / "config.toml", quota_namespace_mib_max=1)
-    assert "over_quota" in imported(1_800).stderr
+    assert "has reached its total or per-namespace quota" in imported(1_800).stderr
     assert not ask("kg query hub")["links"]
     for _ in range(2):  # neither repeated rows nor stored links count
         assert imported(1_200).exit_code == 0

@@ -5,6 +5,7 @@ from __future__ import annotations
 from cli.memory.log import shown
 
 FORK = {"author_name": "me", "org_name": "corp", "namespace": "commons/notes", "sequence": 2}
+FORK |= {"first": "aa" * 32, "second": "bb" * 32}
 
 
 def test_proven_forks_are_printed_with_the_entries() -> None:
@@ -20,6 +21,6 @@ def test_proven_forks_are_printed_with_the_entries() -> None:
         "text": "otters hold hands",
     }
     text = shown({"entries": [entry], "forks": [FORK]})
-    assert text.index("otters hold hands") < text.index("fork proven:")
-    assert "sequence: 2" in text
-    assert shown({"entries": [], "forks": [FORK]}).startswith("fork proven:")
+    assert text.index("otters hold hands") < text.index("Fork proven:")
+    assert "as entry 2 in commons/notes" in text
+    assert shown({"entries": [], "forks": [FORK]}).startswith("Fork proven:")

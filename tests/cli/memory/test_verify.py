@@ -26,8 +26,8 @@ def test_verify_reports_authors_and_gaps(laptop: Laptop, tmp_path: Path) -> None
     ids = [laptop.ask("remember", f"Otter {number}")["id"] for number in range(3)]
     laptop.ask("export", ids[0], ids[2], "-o", str(tmp_path / "otters.bundle"))
     told = laptop.type("verify", str(tmp_path / "otters.bundle")).stdout
-    assert "gap count: 1\n" in told
-    assert "authors:\n  me of home: 2\n" in told
+    assert "Gaps in the logs  1" in told
+    assert "me of home: 2\n" in told
 
 
 def test_a_foreign_bundle_is_refused_in_few_lines(laptop: Laptop, tmp_path: Path) -> None:
@@ -37,5 +37,5 @@ def test_a_foreign_bundle_is_refused_in_few_lines(laptop: Laptop, tmp_path: Path
     assert laptop.ask("export", *ids, ids[0], "--namespace", "home", "-o", bundle)["count"] == 7
     done = laptop.type("verify", bundle, "--root", "00" * 32)
     assert done.exit_code == 1
-    assert done.stdout.count("kind: memory") == 5
+    assert done.stdout.count("Problem: ") == 5
     assert "more were refused: --json" in done.stdout

@@ -29,7 +29,7 @@ def test_status_text_shows_each_abnormal_fact_and_reads_an_earlier_release(lapto
         "last confirmed 50 s ago",
         "refused in commons (stale: a\ufffdb)",
         "1,000 of 1,500 entries fetched, from bell-1",
-        "seconds: 61",
+        "for 61 s, waiting for b",
         "3 entries",
         "home stays in eu",
         "Keeps only",

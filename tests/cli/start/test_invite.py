@@ -8,7 +8,7 @@ def test_the_invite_overrides_the_name_with_a_warning(world):
     world.ask("acme", "invite two -o plain")
     done = world.type("two", "join plain --name three --no-wait --listen 127.0.0.1:0")
     assert done.exit_code == 0, done.stderr
-    assert "--name has no effect because the invite names the node two" in done.stderr
+    assert "--name has no effect because the issuer named the node two" in done.stderr
     assert "--no-wait has no effect" in done.stderr
 
 

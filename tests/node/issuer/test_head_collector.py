@@ -99,7 +99,7 @@ def test_retiring_an_agent_loses_no_write_that_the_issuer_does_not_store(launche
         kept, dropped = web.ask("cut-off", "list", "--author", "clerk")["entries"]
         assert bell.ask("cut-off", "list")["entries"] == [], "it is not bell's"
         for verb in ("restore", "drop"):
-            assert "keeps no cut-off delta" in bell.type("cut-off", verb, kept["id"]).output
+            assert "keeps no cut-off entry" in bell.type("cut-off", verb, kept["id"]).output
         bell.ask("compact")
         assert folders_with(homes[1], b"clerk drops")
         eventually(

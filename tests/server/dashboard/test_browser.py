@@ -286,11 +286,11 @@ def test_agents_are_paged_and_filtered(page, federation):
 
 def test_erasure_progress_and_privacy_budgets(page, federation):
     visit(page, "privacy")
-    expect(page.locator("main")).to_contain_text("0 of 1 erased deltas")
+    expect(page.locator("main")).to_contain_text("0 of 1 erased entries")
     expect(row(page, "acme/records")).to_contain_text("bell")
     screenshot(page, "privacy")
     federation["acme-1"].call("compact")
-    expect(page.locator("main")).to_contain_text("1 of 1 erased deltas")
+    expect(page.locator("main")).to_contain_text("1 of 1 erased entries")
 
 
 def test_subject_requests_show_in_both_directions_without_their_terms(page, federation):

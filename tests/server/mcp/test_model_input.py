@@ -6,7 +6,8 @@ import pytest
 
 from hive.errors import Refused
 from hive.graph.model import parse_time
-from hive.protocol.refusals import REASONS
+from hive.node.memories.admission import error_of
+from hive.protocol.refusals import REASONS, Refusal
 from hive.server.mcp.catalogue import recorded
 from hive.server.mcp.times import time_from_words
 from hive.server.mcp.tools import PROFILES, tools
@@ -119,10 +120,10 @@ def test_a_refusal_has_no_internal_code(host):
     assert "may not write to nobody/here" in refusal
     assert "not_covered" not in refusal
     table = tools("core", recorded())
-    for code, reason in REASONS.items():
-        error = Refused(code, reason.step, detail="bot in home", hint=reason.remedy)
+    for reason in REASONS.values():
+        error = error_of(Refusal(reason, "bot in home"))
         message, _ = table["memory_store"].explain(error, table)
-        assert message == f"{reason.cause.removesuffix('.')} (bot in home)"
+        assert message.lower() == f"{reason.cause.removesuffix('.')}: bot in home".lower()
 
 
 def test_a_password_is_stored_with_a_warning(host):

@@ -208,7 +208,7 @@ def test_a_restore_refuses_a_changed_row_and_keeps_the_database(home, postgres_u
         bytes.fromhex(ids[1]),
     )
     shutil.rmtree(home.store)
-    assert "1 of the 2 deltas" in hive.type("postgres", "restore").stderr
+    assert "1 of the 2 entries" in hive.type("postgres", "restore").stderr
     assert copied(postgres_url) == set(ids)
     assert hive.ask("postgres", "restore", "--discard-refused")["discarded"] == 1
     assert [each["text"] for each in hive.ask("list")["memories"]] == ["intact"]

@@ -28,7 +28,7 @@ def findings(peer: Peer) -> list[Finding]:
                 "This node stores namespaces that its organisation may not hold. "
                 "It does not pass them on.",
                 "Tell their owners, then stop the node and run `hive purge`.",
-                f"{sum(foreign.values())} deltas in {names}{more}",
+                f"{sum(foreign.values())} entries in {names}{more}",
             )
         )
     found += fork_findings(peer)

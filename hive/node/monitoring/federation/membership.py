@@ -58,7 +58,7 @@ def with_findings(node: Node, others: list[Finding]) -> list[Finding]:
     if own is None:
         return [*others, _UNISSUED] if node.identity.renewal.has_unissued_rights() else others
     count = node.facades.departure.held_count()
-    erasure = f"{count} deltas of other organisations are still to be erased"
+    erasure = f"{count} entries of other organisations are still to be erased"
     detail = f"{iso_time(own.at_ms)}; {erasure if count else 'it holds nothing for others'}"
     if not node.identity.departure.is_announced:
         detail += "; no member has confirmed the revocation yet, so keep this node running"

@@ -18,7 +18,8 @@ async function post(path, secret, args, signal) {
   }
   const body = await response.json();
   if (response.ok) return body;
-  throw Object.assign(new Error(body.detail), { hint: body.hint, status: response.status });
+  const detail = body.reason ? body.detail.replace(` (${body.reason})`, "") : body.detail;
+  throw Object.assign(new Error(detail), { hint: body.hint, status: response.status });
 }
 
 export const call = (name, args = {}, signal) =>

@@ -76,7 +76,7 @@ function policyTable(policies) {
       el("details", el("summary", "Policy file"), el("pre", source)),
     ],
   ];
-  return table(["Namespace", "State", "Epoch", "Settings"], policies.map(row));
+  return table(["Namespace", "State", "Version", "Settings"], policies.map(row));
 }
 
 function voterTable(voters) {

@@ -4,7 +4,13 @@ import {
   badge, card, code, duration, el, link, message, muted, notice, number, stats, table, time,
 } from "./dom.js";
 
-const SEVERITY_TONES = { error: "bad", warning: "warn" };
+/** The label and tone of each harm, worst first. */
+const HARMS = {
+  data: ["Now: data or secrets at risk", "bad"],
+  service: ["Now: something does not work", "bad"],
+  degraded: ["Soon", "warn"],
+  none: ["Information"],
+};
 
 /** The doctor reads the whole store, so this view is loaded on request and does not refresh. */
 export async function health(page) {
@@ -32,13 +38,14 @@ export async function health(page) {
 }
 
 function findingTable(findings) {
-  const row = ({ severity, code: name, cause, detail, remedy }) => [
-    badge(severity, SEVERITY_TONES[severity]),
+  const row = ({ harm, code: name, cause, detail, remedy }) => [
+    badge(...HARMS[harm]),
     code(name),
     el("p.reason", message(cause), el("div.muted", detail)),
     el("p.reason", message(remedy)),
   ];
-  return table(["Severity", "Finding", "Cause", "Remedy"], findings.map(row));
+  const ranked = Object.keys(HARMS).flatMap((harm) => findings.filter((each) => each.harm === harm));
+  return table(["Needs action", "Finding", "Cause", "Remedy"], ranked.map(row));
 }
 
 function expiryTable({ expiries, truncated }) {

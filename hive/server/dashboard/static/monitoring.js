@@ -13,7 +13,7 @@ const STEPS = [
   "Duplicates",
   "Namespace and capability",
   "Receipt and time",
-  "Policy epoch and lease",
+  "Policy version and lease",
   "Revocation and freshness",
   "Trust chains",
   "Signatures",
@@ -82,7 +82,7 @@ function writesNotice({ accepted_in: accepted, refused }, freshness) {
   if (!refused.length) {
     return !freshness.is_fresh && notice("This node may have missed revocations: run `hive doctor`.");
   }
-  const where = refused.map((each) => `${each.namespace} (${each.reason})`).join(", ");
+  const where = refused.map((each) => each.namespace).join(", ");
   const rest = accepted.length ? ` They still work in ${accepted.join(", ")}.` : "";
   return notice(`The default agent's writes are refused in ${where}.${rest} Run \`hive doctor\`.`);
 }
@@ -108,9 +108,9 @@ export function refusals(page) {
     const rows = STEPS.map((name, step) => {
       const reasons = all.filter((each) => each.step === step);
       const bar = el("progress", { max: sum(all), value: sum(reasons) });
-      return [muted(step), name, [bar, number(sum(reasons))], reasons.map(reason)];
+      return [name, [bar, number(sum(reasons))], reasons.map(reason)];
     });
     const title = `${plural(sum(all), "refusal")} since the node started`;
-    return card(title, table(["Step", "Ingress check", "Refused", "Reasons"], rows));
+    return card(title, table(["Check", "Refused", "Reasons"], rows));
   });
 }

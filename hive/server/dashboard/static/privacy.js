@@ -25,7 +25,7 @@ function erasureProgress({ total, pending, within_s, next_pass_s, failure, cut_o
     facts({
       "Off the disk": [
         el("progress", { max: total || 1, value: total ? done : 1 }),
-        `${number(done)} of ${number(total)} erased deltas`,
+        `${number(done)} of ${number(total)} erased entries`,
       ],
       "Next pass": pending ? `in ${duration(1e3 * next_pass_s)}` : muted("not needed"),
       Deadline: `${duration(1e3 * within_s)} after a forget arrives`,
