@@ -4,7 +4,6 @@ import re
 
 import pytest
 
-from hive.errors import Refused
 from hive.graph.model import parse_time
 from hive.node.memories.admission import error_of
 from hive.protocol.refusals import REASONS, Refusal
