@@ -63,8 +63,6 @@ POOLED_ROWS_MAX: Final = 16
 JOINED_ROWS_MAX: Final = 2_048
 JOINED_PARTS_MAX: Final = 8
 """Joining a column of so few rows and namespaces is faster than reading each namespace."""
-GATHER_COST: Final = 4
-"""Comparing one selected vector takes as long as scanning this many."""
 SPARSE_ROWS_MIN: Final = 32_768
 """In a smaller corpus, a pass over all rows costs too little to avoid it."""
 TRAILER_TERMS: Final = 3
@@ -225,7 +223,7 @@ class Corpus:
         return _joined(
             [
                 part.columns.dots_among(vector, part.visible)
-                if GATHER_COST * layout.count < len(part.visible)
+                if layout.count < len(part.visible)
                 else part.columns.dots(vector)
                 for part, layout in zip(self.parts, self._layouts, strict=True)
             ]

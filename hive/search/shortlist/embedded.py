@@ -25,6 +25,7 @@ from hive.search.shortlist.allowed import Allowed
 from hive.search.shortlist.by_words import deciding_slots
 from hive.search.shortlist.estimate import Estimate
 from hive.search.shortlist.links import Links
+from hive.search.shortlist.neighbours import Neighbours
 from hive.search.shortlist.ranking import rank_shortlist, score_chosen
 from hive.search.storage.catalogue import FOREVER, Integers, Mask
 from hive.search.storage.contents import inner_products
@@ -93,12 +94,8 @@ class ScopeSketch:
         self.fingerprints = _JoinedColumn([own.short_fingerprints() for own in columns])
         self.created = _JoinedColumn([own.catalogue.created for own in columns])
         self.id_prefixes = _JoinedColumn([own.catalogue.id_prefixes for own in columns])
-        self._threaded = [
-            (offset, part.layout)
-            for offset, part in zip(self.offsets, self.parts, strict=True)
-            if part.layout and part.layout.has_neighbour.any()
-        ]
-        self.has_threads = bool(self._threaded)
+        self._neighbours = Neighbours(self.parts, self.offsets)
+        self.has_threads = self._neighbours.exist_among(self._visible)
 
     def is_sketch_of(self, namespaces: Sequence[Filtered]) -> bool:
         """Whether other filters show the same rows, as "the last week" does a moment later."""
@@ -212,50 +209,19 @@ class ScopeSketch:
         return sum(part.columns.total_word_count() for part in self.parts)
 
     def has_neighbours(self, allowed: Mask) -> bool:
-        return self.has_threads and bool((self._is_linked & allowed).any())
+        if not self.has_threads or allowed is self._visible:
+            return self.has_threads
+        return self._neighbours.exist_among(allowed)
 
     def is_linked(self, slots: Integers) -> Mask:
-        return self._is_linked.take(slots)
-
-    @cached_property
-    def _is_linked(self) -> Mask:
-        found = np.zeros(len(self._visible), dtype=np.bool_)
-        for offset, layout in self._threaded:
-            found[offset : offset + len(layout.visible)] = layout.has_neighbour
-        return found
+        is_linked: Mask = self.previous(slots) != self.next(slots)
+        return is_linked
 
     def previous(self, slots: Integers) -> Integers:
-        return self._previous(slots)
+        return self._neighbours.previous(slots)
 
     def next(self, slots: Integers, count: int = 0) -> Integers:
-        return self._next(slots)
-
-    @cached_property
-    def _previous(self) -> Callable[[Integers], Integers]:
-        return self._links([layout.previous for _, layout in self._threaded])
-
-    @cached_property
-    def _next(self) -> Callable[[Integers], Integers]:
-        return self._links([layout.next for _, layout in self._threaded])
-
-    def _links(self, columns: list[Integers]) -> Callable[[Integers], Integers]:
-        """Joins a column of each threaded namespace. Slots of the others point at themselves."""
-        first_count = self.parts[0].columns.count
-        first = None
-        rest = np.arange(first_count, len(self._visible))
-        for (offset, _), column in zip(self._threaded, columns, strict=True):
-            if offset:
-                rest[offset - first_count :][: len(column)] = column + offset
-            else:
-                first = column
-
-        def follow(slots: Integers) -> Integers:
-            found = slots.copy() if first is None else first.take(slots, mode="clip")
-            later = (slots >= first_count).nonzero()[0]
-            found[later] = rest.take(slots[later] - first_count)
-            return found
-
-        return follow
+        return self._neighbours.next(slots)
 
     def dated(self, periods: Sequence[Period], count: int) -> Mask:
         found = np.zeros(count, dtype=np.bool_)
@@ -316,7 +282,7 @@ class ScopeSketch:
 
     def products(self, slots: Integers, vector: NDArray[np.int8]) -> NDArray[np.float32]:
         """As in `Corpus.blend`, a row gains from a more similar neighbour."""
-        if not self._threaded:
+        if not self.has_threads:
             return self._own_products(slots, vector)
         around = np.concatenate((slots, self.previous(slots), self.next(slots)))
         distinct, places = np.unique(around, return_inverse=True)
@@ -358,23 +324,24 @@ class _Excerpts:
         return self._sketch.parts[number].columns.terms_of(row - self._sketch.offsets[number])
 
     def parts(self) -> list[Part]:
+        sketch = self._sketch
         found = []
-        for number, slots in split(np.array(sorted(self._slots)), self._sketch.offsets):
-            whole = self._sketch.parts[number]
+        for number, slots in split(np.array(sorted(self._slots)), sketch.offsets):
+            whole = sketch.parts[number]
             columns = excerpt(whole.columns, slots, whole.filter, with_sources=False)
             layout = Layout(columns, columns.live, NO_FILTER)
-            if whole.layout:
-                layout.copy_links(whole.layout, slots)
+            if sketch.has_threads:
+                joined = slots + sketch.offsets[number]
+                layout.copy_links(joined, sketch.previous(joined), sketch.next(joined))
             found.append(Part(whole.namespace, columns, columns.live, layout=layout))
         return found
 
 
 def _part(name: str, columns: AnyColumns, filter: RecallFilter, key: bytes) -> Part:
-    """A large namespace needs a layout only for its neighbours."""
-    visible = columns.visible(filter, key)
-    if isinstance(columns, SegmentedColumns) and not len(columns.catalogue.reading_order()):
-        return Part(name, columns, visible, filter)
-    layout = columns.layout(filter, key, visible)
+    """A large namespace gets no layout, which would cost several passes over all its rows."""
+    if isinstance(columns, SegmentedColumns):
+        return Part(name, columns, columns.visible(filter, key), filter)
+    layout = columns.layout(filter, key)
     return Part(name, columns, layout.visible, filter, layout)
 
 

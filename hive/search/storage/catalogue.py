@@ -84,6 +84,7 @@ class Catalogue:
         self._fields, self._keys = FieldColumns(), KeyTable()
         self._order: Integers = np.zeros(0, dtype=np.int64)
         self._ordered_count = 0
+        self._places: NDArray[np.int32] | None = None
         self._has_gaps = False
         """Whether `_order` may have forgotten slots."""
         self._steady = _NOT_SCANNED
@@ -322,16 +323,30 @@ class Catalogue:
             spans.append(order[first : bisect_right(order, thread, key=thread_of)])
         return np.concatenate(spans)
 
+    def reading_places(self) -> NDArray[np.int32]:
+        """The index of each slot in the whole `reading_order`, or `NONE`."""
+        self._update_order()
+        if self._places is None:
+            self._places = np.full(self._count, NONE, dtype=np.int32)
+            self._places[self._order] = np.arange(len(self._order), dtype=np.int32)
+        return self._places
+
     def neighbours(self, visible: Mask, order: Integers | None = None) -> tuple[Integers, Integers]:
         """Pairs (earlier, later) of consecutive visible slots with the same author and source."""
         order = self.reading_order() if order is None else order
-        order = order[visible.take(order)]
-        threads = self._column(THREAD).take(order)
-        is_pair = threads[1:] == threads[:-1]
-        timed = (self._column(POSITION).take(order[:-1]) == NONE).nonzero()[0]
-        gaps = self._column(CREATED)[order[timed + 1]] - self._column(CREATED)[order[timed]]
-        is_pair[timed] &= np.abs(gaps) <= CONVERSATION_GAP_MS
-        return order[:-1][is_pair], order[1:][is_pair]
+        order = order.compress(visible.take(order))
+        is_pair = self.are_neighbours(order[:-1], order[1:])
+        return order[:-1].compress(is_pair), order[1:].compress(is_pair)
+
+    def are_neighbours(self, earlier: Integers, later: Integers) -> Mask:
+        """For pairs of slots that have a source, and no visible slot between them."""
+        threads = self._column(THREAD)
+        is_pair: Mask = threads.take(earlier) == threads.take(later)
+        pairs = is_pair.nonzero()[0]
+        timed = pairs.compress(self._column(POSITION).take(earlier.take(pairs)) == NONE)
+        gaps = self.created.take(later.take(timed)) - self.created.take(earlier.take(timed))
+        is_pair[timed] = np.abs(gaps) <= CONVERSATION_GAP_MS
+        return is_pair
 
     def invalidations(self, id: bytes, slot: int) -> list[int]:
         """The slots that invalidate the memory with this id and slot."""
@@ -509,6 +524,9 @@ class Catalogue:
             fields = self._table[:, slot].tolist()
             return [fields[field] for field in _READING_ORDER]
 
+        if not self._has_gaps and self._ordered_count == self._count:
+            return
+        self._places = None
         if self._has_gaps:
             self._order = self._order[self._column(THREAD).take(self._order) != NONE]
             self._has_gaps = False

@@ -17,6 +17,8 @@ from hive.search.storage.signs import Signs, signs_of
 DELTA_ID_BYTES = 32
 SCAN_ROWS = 2_048
 """Vectors gathered at a time when only some slots are compared."""
+GATHER_COST = 4
+"""Comparing one selected vector takes as long as scanning this many."""
 FORGOTTEN_TERM = 0
 
 Scalar = TypeVar("Scalar", bound=np.generic)
@@ -205,10 +207,19 @@ class Contents:
 
     def dots_among(self, vector: NDArray[np.int8], wanted: NDArray[np.bool_]) -> NDArray[np.int32]:
         """Exact inner products with the wanted slots; 0 for the others."""
-        found, slots = np.zeros(self.count, dtype=np.int32), np.flatnonzero(wanted)
+        if GATHER_COST * np.count_nonzero(wanted) > self.count:
+            return self.dots(vector) * wanted
+        found = np.zeros(self.count, dtype=np.int32)
+        slots = np.flatnonzero(wanted)
+        found[slots] = self.dots_at(vector, slots)
+        return found
+
+    def dots_at(self, vector: NDArray[np.int8], slots: Integers) -> NDArray[np.int32]:
+        """Exact inner products with these slots."""
+        found = np.empty(len(slots), dtype=np.int32)
         for start in range(0, len(slots), SCAN_ROWS):
-            some = slots[start : start + SCAN_ROWS]
-            found[some] = inner_products(self.vectors_at(some), vector)
+            span = slice(start, start + SCAN_ROWS)
+            found[span] = inner_products(self.vectors_at(slots[span]), vector)
         return found
 
 

@@ -63,13 +63,12 @@ class Layout:
         self.total_length = int(self.lengths.sum(where=visible))
         self.has_neighbour: Mask = self.previous != self.next
 
-    def copy_links(self, whole: Layout, slots: Integers) -> None:
-        """For a copy of some ascending slots of a larger layout: links those that it links."""
-        for own, theirs in ((self.previous, whole.previous), (self.next, whole.next)):
-            neighbours = theirs.take(slots)
+    def copy_links(self, slots: Integers, previous: Integers, next: Integers) -> None:
+        """For a copy of some ascending slots: links each to those of its neighbours that it has."""
+        for own, neighbours in ((self.previous, previous), (self.next, next)):
             places = slots.searchsorted(neighbours)
             np.copyto(own, places, where=slots.take(places, mode="clip") == neighbours)
-        self.has_neighbour = whole.has_neighbour.take(slots)
+        self.has_neighbour = previous != next
 
     def _link(
         self, catalogue: Catalogue, changed: Integers | None, forgotten: dict[int, int]

@@ -340,6 +340,9 @@ class SegmentedColumns(BaseColumns):
         masks = zip(self.blocks, np.split(wanted, self.offsets[1:]), strict=True)
         return np.concatenate([block.dots_among(vector, mask) for block, mask in masks])
 
+    def dots_at(self, vector: NDArray[np.int8], slots: Integers) -> NDArray[np.int32]:
+        return np.concatenate([block.dots_at(vector, own) for block, own in self._split(slots)])
+
     def _locate(self, slot: int) -> tuple[Contents, int]:
         number = bisect_right(self.offsets, slot) - 1
         return self.blocks[number], slot - self.offsets[number]

@@ -23,6 +23,7 @@ def excerpt(
 ) -> Columns:
     """Ascending slots that have passed the filter. The result is valid until the next change."""
     times = columns.times(filter, slots)
+    with_sources = with_sources and len(columns.catalogue.reading_order()) > 0
     catalogue = columns.catalogue.excerpt(slots, times, with_sources=with_sources)
     if len(slots) > COPIED_ROWS_MAX:
         return _View(columns, slots, catalogue)
@@ -101,4 +102,4 @@ class _View(Columns):
         return self._whole.vectors_at(self._slots.take(slots))
 
     def dots(self, vector: NDArray[np.int8], first: int = 0) -> NDArray[np.int32]:
-        return self.dots_among(vector, np.arange(self.count) >= first)
+        return np.pad(self._whole.dots_at(vector, self._slots[first:]), (first, 0))
