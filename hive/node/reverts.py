@@ -22,6 +22,7 @@ from hive.memory.deltas.run import Run
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.history import History
 from hive.node.hosts.projects import Projects
+from hive.node.identity.records import PROJECTS_REVERTED
 from hive.node.identity.restore import Copy, restore_marks
 from hive.node.standbys.service import Standbys
 from hive.node.trust import signing
@@ -59,9 +60,9 @@ class RevertWatch:
         )
         newest_ms = max(run.stamps[-1] >> 16 for run in admitted.runs)
         now_ms = max(signing.record_time_ms(), newest_ms + 1)
-        node.projects.restored_ms = now_ms
+        node.projects.reverted_ms = now_ms
         node.standbys.revocations.doubt(now_ms)
-        node.nursery.start_soon(self._save, restore_marks(node, now_ms))
+        node.nursery.start_soon(self._save, restore_marks(node, PROJECTS_REVERTED, now_ms))
 
     def _was_lost(self, run: Run) -> bool:
         node = self._node

@@ -40,7 +40,7 @@ from hive.node.hosts.project_table import (
 )
 from hive.node.hosts.repositories import Repository
 from hive.node.identity.agents import Agents
-from hive.node.identity.records import PROJECTS_RESTORED, REVOCATIONS_KEPT
+from hive.node.identity.records import PROJECTS_RESTORED, PROJECTS_REVERTED, REVOCATIONS_KEPT
 from hive.node.presentation import views
 from hive.node.reporting.logs import Log
 from hive.protocol.core import OwnNode
@@ -90,10 +90,17 @@ class Projects:
         self._announced_heads: list[bytes] = []
         self._announced_row = -1
         self._current: list[ProjectEntry] | None = None
-        self.restored_ms = int.from_bytes(node.store.meta(PROJECTS_RESTORED) or b"")
-        """Decisions before this time may have been changed without this node's knowledge."""
+        self.reverted_ms = int.from_bytes(node.store.meta(PROJECTS_REVERTED) or b"")
+        """When the node last noticed a revert to a snapshot."""
+        self.disk_lost_ms = int.from_bytes(node.store.meta(PROJECTS_RESTORED) or b"")
+        """When the home was last restored or copied without its later changes."""
         if node.is_copy and not (node.store.is_read_only or node.store.meta(REVOCATIONS_KEPT)):
-            self.restored_ms = clocks.read().wall_us // 1_000  # the mark comes with its identity
+            self.disk_lost_ms = clocks.read().wall_us // 1_000  # the mark comes with its identity
+
+    @property
+    def restored_ms(self) -> int:
+        """Decisions before this time may have been changed without this node's knowledge."""
+        return max(self.disk_lost_ms, self.reverted_ms)
 
     @property
     def entries(self) -> list[ProjectEntry]:

@@ -60,7 +60,7 @@ async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
         return False
     marks = [PutMeta(REVOCATIONS_KEPT, b"")]
     if is_copied(node.home, node.store) and not node.store.meta(REVOCATIONS_KEPT):
-        marks += restore_marks(node, signing.record_time_ms())
+        marks += restore_marks(node, PROJECTS_RESTORED, signing.record_time_ms())
     fresh = FreshKeys.draw()
     letter = new_identity_request(node.keyring, node.own.record, fresh)
     reply = await _granted(node, letter, is_online=is_online)
@@ -100,14 +100,14 @@ def _dropped_invites(node: Copy) -> list[Write]:
     return [NO_INVITES, NO_REQUESTS, DropMeta(NOTES_META)]
 
 
-def restore_marks(node: Copy, now_ms: int) -> list[PutMeta]:
+def restore_marks(node: Copy, name: str, now_ms: int) -> list[PutMeta]:
     """The writes that keep a restored or reverted node from sharing or renewing on old knowledge.
 
-    Only an issuer or a root holder doubts its revocations. Other nodes write only with a freshness
-    statement from an issuer.
+    `name` is the entry of `meta` that gets the time. Only an issuer or a root holder doubts its
+    revocations. Other nodes write only with a freshness statement from an issuer.
     """
     service = node.identity.issuer_service
-    writes = [PutMeta(PROJECTS_RESTORED, now_ms.to_bytes(8))]
+    writes = [PutMeta(name, now_ms.to_bytes(8))]
     if service.is_open or service.closed or holds_root(node.trust, node.keyring):
         writes.append(unconfirmed_mark(now_ms))
     return writes

@@ -491,7 +491,7 @@ INVENTORY: Final = (
         Restore.KEPT,
         Move.REBUILT,
         Erasure.NO_TEXT,
-        meta=("projects-restored", "reverted"),
+        meta=("projects-restored", "projects-reverted", "reverted"),
     ),
     Item(
         "The ids of the copies that relocated memories have left behind",

@@ -79,4 +79,4 @@ class InviteMakers:
 
     def was_lost_in_restore(self, maker: str, at_ms: int) -> bool:
         """Whether this node made it before losing its disk, which may have had its cancellation."""
-        return maker == self._node.own.name and at_ms < self._node.projects.restored_ms
+        return maker == self._node.own.name and at_ms < self._node.projects.disk_lost_ms
