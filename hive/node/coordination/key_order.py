@@ -497,7 +497,6 @@ class KeyOrder(StoreFollower):
     def _failed(self, error: Exception) -> Delays:
         if not isinstance(error, QuorumNotMet):  # `hive doctor` and the reads report that
             self._node.log.write("error", "keys_not_checked", reason=str(error))
-            return delays_s(self.idle_s, self.idle_s)
         return delays_s(RETRY_S, 4 * RETRY_S)
 
     def store_changed(self, erased_rows: Sequence[int]) -> None:

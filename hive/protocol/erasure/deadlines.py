@@ -161,11 +161,14 @@ class Deadlines:
     def _add_earlier_versions(self, expired: Held, found: dict[DeltaId, Held]) -> bool:
         """Adds to `found` the earlier versions that expire with `expired`.
 
+        That holds also if `expired` was forgotten since. The forget does not name the versions that
+        its own node had already erased.
+
         Returns False if a retry is needed: a version or a trust record has not arrived, the
         orderer has not confirmed `expired`, or this sweep has reached `VERSION_COUNT_MAX`.
         """
         core, header = self._core, expired.delta.header
-        if not replaced_by(header) or expired.state is not State.LIVE or not expired.delta.receipt:
+        if not replaced_by(header) or expired.state is State.VOID or not expired.delta.receipt:
             return True
         receipt = parse_receipt_untrusted(expired.delta.receipt).receipt
         leaf, writer = (
