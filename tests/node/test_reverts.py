@@ -10,8 +10,10 @@ from hive.memory.deltas.run import alone
 from hive.node import clocks
 from hive.node.credentials.tokens import token_hash
 from hive.node.monitoring import health
+from hive.policy.table import STALE_AFTER_MS
 from hive.protocol.events import Admitted
 from simulations.nodes import homes, operators
+from simulations.nodes.retirements.templates import set_policy
 from tests.node.standbys.kinds.helpers import newcomer
 from tests.node.workloads.oidc_issuer import FileIssuer
 from tests.support.hosts.fixtures import team  # noqa: F401
@@ -404,3 +406,50 @@ def test_a_stop_returns_to_a_reverted_laptop_that_wrote_nothing_else(team, is_fo
         await come_to_rest(world)
         assert await person.seen() == ["We are ending the contract"]
         assert await partner.texts() == []
+
+
+def test_a_revert_cancels_no_invite_or_request_that_a_standby_sends_back():
+    @with_standby
+    async def scenario(world):
+        await world.call(FIRST, "invite", name="kept")
+        await ask_to_join(world, await world.call(FIRST, "org_invite", name="dora"))
+        await world.snapshot(FIRST)
+        await world.call(FIRST, "invite", name="later")
+        await world.advance(1)
+        await write_and_revert(world)
+        assert revert_count(world) == 1
+        for _ in range(2):
+            await world.advance(1)
+            for name, kind in world.node(FIRST).standbys.kinds.items():
+                if name in ("invites", "org-requests"):
+                    await kind.merge(list(world.node(STANDBY).standbys.kinds[name].rows()))
+            invites = (await world.call(FIRST, "invite_list"))["invites"]
+            assert {"kept", "later"} <= {invite["name"] for invite in invites}
+            (request,) = (await world.call(FIRST, "org_requests"))["requests"]
+            assert request["state"] == PENDING
+            await world.stop(FIRST)
+            await world.restart(FIRST)
+            assert world.node(FIRST).projects.restored_ms
+
+
+def test_a_write_under_a_policy_that_the_revert_lost_is_cut_off_and_can_be_restored():
+    @with_standby
+    async def scenario(world):
+        await world.snapshot(STANDBY)
+        await set_policy(world, "acme/shared", "retention_days = 365")
+        await world.advance(STALE_AFTER_MS / 1_000 + 1)
+        await world.crash(STANDBY)
+        world.partition(STANDBY)
+        await world.revert(STANDBY)
+        id = (await world.call(STANDBY, "remember", text=LATER, namespace="acme/shared"))["id"]
+        await world.settle()
+        (entry,) = (await world.call(STANDBY, "cut_off_list"))["entries"]
+        assert (entry["id"], entry["cause"]) == (id, "policy")
+        assert "writes_held" in codes(world, STANDBY)
+
+        await world.call(STANDBY, "cut_off_restore", ids=[id])
+        await world.settle()
+        for node in (FIRST, STANDBY):
+            listed = await world.call(node, "list", prefix="acme/shared")
+            assert [memory["text"] for memory in listed["memories"]] == [LATER]
+        assert "writes_held" not in codes(world, STANDBY)

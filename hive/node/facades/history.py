@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import islice
+from typing import Final
 
 from hive.memory.deltas.audit import is_read_log
 from hive.memory.deltas.delta import Delta, Header
@@ -12,11 +14,15 @@ from hive.memory.proofs.fork import ForkProof
 from hive.protocol.core import Core
 from hive.protocol.peer import Peer
 from hive.protocol.persistence import cut_off
+from hive.protocol.policy.watermark_review import is_stale
 from hive.protocol.ports import CutOff, Forget, all_cut_offs
 from hive.protocol.seals import sealed_forgets
 from hive.protocol.state.abandoned import is_abandoned
 from hive.trust.verification.chain import Chain
 from hive.wire.ids import DeltaId, Digest, RecordId
+
+STALE_SCAN_COUNT_MAX: Final = 256
+"""The cut-off deltas that a health check searches for this node's stale writes."""
 
 
 def foreign_data(core: Core) -> dict[str, int]:
@@ -68,10 +74,16 @@ class History:
     def held_by_policies(self) -> list[CutOff]:
         """This organisation's deltas that pass `is_held` and have not been restored."""
         reader = self._core.reader
-        kept = (
-            reader.cut_off(id) for id in self._watermark_review.held if not reader.reissues_of(id)
-        )
+        found = islice(all_cut_offs(reader), STALE_SCAN_COUNT_MAX)
+        stale = (kept.delta.id for kept in found if self._is_own_stale(kept.delta))
+        ids = dict.fromkeys((*self._watermark_review.held, *stale))
+        kept = (reader.cut_off(id) for id in ids if not reader.reissues_of(id))
         return [each for each in kept if each and each.delta.body]
+
+    def _is_own_stale(self, kept: Delta) -> bool:
+        core = self._core
+        is_own = kept.header.writer == core.own.inception
+        return is_own and is_stale(core.policies, kept.header)
 
     def is_restorable(self, kept: CutOff) -> bool:
         """True if a cut-off delta has its body and no erasure of it is due."""
@@ -93,8 +105,8 @@ class History:
         return "fork" if is_forked else "replaced"
 
     def is_held(self, kept: Delta) -> bool:
-        """Whether a cut-off delta is void because of a policy's watermark or a reset."""
-        if is_abandoned(self._core.access, self._core.trust, kept):
+        """Whether a cut-off delta is void because of a later policy or a reset."""
+        if self._is_own_stale(kept) or is_abandoned(self._core.access, self._core.trust, kept):
             return True
         return self._watermark_review.holding_watermark(kept) is not None
 

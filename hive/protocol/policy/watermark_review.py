@@ -25,9 +25,10 @@ from typing import Final
 
 from hive.errors import MalformedFrame
 from hive.memory.deltas.bodies import ForgetBody
-from hive.memory.deltas.delta import Delta, Kind
+from hive.memory.deltas.delta import Delta, Header, Kind
 from hive.memory.deltas.log import Head, Held, State
 from hive.memory.deltas.receipt import parse_receipt_untrusted
+from hive.policy.table import PolicyTable
 from hive.policy.watermarks import Watermark
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Effects
@@ -242,7 +243,7 @@ class WatermarkReview(Component):
             if beyond:
                 self._check.note_held(head.namespace)
             at_ms = self._now.wall_us // MILLISECOND_US
-            yield [write for each in beyond for write in _holding(each.delta, at_ms)]
+            yield [write for each in beyond for write in holding_writes(each.delta, at_ms)]
 
     def _hold_abandoned(self) -> Iterator[Effects]:
         core = self.core
@@ -337,19 +338,22 @@ class WatermarkReview(Component):
 
     def holding_watermark(self, kept: Delta) -> Watermark | None:
         """The watermark because of which a kept delta is void in its log."""
-        header = kept.header
-        is_stale = self.core.policies.of(header.namespace).is_stale(
-            max(header.epochs, default=0), header.hlc >> 16
-        )
-        is_void = not is_stale and self.core.pending.state(kept.id) is State.VOID
-        return self.required_watermark(kept) if is_void else None
+        is_void = self.core.pending.state(kept.id) is State.VOID
+        is_held = is_void and not is_stale(self.core.policies, kept.header)
+        return self.required_watermark(kept) if is_held else None
+
+
+def is_stale(policies: PolicyTable, header: Header) -> bool:
+    """Whether a delta is dated well after its epoch was replaced. No watermark can release it."""
+    return policies.of(header.namespace).is_stale(max(header.epochs, default=0), header.hlc >> 16)
 
 
 def _reviewed(watermark: Watermark) -> PutMeta:
     return PutMeta(f"policy-cut-reviewed/{watermark.epoch}", watermark.closed_index.to_bytes(8))
 
 
-def _holding(delta: Delta, at_ms: int) -> list[Write]:
+def holding_writes(delta: Delta, at_ms: int) -> list[Write]:
+    """Makes a stored delta void in its log, and keeps its body with the cut-off deltas."""
     return [VoidDelta(delta, _targets(delta)), PutCutOff(delta, at_ms)]
 
 

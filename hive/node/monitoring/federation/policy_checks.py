@@ -17,7 +17,7 @@ def held_findings(node: Node) -> list[Finding]:
     return [
         Code.WRITES_HELD.finding(
             cause="Writes or forgets were not known when a policy that refuses them took effect. "
-            "Their node was cut off at the time, or backdated them. Or a governance reset "
+            "Their node was cut off or reverted, or backdated them. Or a governance reset "
             "dropped their policy or approval. They have no effect.",
             remedy="After a reset, first propose the dropped policies again. Read the entries with "
             "`hive cut-off list`. `hive cut-off restore ID` submits one under "
