@@ -74,11 +74,15 @@ class Relocator:
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
         self._layouts_from: object = None
+        self._is_unreviewed = False
+        """Whether the node started with an outdated review, as after a restore. Until the next one
+        has ended, the bindings may count on copies that the store lacks."""
         self.failure: HiveError | None = None
         """Why the last attempt left some writes undone."""
 
     def start(self) -> None:
         self._update_layouts()
+        self._is_unreviewed = self._all_conditions() != self._state.conditions
 
     # Reading.
 
@@ -266,8 +270,7 @@ class Relocator:
 
     async def follow_bindings(self) -> None:
         """Catches up if a project's namespaces have changed since the last review."""
-        is_unreviewed = self.layouts and not self._state.conditions
-        if is_unreviewed or self._current_layouts() != self.layouts:
+        if self._is_unreviewed or self._current_layouts() != self.layouts:
             await self.try_catch_up()
 
     async def follow_arrivals(self) -> None:
@@ -296,6 +299,7 @@ class Relocator:
             if has_changed:
                 await self._save()
             await self._finish_bindings()
+            self._is_unreviewed = False
             await self.returns.publish(self.finder(), self.layouts)
 
     def _update_layouts(self) -> None:
@@ -319,7 +323,7 @@ class Relocator:
     async def _review_changes(self) -> bool:
         node = self._node
         state = self._state
-        conditions = {layout.sharing.name: self._conditions(layout) for layout in self.layouts}
+        conditions = self._all_conditions()
         row = node.store.last_row()
         is_whole = conditions != state.conditions
         if not is_whole and row == self._reviewed_row:
@@ -366,6 +370,9 @@ class Relocator:
         await self._review(ids)
         self._unbound_row = row
         return bool(ids)
+
+    def _all_conditions(self) -> dict[str, bytes]:
+        return {layout.sharing.name: self._conditions(layout) for layout in self.layouts}
 
     def _conditions(self, layout: Layout) -> bytes:
         """A digest of what, besides new writes, can change the result of a review."""
