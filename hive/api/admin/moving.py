@@ -121,7 +121,8 @@ async def require_movable(call: Call) -> None:
     node = call.node
     await node.outbox.review()
     if unconfirmed_members(node)[0]:
-        raise StateError("this home was restored, and may lack revocations", hint=CONFIRM_HINT)
+        message = "this home was restored or reverted, and may lack revocations"
+        raise StateError(message, hint=CONFIRM_HINT)
     if node.settings.postgres_url:
         raise StateError(
             "this home has a Postgres copy, which forgets would no longer reach",

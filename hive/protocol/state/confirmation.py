@@ -31,8 +31,8 @@ CONFIRMATION_META: Final = "revocations-confirmed"
 WITNESS_COUNT_MAX: Final = 8
 NODE_COUNT_MAX: Final = 65_536
 CONFIRM_HINT: Final = (
-    "repeat the revocations made since the backup, then run `hive confirm-revocations` on the "
-    "restored node"
+    "repeat the revocations made since the backup or snapshot, then run "
+    "`hive confirm-revocations` on the restored node"
 )
 _ID: Final = Octets(DIGEST_BYTES, DIGEST_BYTES)
 _SAVED: Final = Fields(
