@@ -118,17 +118,24 @@ FILTERS = {
 }
 
 
-@pytest.mark.parametrize("is_keyword", [False, True])
+QUERIES = {
+    "recall": Query("pump river", ("n",), 3),
+    "search": Query("pump", ("n",), 3, is_keyword=True),
+    "final search": Query("pump", ("n",), 3, is_exact=True, is_keyword=True),
+}
+
+
+@pytest.mark.parametrize("kind", QUERIES)
 @pytest.mark.parametrize("name", FILTERS)
-def test_a_filter_scores_and_links_few_rows(index, name, is_keyword):
+def test_a_filter_scores_and_links_few_rows(index, name, kind):
     filter = FILTERS[name]
-    query = Query("pump", ("n",), 3, filter=filter, is_keyword=is_keyword, now_ms=COUNT)
+    query = replace(QUERIES[kind], filter=filter, now_ms=COUNT)
     with measured() as work:
-        found, _ = index.query(query if is_keyword else replace(query, text="pump river"))
+        found, _ = index.query(query)
     assert found
     assert set(index.select(["n"], filter, COUNT)).issuperset(hit.delta_id for hit in found)
     # A search by words is exact, and a tenth of the rows have its word. Each brings its context.
-    limit = COUNT / 2 if is_keyword else COUNT / 5
+    limit = COUNT / 2 if query.is_keyword else COUNT / 5
     assert work.scored_count < limit
     assert work.linked_count < limit
     assert work.compared_count < COUNT / 2

@@ -174,15 +174,21 @@ def test_narrow_filters_and_keyword_searches_stay_exact(large, options):
     assert large.query(Query("file name", ("n",), 10, **options))[1]
 
 
+def by_all_rows(index, query):
+    """The answer from a score for every row, which even an exact search by words avoids."""
+    with patch.object(SearchIndex, "_uses_sketch", return_value=False):
+        return index.query(query)
+
+
 def test_scoring_only_the_matches_of_a_search_by_words_changes_no_score(large):
     queries = [
         Query("file name", ("n", "m"), 10, is_exact=True, is_keyword=True),
         Query("Wie ist das mit der file und die nicht", ("n", "m"), 10, is_exact=True),
     ]
-    expected = list(map(large.query, queries))
+    expected = [by_all_rows(large, query) for query in queries]
     assert all(found and is_exact for found, is_exact in expected)
     with patch("hive.search.ranking.scoring.SPARSE_ROWS_MIN", 0):
-        assert list(map(large.query, queries)) == expected
+        assert [by_all_rows(large, query) for query in queries] == expected
 
 
 @pytest.fixture(scope="module")
@@ -235,7 +241,7 @@ def test_a_search_by_words_scores_few_rows_and_is_exact(request, store, texts, s
     assert median(scored) < index.last_row / 10
     assert sum(bool(hits) for hits, _ in found) > 25
     for query, answer in zip(queries, found, strict=True):
-        assert answer == index.query(replace(query, is_exact=True)), query
+        assert answer == by_all_rows(index, query), query
 
 
 def test_a_search_by_words_is_exact_if_a_variant_collides_with_a_fingerprint():
@@ -245,7 +251,7 @@ def test_a_search_by_words_is_exact_if_a_variant_collides_with_a_fingerprint():
     index = index_of(rows)
     with patch("hive.search.ranking.scoring.fingerprint", return_value=variant.to_bytes(8)):
         index.feed([entry(200, "The pump is new")])
-    assert index.query(query) == index.query(replace(query, is_exact=True))
+    assert index.query(query) == by_all_rows(index, query)
 
 
 def test_a_first_page_reads_only_the_newest_segments(large):
