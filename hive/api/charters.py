@@ -20,7 +20,7 @@ from hive.protocol.consensus.charter import (
     check_voters,
 )
 from hive.protocol.consensus.entries import Voter
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.roster.members import Member
 from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.schema import Record

@@ -20,8 +20,8 @@ from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.erasure.forget_repeater import repeat_forgets_now
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import CutOff, all_cut_offs
+from hive.protocol.roster.members import Member
 from hive.wire.ids import DeltaId, Inception, peer_id
 
 POLL_S: Final = 2

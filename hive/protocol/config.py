@@ -11,13 +11,8 @@ from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
-from hive.protocol.connections.handshake import HandshakeConfig
 from hive.protocol.connections.link_requests import LinkRequest
-from hive.protocol.connections.providers import ProviderConfig
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.core import CustodyPort
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.erasure.receipts import Progress
 from hive.protocol.gc.collection import CollectionConfig
@@ -27,9 +22,13 @@ from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.limits.space import Space
 from hive.protocol.machine import Token
-from hive.protocol.membership.config import HierarchyConfig, SwimConfig
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.connections import HandshakeConfig, ProviderConfig
+from hive.protocol.settings.discovery import DiscoveryConfig
+from hive.protocol.settings.dissemination import DisseminationConfig
+from hive.protocol.settings.governance import GovernanceConfig
+from hive.protocol.settings.membership import HierarchyConfig, SwimConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.protocol.state.freshness import FreshnessConfig
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import PeerId

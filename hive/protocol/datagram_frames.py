@@ -8,10 +8,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.protocol.connections.pins import Pin
 from hive.protocol.dissemination.messages import VIEW_MESSAGES
 from hive.protocol.events import DISSEMINATION, SMALL_TALK
 from hive.protocol.messages import Records, StatementsWanted
+from hive.protocol.pins import Pin
 from hive.protocol.reconciliation.messages import Probe, Same
 from hive.wire.schema import label_of_untrusted
 

@@ -37,7 +37,6 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.messages import is_request_untrusted
-from hive.protocol.discovery.records import PeerRecord
 from hive.protocol.discovery.scoped import TAG_BYTES, Scope, ScopedDiscovery
 from hive.protocol.events import (
     DISCOVERY,
@@ -48,6 +47,7 @@ from hive.protocol.events import (
     SendDatagram,
 )
 from hive.protocol.machine import Received, Send, Ticked, Token, Verified, Verify, earliest, is_due
+from hive.protocol.peer_records import PeerRecord
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream

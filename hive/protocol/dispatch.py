@@ -15,7 +15,6 @@ from hive.protocol.authoring import Authoring
 from hive.protocol.commands import Command, Done, Import, Imported, Refetch
 from hive.protocol.component import ANY_VERSION, Component, Cost
 from hive.protocol.core import Effects
-from hive.protocol.dissemination.messages import Push
 from hive.protocol.events import Admitted, RefusedNews, Reply, RequestId, SendFrame, SignAs
 from hive.protocol.ingress.outcomes import (
     DeltaRefused,
@@ -33,18 +32,18 @@ from hive.protocol.ingress.outcomes import (
 from hive.protocol.ingress.pipeline import IngressPipeline
 from hive.protocol.ingress.verdicts import Arrival
 from hive.protocol.machine import Token, Verify, earliest
-from hive.protocol.messages import Deltas, WantRecords
+from hive.protocol.messages import Deltas, Push, WantRecords
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutForget
-from hive.protocol.reconciliation.events import ReconcileRequested, Replied
+from hive.protocol.reconcile_events import ReconcileRequested, Replied
 from hive.protocol.refusals import Refusal
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
 
 if TYPE_CHECKING:
-    from hive.protocol.connections.unlinked import Unlinked
     from hive.protocol.replication import Replication
+    from hive.protocol.unlinked import Unlinked
 
 WANTED_COUNT_MAX: Final = 64
 """Records in one request. This many of the largest leaf records fit into one answer."""

@@ -35,10 +35,10 @@ from hive.protocol.machine import (
 )
 from hive.protocol.membership import events as swim
 from hive.protocol.membership.hierarchy import Hierarchy
-from hive.protocol.membership.place import Level
 from hive.protocol.membership.rings import Effects as GroupEffects
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import View
+from hive.protocol.state.place import Level
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 

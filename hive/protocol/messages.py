@@ -18,6 +18,8 @@ from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Record, record
 
+HOPS_MAX: Final = 255
+GATEWAY_BYTES: Final = 8
 DELTA_COUNT_MAX: Final = 256
 MESSAGE_BYTES: Final = 64 * 1_024
 """Bytes of deltas in one frame, unless one run is larger. Control frames cannot overtake a frame
@@ -136,6 +138,26 @@ Message = (
     | Forks
     | Interest
 )
+
+
+@record("push", 1, bytes_max=FRAME_BYTES_MAX)
+@dataclass(frozen=True, slots=True)
+class Push(Record):
+    """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
+
+    `hops` includes this hop. `is_aside` marks an off-tree push, which only legacy peers send.
+    `gateway` identifies the node that brought the deltas into this region, and is empty if they
+    were written in it.
+
+    Without envelopes it is a probe or its echo, and `gateway` is their nonce.
+    """
+
+    hops: Annotated[int, Integer(1, HOPS_MAX)]
+    is_aside: Annotated[int, Integer(0, 1)]
+    gateway: Annotated[bytes, Octets(0, GATEWAY_BYTES)]
+    envelopes: Annotated[tuple[bytes, ...], Array(Octets(1, DELTA_BYTES_MAX), DELTA_COUNT_MAX)]
+
+
 MESSAGES: Final[tuple[type[Record], ...]] = (
     Deltas,
     WantDeltas,

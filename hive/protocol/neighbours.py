@@ -13,14 +13,15 @@ from hive.protocol.attestation.record_sync import RecordSync
 from hive.protocol.commands import Announce, Command, Done, Join
 from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.connections.bootstrap import Bootstrap
-from hive.protocol.connections.handshake import HandshakeConfig, Handshakes, KnownPeer
+from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.core import Effects
 from hive.protocol.directory import Directories
 from hive.protocol.discovery.events import ContactDied, ContactUnreachable, ContactVerified
-from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import Token, earliest
 from hive.protocol.membership.events import Joined, Retired
 from hive.protocol.membership_service import MembershipService
+from hive.protocol.peer_records import SignedRecord
+from hive.protocol.settings.connections import HandshakeConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

@@ -24,11 +24,10 @@ from hive.protocol.assembly import Assembly
 from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.core import Effects, OwnNode, TokenOwner
-from hive.protocol.datagram_frames import needs_stream
-from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified
+from hive.protocol.peer_records import SignedRecord
 from hive.protocol.refusals import Refusal
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import FederationId, PeerId
@@ -147,7 +146,7 @@ class Peer(Assembly):
             core.quarantine.version,
             core.policies.revision,
             core.timeout_clock.stretch,
-            self.handshakes.change_count,
+            self._handshakes.change_count if self._handshakes else 0,
             self.hierarchy.change_count if self._overlay else 0,
             self.watermark_check.held_count,
             len(self.watermark_check.wanted),
@@ -164,14 +163,17 @@ class Peer(Assembly):
             effects += component.after_event(now)
         if effects:
             effects = self.write_queue.merge_stores(effects)
-        return effects + self.metering.close_shunned()
+        if self._governed is None and self.authoring.has_parked:
+            _ = self.governed  # `PolicyService` resumes or refuses a write that waits for a lease
+        return effects + self._metering.close_shunned() if self._metering else effects
 
     def _route(self, event: ev.Event, now: Now) -> Effects:
         match event:
             case ev.FrameReceived():
                 return self._frame(event.sender, event.untrusted_payload, now)
             case Verified():
-                self.metering.refund_deposit(event)
+                if self._metering:
+                    self._metering.refund_deposit(event)
                 owner, token = self._resolve(event.token)
                 return owner.verified(token, event.verdicts, now) if owner else []
             case ev.Stored():
@@ -238,10 +240,15 @@ class Peer(Assembly):
         for cls in type(subject).__mro__:
             if cls in self._by_type:
                 return self._by_type[cls]
-        if self._queries is None:
-            _ = self.queries  # builds all the missing components
-            return self._owner_of(subject)
-        raise TypeError(f"no component declares {type(subject).__name__}")
+        if self._surveys is None:
+            _ = self.surveys
+        elif self._governed is None:
+            _ = self.governed
+        elif self._queries is None:
+            _ = self.queries  # also builds the overlay
+        else:
+            raise TypeError(f"no component declares {type(subject).__name__}")
+        return self._owner_of(subject)
 
     def _connected(self, peer: PeerId, now: Now, *, is_new_link: bool) -> Effects:
         effects: Effects = []
@@ -253,6 +260,8 @@ class Peer(Assembly):
         return effects
 
     def _datagram(self, event: ev.DatagramOpened, now: Now) -> Effects:
+        from hive.protocol.datagram_frames import needs_stream
+
         sender, kind, untrusted = event.sender, event.kind, event.untrusted_payload
         is_linked, is_misplaced = sender in self.core.connected, needs_stream(kind, untrusted)
         if kind == ev.SMALL_TALK and is_linked and not is_misplaced:

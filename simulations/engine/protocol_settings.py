@@ -7,9 +7,9 @@ from typing import Final
 
 from hive.errors import ConfigError
 from hive.protocol.config import PeerConfig
-from hive.protocol.dissemination.config import TreeConfig, ViewConfig
-from hive.protocol.membership.config import SwimConfig
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.dissemination import TreeConfig, ViewConfig
+from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 _RANGES: Final = {

@@ -6,7 +6,8 @@ from typing import Any, TypeAlias
 
 from hive.protocol.discovery import events as ev
 from hive.protocol.discovery.kademlia import Discovery
-from hive.protocol.discovery.records import SignedRecord, open_untrusted
+from hive.protocol.discovery.records import open_untrusted
+from hive.protocol.peer_records import SignedRecord
 from hive.wire.clock import Now
 from hive.wire.ids import Inception
 

@@ -11,7 +11,7 @@ from typing import Final
 from hive.errors import ConfigError
 from hive.protocol.membership.election import elect
 from hive.protocol.membership.hierarchy import SEATS
-from hive.protocol.membership.place import Level, Place
+from hive.protocol.state.place import Level, Place
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.identity.issuing import identity_of
 from hive.trust.records import AgentRecord, NodeRecord

@@ -22,18 +22,18 @@ from hive.policy.rules import CapabilityRules
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.connections.handshake import KnownPeer, own_member
 from hive.protocol.core import OwnNode
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.records import PeerRecord, SignedRecord
-from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.events import Endpoint
 from hive.protocol.membership.cell import scope_of
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Introduction
 from hive.protocol.membership.messages import SIGNED_LABEL, Standing, Statement
 from hive.protocol.membership.messages import Signed as SignedStatement
 from hive.protocol.membership.view import Member, View
 from hive.protocol.peer import Peer
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.peer_records import PeerRecord, SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
+from hive.protocol.settings.dissemination import DisseminationConfig
+from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.store.memory_store import MemoryStore
 from hive.trust.crypto.keys import Ed25519Key, PublicKey
 from hive.trust.envelope import Signed, parse_untrusted

@@ -16,8 +16,8 @@ from typing import Any, Final
 from hive.errors import ConfigError
 from hive.protocol.config import PeerPorts
 from hive.protocol.membership.events import Joined
-from hive.protocol.membership.place import Place
 from hive.protocol.membership.view import View
+from hive.protocol.state.place import Place
 from hive.transport.datagrams.config import DatagramConfig
 
 from ..peers.world.nodes import Node

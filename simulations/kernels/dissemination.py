@@ -9,8 +9,9 @@ import numpy as np
 
 from hive.errors import ConfigError
 from hive.protocol.dissemination.announcer import DIGEST_BURST_US, DIGEST_SPACING_US
-from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push
+from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune
 from hive.protocol.dissemination.ranked_trees import LIFE_FACTOR
+from hive.protocol.messages import Push
 from hive.wire.randomness import Stream
 
 from ..engine.network import NetworkConfig

@@ -14,7 +14,7 @@ from typing import Any, Final
 import numpy as np
 
 from hive.errors import ConfigError
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import SECOND_US
 
 from ..engine.network import NetworkConfig

@@ -8,7 +8,7 @@ from typing import Final
 
 from hive.node import clocks
 from hive.node.node import Node
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state.digests import replica_digest
 from hive.wire.clock import SECOND_US
 
 REPAIR_PAUSE_US: Final = 3 * SECOND_US

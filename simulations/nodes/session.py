@@ -10,7 +10,7 @@ from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Final
 
-from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS
+from hive.protocol.roster.members import EXPIRED_KEPT_MS
 
 from ..engine.measurements import Measurements
 from ..peers.invariants.guarantees import Violation

@@ -17,8 +17,8 @@ from hive.protocol.commands import Authored, Declined
 from hive.protocol.consensus.final_past.anchors import ANCHOR
 from hive.protocol.consensus.final_past.roots.table import REPORT
 from hive.protocol.core import Effects
-from hive.protocol.membership.place import Level
 from hive.protocol.peer import Peer
+from hive.protocol.state.place import Level
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream

@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import Final
 
 from hive.protocol.membership.messages import Standing
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state.digests import replica_digest
 from hive.wire.clock import SECOND_US
 
 from ..engine.runs.statistics import Curve

@@ -11,7 +11,8 @@ import hive.protocol
 from hive.protocol import events as ev
 from hive.protocol.commands import Command
 from hive.protocol.component import Component
-from hive.protocol.dissemination.messages import TREE_LABELS, Push
+from hive.protocol.dissemination.messages import TREE_LABELS
+from hive.protocol.messages import Push
 from hive.protocol.reconciliation import messages as reconciliation
 from hive.wire.schema import Record
 from tests.support.architecture.source_tree import ROOT, Source, sources

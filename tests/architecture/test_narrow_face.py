@@ -45,6 +45,8 @@ def uses_a_peer(source):
     assembly = ast.parse((HIVE / "protocol" / "assembly.py").read_text())
     assigned = (x for x in ast.walk(assembly) if isinstance(x, ast.Attribute))
     components = {x.attr for x in assigned if isinstance(x.ctx, ast.Store)}
+    functions = (x for x in ast.walk(assembly) if isinstance(x, ast.FunctionDef))
+    components |= {x.name for x in functions if x.decorator_list}  # built on first use
     found = set()
     for each in ast.walk(ast.parse(source)):
         if isinstance(each, ast.Attribute):

@@ -12,7 +12,7 @@ from itertools import groupby
 from click.testing import CliRunner
 
 from cli.main import main
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import SECOND_US
 from tests.network.network_federation import Federation, Host
 from tests.support.network.network_hosts import Place

@@ -8,7 +8,7 @@ from typing import TypeGuard
 
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
 from tests.support.protocol.peer_federation import found

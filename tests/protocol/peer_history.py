@@ -11,7 +11,7 @@ from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
 from hive.protocol.dissemination.messages import ID_BYTES, Graft
 from hive.protocol.messages import Deltas, Forks, Records
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed, sign_record
 from hive.trust.identity.rotation import rotate_agent

@@ -4,8 +4,8 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.protocol import refusals
-from hive.protocol.dissemination.messages import Prune, Push
-from hive.protocol.messages import Records, StatementsWanted, WantRevocations
+from hive.protocol.dissemination.messages import Prune
+from hive.protocol.messages import Push, Records, StatementsWanted, WantRevocations
 from hive.trust.records import FreshnessRecord
 from tests.protocol.helpers import is_frame, mesh
 

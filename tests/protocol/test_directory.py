@@ -12,10 +12,11 @@ import pytest
 
 from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
-from hive.protocol.connections.providers import ProviderConfig, Providers, name_digest
+from hive.protocol.connections.providers import Providers, name_digest
 from hive.protocol.discovery.messages import Read, encode_message
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.discovery.scoped import Scope
+from hive.protocol.settings.connections import ProviderConfig
 from tests.protocol.connections.test_providers import (
     FULL,
     count_held,

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hive.protocol.commands import Authored
-from hive.protocol.membership.place import Level, Place
+from hive.protocol.state.place import Level, Place
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import Node, World
 

@@ -12,9 +12,9 @@ from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
 from hive.protocol.discovery.scoped import Scope
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
-from hive.protocol.membership.place import Level
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
+from hive.protocol.state.place import Level
 from hive.wire.randomness import Stream
 from simulations.benchmarks.fixtures.mutation import Mutator
 from simulations.benchmarks.fixtures.random_messages import RandomMessages

@@ -17,9 +17,9 @@ from hypothesis import strategies as st
 from hive.errors import MalformedFrame
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
-from hive.protocol.dissemination.messages import FLOW_MESSAGES, Graft, IHave, Prune, Push
+from hive.protocol.dissemination.messages import FLOW_MESSAGES, Graft, IHave, Prune
 from hive.protocol.limits.rate_limits import BudgetConfig
-from hive.protocol.messages import MESSAGES, Deltas, Forks, Interest, Records
+from hive.protocol.messages import MESSAGES, Deltas, Forks, Interest, Push, Records
 from hive.protocol.reconciliation import messages as reconciliation
 from hive.trust.envelope import sign_record
 from hive.trust.identity.issuing import make_issuer

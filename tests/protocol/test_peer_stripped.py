@@ -10,7 +10,7 @@ import pytest
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
 from hive.protocol import events as ev
-from hive.protocol.dissemination.messages import Push
+from hive.protocol.messages import Push
 from hive.protocol.ports import PutDelta, Row
 from hive.store.memory_store import MemoryStore
 from tests.support.protocol.peer_federation import found

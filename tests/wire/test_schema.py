@@ -20,15 +20,16 @@ from hive.protocol.aggregates.messages import Charge, Voucher
 from hive.protocol.connections.link_requests import LinkRequests
 from hive.protocol.consensus.charter import Charter
 from hive.protocol.consensus.entries import Certified, Entry
-from hive.protocol.consensus.nodes.roster import FormerNode
 from hive.protocol.coordination.leases import Lease
 from hive.protocol.coordination.service import Coordination
-from hive.protocol.discovery.records import PeerRecord, ProviderRecord
+from hive.protocol.discovery.records import ProviderRecord
 from hive.protocol.membership.messages import Statement
+from hive.protocol.peer_records import PeerRecord
 from hive.protocol.pool.election import PoolState
 from hive.protocol.pool.frames import PoolLinks
 from hive.protocol.pool.messages import Hello
 from hive.protocol.receipt_relay import ReceiptRelay
+from hive.protocol.roster.nodes import FormerNode
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted, sign_record
 from hive.trust.identity.invite import EnrolmentAnswer, EnrolmentRequest, Invite

@@ -15,7 +15,7 @@ from hive.api.roster_gaps import warn_of_roster_gaps
 from hive.errors import StateError
 from hive.memory.deltas.delta import Header
 from hive.node.identity.agent_table import AgentFilter
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.roster.members import Member
 from hive.trust.capability import covers_namespace
 from hive.trust.identity.departures import departures
 from hive.trust.records import AgentRecord

@@ -18,8 +18,8 @@ from hive.errors import HiveError
 from hive.memory.deltas.delta import Header
 from hive.memory.reissue import first_signed_ms
 from hive.node.presentation.views import View
-from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS, Member
-from hive.protocol.consensus.nodes.roster import NO_RECORD, RosterEntry, Tenure
+from hive.protocol.roster.members import EXPIRED_KEPT_MS, Member
+from hive.protocol.roster.nodes import NO_RECORD, RosterEntry, Tenure
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.identity.departures import departures
 from hive.wire.ids import Inception

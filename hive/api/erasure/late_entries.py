@@ -33,8 +33,8 @@ from hive.node.monitoring.federation import fleet
 from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
-from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.ports import PutMeta, Row, StoreReader, noted
+from hive.protocol.roster.nodes import RosterEntry
 from hive.trust.capability import covers_namespace
 
 PAGE_COUNT: Final = 1_024

@@ -46,10 +46,10 @@ from hive.node.erasure.remains import remains_of, versions_of
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
 from hive.node.standbys.kinds.receipts import UNANSWERED, ErasureReceipts
-from hive.protocol.consensus.nodes.members import Member
-from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.erasure.receipts import NOT_A_HOLDER, AskHolder, HolderAnswer, erasable
 from hive.protocol.ports import PutMeta, StoreReader, is_dropped, noted
+from hive.protocol.roster.members import Member
+from hive.protocol.roster.nodes import RosterEntry
 from hive.trust.identity.departures import departures
 from hive.trust.records import OrgRecord
 from hive.wire.clock import SECOND_US

@@ -28,7 +28,7 @@ from hive.node.presentation.labels import listed_names
 from hive.node.retirement.keys import KEY_FILES, are_foreign, held_keys, inherit_keys, roles_in
 from hive.node.trust import signing
 from hive.paths import read_path
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.roster.members import Member
 
 
 class Sources:

@@ -34,8 +34,8 @@ from hive.node.presentation.labels import listed_names
 from hive.node.retirement.keys import held_keys
 from hive.node.standbys.agents.tokens import SharedTokens
 from hive.node.standbys.kind import SavedNode
-from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import StoreReader
+from hive.protocol.roster.members import Member
 from hive.store.backups.backup import blaming_backup, opened_backup
 from hive.store.import_log import ImportLog
 from hive.store.lmdb.reader import LmdbReader

@@ -8,8 +8,8 @@ from hive.errors import NotFound, StateError
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
 from hive.node.retirement.holdings import Survey
-from hive.protocol.consensus.nodes.members import Member
-from hive.protocol.consensus.nodes.roster import RosterEntry
+from hive.protocol.roster.members import Member
+from hive.protocol.roster.nodes import RosterEntry
 from hive.trust.identity.clones import clones_in, sources_of
 
 

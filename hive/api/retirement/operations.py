@@ -25,8 +25,8 @@ from hive.node.concurrency.waiting import until
 from hive.node.issuer.head_collector import WAIT_S
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.protocol.consensus.nodes.members import Member
-from hive.protocol.consensus.nodes.roster import RosterEntry
+from hive.protocol.roster.members import Member
+from hive.protocol.roster.nodes import RosterEntry
 from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.wire.ids import Inception
 

@@ -8,8 +8,7 @@ from dataclasses import replace
 from itertools import groupby
 from typing import Final
 
-from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.messages import DELTA_COUNT_MAX, Push
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted

@@ -6,8 +6,8 @@ from collections import OrderedDict
 from collections.abc import Iterable
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link, Views
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -33,7 +33,8 @@ from hive.trust.verification.archive import RecordArchive
 
 def build_issuer(node: NodeParts) -> None:
     core = node.peer.core
-    vouching = Vouching(core, node.peer.governance.log, node.settings.offline_recall_days)
+    recall_days = node.settings.offline_recall_days
+    vouching = Vouching(core, node.peer.listed, recall_days, is_copy=node.is_copy)
     node.identity.issuer_service = IssuerService(
         node.trust,
         node.own,
@@ -42,7 +43,7 @@ def build_issuer(node: NodeParts) -> None:
         node.metrics.counts,
         vouching,
         node.access.confirmation,
-        node.peer.governance.log.roster,
+        node.peer.roster,
     )
     node.identity.last_contact = LastContact(core)
     node.identity.renewal = RecordRenewal(core, node.signers, node.keyring)

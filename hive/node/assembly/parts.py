@@ -63,9 +63,9 @@ from hive.node.storage.services import StorageServices
 from hive.node.trust.signers import Signers
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import AdmitRecords, Declined, RecordsTaken
-from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
+from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.store.lmdb.store import LmdbStore
 from hive.transport.addresses import format_address

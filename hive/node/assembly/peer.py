@@ -28,8 +28,8 @@ from hive.policy.epochs import OneEpoch
 from hive.protocol import events
 from hive.protocol.config import PeerPorts
 from hive.protocol.core import OwnNode
-from hive.protocol.discovery.contact import Address
 from hive.protocol.peer import Peer
+from hive.protocol.peer_records import Address
 from hive.protocol.refusals import BODY_MISMATCH
 from hive.store.backups.backup import RESTORED
 from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord, RevocationRecord

@@ -36,7 +36,7 @@ class Facades:
         self.records = Records(peer)
         self.retention = Retention(peer)
         self.render = Renderer(core, self.retention)
-        self.roster = peer.governance.log.roster
+        self.roster = peer.roster
         self.seals = Seals(peer)
         self.statistics = Statistics(peer)
         self.storage = Storage(driver)

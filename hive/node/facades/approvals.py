@@ -4,42 +4,43 @@ from __future__ import annotations
 
 from hive.node import clocks
 from hive.policy.actions import Action, Proposal, Vote
-from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.peer import Peer
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import HeldWrites
 from hive.protocol.policy.proposals import policy_proposal
+from hive.protocol.roster.members import Member
 
 
 class Approvals:
     def __init__(self, peer: Peer) -> None:
-        self._core, self._service = peer.core, peer.policy
+        self._core = peer.core
+        self._peer = peer
 
     def actions(self) -> list[Action]:
         """The open actions, every approved policy and the recent other actions."""
-        return list(self._service.approvals.actions.values())
+        return list(self._peer.approvals.actions.values())
 
     def action(self, id: bytes) -> Action | None:
-        return self._service.approvals.actions.get(id)
+        return self._peer.approvals.actions.get(id)
 
     @property
     def drafts(self) -> HeldWrites:
         """This node's held writes, for queries only."""
-        return self._service.held_writes
+        return self._peer.held_writes
 
     def held_writes(self) -> list[tuple[bytes, str, list[bytes]]]:
         """The action id, namespace and bodies of each write of this node that awaits approval."""
         return [
             (id, each.write.proposal.namespace, [draft.body for draft in each.write.drafts])
-            for id, each in self._service.held_writes.held.items()
+            for id, each in self._peer.held_writes.held.items()
         ]
 
     def unlisted_writes(self) -> list[Action]:
         """The held writes that the log lacks, as after a crash during their proposal."""
         return [
             Action(id, each.write.proposal, (), each.write.proposal.at_ms)
-            for id, each in self._service.held_writes.held.items()
-            if id not in self._service.approvals.actions
+            for id, each in self._peer.held_writes.held.items()
+            if id not in self._peer.approvals.actions
         ]
 
     def outcome(self, action: bytes) -> HeldOutcome:
@@ -48,7 +49,7 @@ class Approvals:
 
     def refreshed(self, action: Action) -> Action:
         """The latest state of an action."""
-        return self._service.approvals.actions.get(action.id, action)
+        return self._peer.approvals.actions.get(action.id, action)
 
     def draft_policy(self, source: str) -> Proposal:
         """This node's proposal of a policy text. Raises `PolicyError`."""
@@ -56,15 +57,15 @@ class Approvals:
 
     def check_proposal(self, proposal: Proposal) -> Action:
         """The action that a proposal creates. Raises if the governance log would refuse it."""
-        return self._service.approvals.check_proposal(proposal, proposal.at_ms)
+        return self._peer.approvals.check_proposal(proposal, proposal.at_ms)
 
     def check_vote(self, vote: Vote, now_ms: int) -> None:
         """Raises if the governance log would refuse the vote."""
-        self._service.approvals.check_vote(vote, now_ms)
+        self._peer.approvals.check_vote(vote, now_ms)
 
     def awaited(self, action: Action) -> list[Member]:
         """The nodes that must confirm a prepared policy before it takes effect."""
         if action.state != "prepared":
             return []
-        activation = self._service.activation
+        activation = self._peer.policy.activation
         return activation.awaited(action, activation.local_check(clocks.read()))

@@ -12,15 +12,14 @@ from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.facades.driving import Driving
 from hive.node.presentation.labels import listed_names
-from hive.protocol.consensus.archive import next_page
 from hive.protocol.consensus.entries import Certified, Voter
-from hive.protocol.consensus.final_past.finality import Past
-from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.consensus.final_past.anchoring import Anchoring
+from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.reconfiguration import Target
-from hive.protocol.consensus.service import RequestClose
 from hive.protocol.coordination.leases import Lease
+from hive.protocol.roster.members import Member
+from hive.protocol.state.past import Past
 from hive.trust.records import OrgRecord
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import NEW_FORMATS
@@ -57,11 +56,19 @@ class LogStatus:
 class Governance:
     def __init__(self, driver: Driving) -> None:
         self._driver, self._core = driver, driver.peer.core
-        self._log, self._anchoring = driver.peer.governance.log, driver.peer.governance.anchoring
+
+    @property
+    def _log(self) -> GovernanceLog:
+        """An offline node without a stored log builds an empty one on first use."""
+        return self._driver.peer.governance.log
+
+    @property
+    def _anchoring(self) -> Anchoring:
+        return self._driver.peer.governance.anchoring
 
     @property
     def is_enabled(self) -> bool:
-        return self._log.is_enabled
+        return self._core.policies.has_log()
 
     @property
     def is_upgraded(self) -> bool:
@@ -70,7 +77,7 @@ class Governance:
 
     @property
     def is_leader(self) -> bool:
-        return self._log.is_leader
+        return self.is_enabled and self._log.is_leader
 
     def describe_voters(self) -> str:
         """Names the voters that are not connected to this node, or all voters if all are."""
@@ -170,7 +177,7 @@ class Governance:
 
     def members(self) -> list[Member]:
         """The nodes that have registered in the log."""
-        return list(self._log.members.nodes.values())
+        return list(self._driver.peer.listed.nodes.values())
 
     def orgs_without(self, nodes: Iterable[Member], holding: str = "") -> list[str]:
         """The names of the other valid organisations that have none of these nodes.
@@ -211,6 +218,8 @@ class Governance:
 
     def checkpoint(self) -> bytes:
         """The checkpoint for an invite; empty until the log is upgraded and has one."""
+        from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
+
         trusted = TrustedCheckpoint.of(self._log.ledger)
         return trusted.to_body() if trusted else b""
 
@@ -225,14 +234,20 @@ class Governance:
 
     def archive_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
         """The entries that an archive needs next; None while this node's log is incomplete."""
+        from hive.protocol.consensus.archive import next_page
+
         return next_page(self._log, charter, last)
 
     def past(self, prefix: str, as_of_ms: int, may_read: Callable[[str], bool]) -> Past:
         """Whether the history up to a time is final, and the deltas that it excludes."""
+        if not self.is_enabled:
+            return Past()
         return self._anchoring.finality.past(prefix, as_of_ms, may_read)
 
     async def close_past(self, as_of_ms: int) -> None:
         """Asks the leader to make the history up to `as_of_ms` final, and waits briefly."""
+        from hive.protocol.consensus.service import RequestClose
+
         if self.is_enabled and self._anchoring.is_closable(as_of_ms, clocks.read()):
             with trio.move_on_after(CLOSE_WAIT_S):
                 while self._anchoring.finality.frontier_ms < as_of_ms:

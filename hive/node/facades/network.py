@@ -27,7 +27,7 @@ def freshness_age_ms(core: Core) -> int | None:
 
 class Network:
     def __init__(self, peer: Peer) -> None:
-        self._core, self._handshakes = peer.core, peer.handshakes
+        self._core = peer.core
         self._peer = peer
 
     @property
@@ -38,7 +38,7 @@ class Network:
     @property
     def is_alone(self) -> bool:
         """True if none of the known peers answers."""
-        return self._handshakes.is_alone
+        return not self._peer.known or self._peer.handshakes.is_alone
 
     @property
     def has_joined(self) -> bool:
@@ -119,7 +119,7 @@ class Network:
 
     def contacts(self) -> list[KnownPeer]:
         """The peers that have proved their identity, including those that are now dead."""
-        return [each for _, each in self._handshakes.known.items()]
+        return [each for _, each in self._peer.known.items()]
 
     def org_contacts(self) -> list[KnownPeer]:
         """The contacts that belong to this node's organisation."""
@@ -129,7 +129,7 @@ class Network:
         return contact.chain.org == self._core.own.org
 
     def contact(self, peer: PeerId) -> KnownPeer | None:
-        return self._handshakes.known.get(peer)
+        return self._peer.known.get(peer)
 
     def former_addresses(self) -> list[tuple[str, int]]:
         """The addresses of peers that have been dropped from the contacts."""
@@ -151,7 +151,7 @@ class Network:
 
     def is_older_than(self, peer: PeerId, protocol: int) -> bool:
         """True if the wire protocol agreed with a peer is known and below `protocol`."""
-        contact = self._handshakes.known.get(peer)
+        contact = self._peer.known.get(peer)
         return contact is not None and 0 < contact.version < protocol
 
     def is_fresh(self) -> bool:

@@ -10,19 +10,19 @@ from hive.wire.ids import Inception
 
 class PrivacyBudgets:
     def __init__(self, peer: Peer) -> None:
-        self._aggregates = peer.aggregates
+        self._peer = peer
 
     def grants(self) -> list[tuple[Inception, str, Grant]]:
         """Each active grant, with the organisation that may query and the namespace."""
-        return self._aggregates.budgets.grants()
+        return self._peer.aggregates.budgets.grants()
 
     def spent(self, org: Inception, namespace: str) -> Loss:
-        return self._aggregates.budgets.spent(org, namespace)
+        return self._peer.aggregates.budgets.spent(org, namespace)
 
     def is_charged(self, voucher: Voucher) -> bool:
         """True once the governance log has charged this voucher's query to the privacy budget."""
-        return self._aggregates.budgets.is_used(voucher)
+        return self._peer.aggregates.budgets.is_used(voucher)
 
     def is_held_here(self, prefix: str) -> bool:
         """True if this node stores the namespaces that an aggregate over this prefix reads."""
-        return self._aggregates.keeps(prefix)
+        return self._peer.aggregates.keeps(prefix)

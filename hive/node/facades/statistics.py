@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from hive.node import clocks
 from hive.protocol.limits.space import Resource
-from hive.protocol.membership.place import Level
 from hive.protocol.peer import Peer
+from hive.protocol.state.place import Level
 from hive.wire.ids import Inception, PeerId
 
 

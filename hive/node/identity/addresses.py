@@ -31,7 +31,7 @@ from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
 from hive.node.reporting.logs import Log
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
-from hive.protocol.discovery.contact import ADDRESSES_MAX, Address
+from hive.protocol.peer_records import ADDRESSES_MAX, Address
 from hive.transport.addresses import format_address, is_numeric, parse_advertised
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX

@@ -12,7 +12,7 @@ from hive.node.network.peer_cache import PeerCache
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
 from hive.node.runtime.driver import Driver
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.roster.members import Member
 from hive.protocol.seals.head_collection import CollectedHeads, CollectHeads
 from hive.trust.records import (
     AgentRecord,

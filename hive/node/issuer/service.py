@@ -46,10 +46,10 @@ from hive.node.issuer.use_tags import is_exposed, last_use, with_use
 from hive.node.placement import ZONE, cell_for, require_place
 from hive.node.trust import signing
 from hive.node.trust.signers import Signers
-from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import OwnNode
 from hive.protocol.policy.vouching import Vouching
 from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.state.confirmation import CONFIRM_HINT, Confirmation
 from hive.trust.capability import Capability
 from hive.trust.crypto.boxes import NONCE_BYTES

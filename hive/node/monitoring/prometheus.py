@@ -25,8 +25,8 @@ from hive.node.node import Node
 from hive.node.reporting.calls import BUCKETS_S, CallStatistics
 from hive.node.reporting.findings import Code
 from hive.protocol import events as ev
-from hive.protocol.membership.place import Level
 from hive.protocol.refusals import REASONS
+from hive.protocol.state.place import Level
 from hive.transport.datagrams.events import Drop
 from hive.transport.tls.streams import StreamEnd
 

@@ -8,7 +8,7 @@ from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
 from hive.protocol.membership.messages import Standing
-from hive.protocol.membership.place import Level, Place
+from hive.protocol.state.place import Level, Place
 from hive.wire.ids import PeerId
 
 if TYPE_CHECKING:

@@ -19,9 +19,9 @@ from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.facades.all import Facades
 from hive.node.reporting.logs import Log
-from hive.protocol.connections.new_peers import AFTER_RESTORE, DONE, FIRST_CATCH_UP_META, PENDING
-from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.ports import PutMeta
+from hive.protocol.roster.members import Member
+from hive.protocol.state.first_catch_up import AFTER_RESTORE, DONE, FIRST_CATCH_UP_META, PENDING
 from hive.store.backups.backup import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.clones import clones_in, sources_of

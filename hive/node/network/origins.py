@@ -10,13 +10,18 @@ from collections.abc import Iterable
 from typing import Final
 
 from hive.errors import StoreError
-from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantBranches
-from hive.protocol.consensus.messages import Submit, WantClose
+from hive.protocol import labels
 from hive.protocol.core import Core
-from hive.protocol.dissemination.messages import FLOW_LABELS, IHave, Push
 from hive.protocol.erasure.forget_exchange import LABELS as FORGET_LABELS
-from hive.protocol.messages import MESSAGE_BYTES, Deltas, Records, RevocationList, WantRevocations
-from hive.protocol.reconciliation.messages import Served
+from hive.protocol.labels import FLOW_LABELS
+from hive.protocol.messages import (
+    MESSAGE_BYTES,
+    Deltas,
+    Push,
+    Records,
+    RevocationList,
+    WantRevocations,
+)
 from hive.trust.records import RevocationRecord
 from hive.wire.codec import peek_untrusted
 from hive.wire.ids import DIGEST_BYTES, RecordId
@@ -29,10 +34,10 @@ CONTROL: Final = b"!"
 """The lane of the frames that overtake bulk data."""
 
 _FIRST_ENVELOPE: Final = {Push.LABEL: (5, 0), Deltas.LABEL: (2, 0)}
-_BULK: Final = (*_FIRST_ENVELOPE, IHave.LABEL, BranchHeads.LABEL)
-_ROUTINE: Final = (Submit.LABEL, WantClose.LABEL, WantBranches.LABEL, BranchHeads.LABEL)
-_GOSSIP: Final = (Push.LABEL, IHave.LABEL)
-_REPLY: Final = (Deltas.LABEL, Served.LABEL)
+_BULK: Final = (*_FIRST_ENVELOPE, labels.IHAVE, labels.BRANCH_HEADS)
+_ROUTINE: Final = (labels.SUBMIT, labels.WANT_CLOSE, labels.WANT_BRANCHES, labels.BRANCH_HEADS)
+_GOSSIP: Final = (Push.LABEL, labels.IHAVE)
+_REPLY: Final = (Deltas.LABEL, labels.SERVED)
 _PRIORITY: Final = (*FLOW_LABELS, *FORGET_LABELS, RevocationList.LABEL, WantRevocations.LABEL)
 _REVOCATION: Final = RevocationRecord.LABEL.encode()
 _LEAF_IN_RUN: Final = (5, 4)
@@ -65,7 +70,7 @@ def has_deltas(untrusted: bytes) -> bool:
 
 def ends_reply(untrusted: bytes) -> bool:
     """Whether a frame closes a reconciliation reply, and so must not overtake the last frame."""
-    return label_of_untrusted(untrusted) == Served.LABEL
+    return label_of_untrusted(untrusted) == labels.SERVED
 
 
 def is_bulk(untrusted: bytes) -> bool:

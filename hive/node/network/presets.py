@@ -6,14 +6,14 @@ from typing import TYPE_CHECKING
 
 from hive.node.config import MIB, NodeConfig
 from hive.protocol.config import PeerConfig
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
-from hive.protocol.membership.config import HierarchyConfig, SwimConfig
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.discovery import DiscoveryConfig
+from hive.protocol.settings.dissemination import DisseminationConfig
+from hive.protocol.settings.governance import GovernanceConfig
+from hive.protocol.settings.membership import HierarchyConfig, SwimConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.transport.stream_config import StreamConfig
 
 if TYPE_CHECKING:

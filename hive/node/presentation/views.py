@@ -29,8 +29,8 @@ from hive.memory.reissue import cited_parents, origins_of
 from hive.node import clocks
 from hive.node.presentation.labels import NodeLabels
 from hive.protocol.core import Core
-from hive.protocol.membership.place import Place
 from hive.protocol.ports import StoreReader, binding_forgets, is_dropped
+from hive.protocol.state.place import Place
 from hive.trust.envelope import Signed
 from hive.trust.identity.issuing import names_of
 from hive.trust.records import AgentRecord, NodeRecord, RootRecord

@@ -16,7 +16,7 @@ from hive.node.retirement.host import Host
 from hive.node.retirement.keys import held_keys
 from hive.node.standbys.channel import Session
 from hive.node.standbys.remote import connect
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.roster.members import Member
 from hive.trust.capability import NAMESPACE_BYTES_MAX, covers_namespace
 from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.codec import Array, Flag, Text

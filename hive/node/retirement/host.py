@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     from hive.node.standbys.kinds.all import SharedKinds
     from hive.node.standbys.service import Standbys
     from hive.node.trust.signers import Signers
-    from hive.protocol.consensus.nodes.roster import NodeRoster
+    from hive.protocol.roster.nodes import NodeRoster
     from hive.wire.ids import RecordId
 
 

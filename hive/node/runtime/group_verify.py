@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
-from hive.protocol.dissemination.messages import IHave, Push
+from hive.protocol import labels
 from hive.protocol.events import Event, FrameReceived
 from hive.protocol.machine import Check, Verified, Verify
-from hive.protocol.messages import Deltas, Records
+from hive.protocol.messages import Deltas, Push, Records
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
@@ -24,7 +24,7 @@ GROUP_CHECKS_MAX: Final = 128
 GATHER_US_MAX: Final = 100 * MILLISECOND_US
 """The longest that a group grows at scale 1. Duplicates could otherwise keep it open for ever."""
 _INGRESS: Final = (Push.LABEL, Deltas.LABEL, Records.LABEL)
-_GOSSIP: Final = (*_INGRESS, IHave.LABEL)
+_GOSSIP: Final = (*_INGRESS, labels.IHAVE)
 
 
 def feeds_ingress(frame: FrameReceived) -> bool:

@@ -46,11 +46,7 @@ from hive.node.network.origins import (
     overtaken_count,
 )
 from hive.node.runtime.scheduling import Flow
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.final_past.roots.branches import WantBranches
-from hive.protocol.consensus.messages import Fetch, Read, Submit
-from hive.protocol.discovery.messages import is_request_untrusted
-from hive.protocol.dissemination.messages import Push
+from hive.protocol import labels
 from hive.protocol.events import (
     CLUSTER_RING,
     DISCOVERY,
@@ -65,8 +61,8 @@ from hive.protocol.events import (
     StreamClosed,
     StreamOpened,
 )
-from hive.protocol.messages import Records, StatementsWanted, WantRecords
-from hive.protocol.policy.leases import LEASE_US
+from hive.protocol.messages import Push, Records, StatementsWanted, WantRecords
+from hive.protocol.settings.governance import LEASE_US, GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted
@@ -89,10 +85,10 @@ TICK_WAIT_US_MAX: Final = SECOND_US
 QUESTION_LIFE_US: Final = 2 * SECOND_US
 """How long a discovery request stays useful: its sender waits no longer for one attempt."""
 REQUEST_LIFE_US: Final = {
-    Read.LABEL: LEASE_US,
-    Submit.LABEL: GovernanceConfig().request_timeout_us,
-    Fetch.LABEL: LEASE_US,
-    WantBranches.LABEL: LEASE_US,
+    labels.READ: LEASE_US,
+    labels.SUBMIT: GovernanceConfig().request_timeout_us,
+    labels.FETCH: LEASE_US,
+    labels.WANT_BRANCHES: LEASE_US,
 }
 """For each governance request, the time after which its sender has given up or asked again."""
 COPY_DISTANCE_MAX: Final = 16
@@ -466,14 +462,14 @@ def _frame_of(event: Event) -> bytes:
 def _kind_of(event: DatagramOpened) -> _Kind:
     if event.kind in (MEMBERSHIP, CLUSTER_RING, REGION_RING):
         return _Kind.MEMBERSHIP
-    labels = Records.LABEL, StatementsWanted.LABEL
-    is_freshness = (
-        event.kind == SMALL_TALK and label_of_untrusted(event.untrusted_payload) in labels
-    )
+    asked = Records.LABEL, StatementsWanted.LABEL
+    is_freshness = event.kind == SMALL_TALK and label_of_untrusted(event.untrusted_payload) in asked
     return _Kind.FRESHNESS if is_freshness else _Kind.DATAGRAMS
 
 
 def _is_discovery_request(event: Event) -> bool:
     if not isinstance(event, DatagramOpened) or event.kind not in (DISCOVERY, SCOPED_DISCOVERY):
         return False
+    from hive.protocol.discovery.messages import is_request_untrusted
+
     return is_request_untrusted(event.untrusted_payload)

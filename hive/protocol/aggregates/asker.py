@@ -27,9 +27,9 @@ from hive.protocol.commands import Answer, BackgroundCommand, Command, Declined
 from hive.protocol.component import Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
+from hive.protocol.limits.jobs import POLL_US
 from hive.protocol.machine import Token
 from hive.protocol.reach.asker import HEDGE_DIVISOR, TRIED_COUNT_MAX
-from hive.protocol.reach.holder import POLL_US
 from hive.protocol.reach.routing import Routing
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now

@@ -19,8 +19,9 @@ from hive.policy.grants import Grant, Loss
 from hive.policy.table import PolicyTable, overlaps
 from hive.protocol.aggregates.messages import Charge, Namespace, Voucher
 from hive.protocol.consensus.application import Application, Applied, Validation
-from hive.protocol.consensus.entries import Command, Id, Identity, Number
+from hive.protocol.consensus.entries import Command
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
+from hive.protocol.fields import Id, Identity, Number
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import Inception
 from hive.wire.schema import Many, Part, Record, part, record

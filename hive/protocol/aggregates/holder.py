@@ -46,15 +46,15 @@ from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Evaluate, Reply, RequestId
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.machine import earliest
-from hive.protocol.messages import WantRecords
-from hive.protocol.reach.holder import (
+from hive.protocol.limits.jobs import (
     CHAIN_WAIT_US,
     CHECKS_PER_PREFIX,
     JOB_COUNT_MAX,
     ORG_JOB_COUNT_MAX,
     POLL_US,
 )
+from hive.protocol.machine import earliest
+from hive.protocol.messages import WantRecords
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import covers_namespace
 from hive.trust.verification.chain import Chain

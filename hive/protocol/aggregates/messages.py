@@ -8,7 +8,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX, TAG_BYTES_MAX, TAG_COUNT_MAX
 from hive.memory.namespaces import is_namespace
 from hive.policy.grants import LABEL_COUNT_MAX, RHO_MAX, RHO_MIN, RHO_UNITS, Loss
-from hive.protocol.consensus.entries import Id, Identity, Number
+from hive.protocol.fields import Id, Identity, Number
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES, verify
 from hive.trust.verification.chain import Chain

@@ -10,10 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from hive.protocol.connections.handshake import HandshakeConfig, Handshakes, KnownPeer
+from hive.protocol.connections.handshake import Handshakes, KnownPeer
 from hive.protocol.core import Effects
 from hive.protocol.events import Dial, Endpoint
 from hive.protocol.limits.bounded import SharedMap
+from hive.protocol.settings.connections import HandshakeConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

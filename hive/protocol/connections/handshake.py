@@ -15,11 +15,11 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Final
 
-from hive.errors import ConfigError, MalformedFrame
+from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.core import Core, Effects, OwnNode
-from hive.protocol.discovery.contact import ADDRESSES_MAX, Address, Contact, subnet_of
-from hive.protocol.discovery.records import PeerRecord, SignedRecord, open_untrusted
+from hive.protocol.discovery.contact import Contact, subnet_of
+from hive.protocol.discovery.records import open_untrusted
 from hive.protocol.events import (
     INTRODUCTION,
     INTRODUCTION_WANTED,
@@ -38,69 +38,19 @@ from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.limits.rate_limits import Home
 from hive.protocol.machine import Check, Token, Verify
 from hive.protocol.membership.events import Introduction
-from hive.protocol.membership.place import Place
+from hive.protocol.peer_records import ADDRESSES_MAX, Address, PeerRecord, SignedRecord
+from hive.protocol.settings.connections import HandshakeConfig
+from hive.protocol.state.place import Place
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
 from hive.trust.verification.chain import Chain
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
 from hive.wire.interning import interned
 from hive.wire.randomness import Stream
 
 FORGIVEN_MULTIPLE: Final = 4
 """The backoff for dialling a signed address resets after this multiple of it without a dial."""
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class HandshakeConfig:
-    """Limits and retry intervals for handshakes."""
-
-    contact_count_max: int = 4_096
-    """Contacts kept. The organisation with the most loses its oldest first."""
-    repeat_interval_us: int = SECOND_US
-    """Shortest time between two attempts to get a missing peer record or stream."""
-    rest_interval_us: int = 10 * SECOND_US
-    """Time between upkeep passes while nothing is missing or changing. Lower values notice expired
-    records sooner. A pass costs a few microseconds per contact. 1–60 s.
-    """
-    redial_interval_us: int = 5 * SECOND_US
-    """Initial time between greetings of a dead contact. It doubles, so the end of a partition is
-    noticed within the partition's own duration. 1–30 s.
-    """
-    redial_interval_max_us: int = 60 * SECOND_US
-    """Upper bound of that backoff. Lower values find a returning peer sooner, at 1,200 B per
-    greeting.
-    """
-    search_interval_max_us: int = 300 * SECOND_US
-    """Upper bound of the backoff between DHT searches for a peer that others named but that was not
-    found. It starts at `redial_interval_us`. Each search costs about 100 requests. 30–3,600 s.
-    """
-    bootstrap_interval_us: int = 15 * SECOND_US
-    """Time between greetings of an unreached bootstrap address. Lower values find the other side of
-    a healed partition sooner, at 1,200 B per greeting. 5–60 s.
-    """
-    bootstrap_rest_us: int = 60 * SECOND_US
-    """Time until the next check after one that found every bootstrap address reached. 15–300 s."""
-    reverse_dial_after_us: int = 3 * SECOND_US
-    """The peer with the larger id dials if no stream has opened after this long, because it may be
-    behind a NAT. Lower values make duplicate streams more likely.
-    """
-    homing_interval_max_us: int = 3_600 * SECOND_US
-    """Upper bound of the backoff between greetings at a contact's signed address, while it is
-    reached at another. It starts at `redial_interval_us`. Lower values remove a relay from the path
-    sooner, but cost 5 kB each time for every contact behind a NAT. 60–86,400 s.
-    """
-    introduce_timeout_us: int = 3 * SECOND_US
-    """Time after which a handshake that discovery requested counts as failed."""
-
-    def __post_init__(self) -> None:
-        if min(self.contact_count_max, self.repeat_interval_us, self.redial_interval_us) < 1:
-            raise ConfigError("handshake limits and intervals must be positive")
-        if self.rest_interval_us < self.repeat_interval_us:
-            raise ConfigError("rest_interval_us must not be below repeat_interval_us")
-        longest = self.redial_interval_max_us, self.homing_interval_max_us
-        if min(*longest, self.search_interval_max_us) < self.redial_interval_us:
-            raise ConfigError("the longest intervals must not be below redial_interval_us")
 
 
 @dataclass(slots=True)

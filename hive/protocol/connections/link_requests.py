@@ -13,10 +13,10 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, BackgroundCommand, Command, Done
 from hive.protocol.component import Component, Cost
-from hive.protocol.connections.pins import StreamPins
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.bounded import SharedMap
+from hive.protocol.pins import StreamPins
 from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Flag, Integer, Octets

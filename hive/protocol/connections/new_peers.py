@@ -7,12 +7,13 @@ releases up to 0.5, counts as complete.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Annotated, Final
+from typing import TYPE_CHECKING, Annotated
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.component import Component, Cost
 from hive.protocol.connections.metering import Metering
 from hive.protocol.core import Core, Effects
+from hive.protocol.state.first_catch_up import AFTER_RESTORE, FIRST_CATCH_UP_META, PENDING
 from hive.wire.clock import Now
 from hive.wire.codec import Flag
 from hive.wire.ids import PeerId
@@ -21,12 +22,6 @@ from hive.wire.version import CATCH_UP_NOTICES
 
 if TYPE_CHECKING:
     from hive.protocol.reconciliation.reconciler import Reconciler
-
-FIRST_CATCH_UP_META: Final = "first-catch-up"
-PENDING: Final = b"pending"
-DONE: Final = b"done"
-AFTER_RESTORE: Final = b"restored"
-"""The pending state of a restored node. Release 0.8 takes it for `DONE`."""
 
 
 @record("catch-up-notice", 1, bytes_max=64)

@@ -10,8 +10,7 @@ log                     the three roles composed into one sans-I/O machine
 application             the interface of state machines on top of the log
 reconfiguration         built in: voter changes
 upgrades                built in: the oldest protocol that may take part
-nodes/                  built in: the list of nodes, and the roster
-former_nodes            the stored notes that keep removed nodes in the roster's history
+members                 built in: the list of nodes, for `hive.protocol.roster`
 final_past/             built in: anchors, and which part of the past is final
 schedule                when a node anchors
 history/                pruning, snapshots in chunks, and the checkpoint in an invite

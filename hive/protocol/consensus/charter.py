@@ -17,14 +17,13 @@ from hive.protocol.consensus.entries import (
     Certified,
     Endorsement,
     Entry,
-    Id,
     Issuers,
-    Number,
     Voter,
     VoterSet,
     verify_cached,
 )
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
+from hive.protocol.fields import Id, Number
 from hive.trust.crypto.keys import SigningKey
 from hive.trust.records import KEY_COUNT_MAX, RootRecord
 from hive.trust.verification.state import TrustState

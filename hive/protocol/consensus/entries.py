@@ -7,10 +7,10 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
-from hive.trust.capability import NAME_BYTES_MAX
+from hive.protocol.fields import Id, Identity, Name, Number
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, verify
 from hive.trust.records import KEY_COUNT_MAX, NodeRecord
-from hive.wire.codec import Array, Integer, Octets, Text, encode
+from hive.wire.codec import Array, Octets, Text, encode
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, Inception, PeerId, digest, peer_id
 from hive.wire.schema import Many, Part, Record, part, record
 
@@ -20,10 +20,6 @@ ENTRY_BYTES_MAX: Final = 512 * 1024
 CHARTER_BYTES_MAX: Final = 16 * 1024
 COMMAND_LABEL: Final = "governance-command"
 
-Id = Annotated[bytes, Octets(DIGEST_BYTES, DIGEST_BYTES)]
-Identity = Annotated[Inception, Octets(DIGEST_BYTES, DIGEST_BYTES)]
-Number = Annotated[int, Integer(0, 2**63 - 1)]
-Name = Annotated[str, Text(NAME_BYTES_MAX)]
 Issuers = Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), KEY_COUNT_MAX)]
 
 verify_cached: Final = lru_cache(maxsize=4_096)(verify)

@@ -15,12 +15,13 @@ from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Outcome
 from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import Charter, SignedCharter
-from hive.protocol.consensus.entries import Certified, Command, Entry, Id, Name, Number, VoterSet
+from hive.protocol.consensus.entries import Certified, Command, Entry, VoterSet
 from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.consensus.storage import PREFIX, Storage
+from hive.protocol.fields import Id, Name, Number
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import PutMeta
-from hive.protocol.state.formats import Formats
+from hive.protocol.state.formats import POSITION_META, Formats
 from hive.trust.verification.state import TrustState
 from hive.wire.codec import Array, Flag, Integer, Octets
 from hive.wire.schema import Many, Part, Record, part, record
@@ -88,7 +89,7 @@ class _UpgradedPosition(Record):
 
 def first_position(protocol: int) -> PutMeta:
     """The write that marks a new store, which has no log yet, as needing `protocol`."""
-    return PutMeta(PREFIX + "position", _UpgradedPosition(protocol, Position()).to_body())
+    return PutMeta(POSITION_META, _UpgradedPosition(protocol, Position()).to_body())
 
 
 class Ledger:

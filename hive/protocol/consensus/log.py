@@ -15,12 +15,10 @@ from hive.errors import MalformedFrame, StateError
 from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.application import Application, Probe
 from hive.protocol.consensus.charter import SignedCharter
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.nodes.members import Members
-from hive.protocol.consensus.nodes.roster import NodeRoster
+from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.requests import Requests
@@ -31,6 +29,9 @@ from hive.protocol.consensus.upgrades import Upgrades
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
 from hive.protocol.ports import DropMeta, PutMeta
+from hive.protocol.roster.members import ListedNodes
+from hive.protocol.roster.nodes import NodeRoster
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.trust.records import NodeRecord
 from hive.trust.verification.archive import RecordArchive
 from hive.wire.clock import MonotonicUs, Now
@@ -51,6 +52,7 @@ class GovernanceLog:
         admit_records: Callable[[tuple[bytes, ...], Now], None],
         *,
         is_copy: bool = False,
+        listed: ListedNodes | None = None,
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
         self.storage = Storage(core.reader)
@@ -61,8 +63,9 @@ class GovernanceLog:
         self.propose, self.read = self.requests.propose, self.requests.read
         self.entry = self.ledger.entry
         self.voter: VoterRole | None = None
-        self.members = Members(core, config, self.ledger, self.requests)
-        self.roster = NodeRoster(core, self.members)
+        listed = listed or ListedNodes(core)
+        self.members = Members(core, config, self.ledger, self.requests, listed)
+        self.roster = NodeRoster(core, listed)
         self.schedule = AnchorSchedule(core, config, self.ledger, self.roster, self.requests)
         self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
         self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration, self)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
+from hive.protocol import labels
 from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.entries import (
     PAYLOAD_BYTES_MAX,
@@ -12,9 +13,8 @@ from hive.protocol.consensus.entries import (
     Command,
     Endorsement,
     Entry,
-    Id,
-    Number,
 )
+from hive.protocol.fields import Id, Number
 from hive.wire.codec import Array, Flag, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.schema import Many, Part, Record, part, record
@@ -110,7 +110,7 @@ class Endorse(Record):
 # Requests.
 
 
-@record("gov-submit", 1, bytes_max=PAYLOAD_BYTES_MAX + 512)
+@record(labels.SUBMIT, 1, bytes_max=PAYLOAD_BYTES_MAX + 512)
 @dataclass(frozen=True, slots=True)
 class Submit(Record):
     """A proposal, sent to every voter."""
@@ -127,7 +127,7 @@ class Rejected(Record):
     reason: Annotated[str, Text(4 * REASON_CHARACTERS_MAX)]
 
 
-@record("gov-read", 1, bytes_max=128)
+@record(labels.READ, 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class Read(Record):
     """Asks a voter for its read index."""
@@ -146,7 +146,7 @@ class ReadReply(Record):
     is_leader: _Flag
 
 
-@record("gov-want-close", 1, bytes_max=128)
+@record(labels.WANT_CLOSE, 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class WantClose(Record):
     """Asks the leader to move the frontier of an idle log past a time."""
@@ -168,7 +168,7 @@ class Update(Record):
     charter: Annotated[tuple[SignedCharter, ...], Many(1)] = ()
 
 
-@record("gov-fetch", 1, bytes_max=128)
+@record(labels.FETCH, 1, bytes_max=128)
 @dataclass(frozen=True, slots=True)
 class Fetch(Record):
     """Asks for the entries after `index`, or for those before it, newest first."""

@@ -21,8 +21,7 @@ from enum import Enum
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.entries import Entry, Number
+from hive.protocol.consensus.entries import Entry
 from hive.protocol.consensus.messages import (
     ENTRY_COUNT_MAX,
     Accepted,
@@ -34,6 +33,8 @@ from hive.protocol.consensus.messages import (
     Vote,
 )
 from hive.protocol.consensus.quorum import Configuration
+from hive.protocol.fields import Number
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.codec import Octets
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import PEER_ID_BYTES, PeerId

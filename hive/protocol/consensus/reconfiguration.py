@@ -9,19 +9,13 @@ from hive.errors import LocalError
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Validation
 from hive.protocol.consensus.charter import VOTERS, Charter, SignedCharter, verify_charter
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.entries import (
-    CHARTER_BYTES_MAX,
-    Command,
-    Issuers,
-    Number,
-    Voter,
-    VoterSet,
-)
+from hive.protocol.consensus.entries import CHARTER_BYTES_MAX, Command, Issuers, Voter, VoterSet
 from hive.protocol.consensus.ledger import CHARTER_KIND, Ledger
 from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Change
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
+from hive.protocol.fields import Number
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.trust.records import DAY_MS, NodeRecord
 from hive.wire.clock import Now
 from hive.wire.ids import RecordId

@@ -17,7 +17,6 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Done, Outcome
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import Read, ReadReply, Rejected, Submit
@@ -25,6 +24,7 @@ from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays, Retry
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 

@@ -21,12 +21,12 @@ from typing import Final
 
 from hive.memory.deltas.log import Head
 from hive.protocol.consensus.application import Outcome
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.nodes.members import Member
-from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
+from hive.protocol.roster.members import Member
+from hive.protocol.roster.nodes import NodeRoster
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import PeerId
 from hive.wire.version import ANCHOR_ROUNDS

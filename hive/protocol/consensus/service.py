@@ -9,12 +9,10 @@ from hive.errors import LocalError, MalformedFrame, ProtocolViolation
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component, Cost
-from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.archive import restore_page
 from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, SignedCharter
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.final_past.anchoring import Anchoring
 from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
@@ -24,7 +22,10 @@ from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, Store
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Sign, Token
+from hive.protocol.pins import StreamPins
 from hive.protocol.refusals import Refusal
+from hive.protocol.roster.members import ListedNodes
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
@@ -100,10 +101,11 @@ class Governance(Component):
         admit_records: Callable[[tuple[bytes, ...], PeerId | None, Now], Effects],
         *,
         is_copy: bool = False,
+        listed: ListedNodes | None = None,
     ) -> None:
         super().__init__(core)
         self._pins, self._admit_records = pins, admit_records
-        self.log = GovernanceLog(core, config, self._admit, is_copy=is_copy)
+        self.log = GovernanceLog(core, config, self._admit, is_copy=is_copy, listed=listed)
         self.members = self.log.members
         self.anchoring = Anchoring(self.log)
         self.log.register(self.anchoring.roots)  # first, so that its index is current for proposals

@@ -13,7 +13,6 @@ from typing import Final
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation, StateError
 from hive.protocol.consensus.certificates import verify_certificate
 from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Certified
 from hive.protocol.consensus.history import checkpoint as trusted
 from hive.protocol.consensus.history.pruning import Pruner
@@ -25,6 +24,7 @@ from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId, RecordId
 

@@ -35,7 +35,7 @@ from hive.protocol.consensus.application import Application, Applied, Outcome, V
 from hive.protocol.consensus.charter import SignedCharter, verify_upgrade
 from hive.protocol.consensus.entries import Command
 from hive.protocol.consensus.ledger import Ledger, first_position
-from hive.protocol.consensus.nodes.members import Members
+from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.consensus.storage import PREFIX, Storage

@@ -19,7 +19,6 @@ from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import RETRY, Validation
 from hive.protocol.consensus.certificates import is_endorsed
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import (
     COMMAND_COUNT_MAX,
     COMMAND_LABEL,
@@ -31,6 +30,7 @@ from hive.protocol.consensus.entries import (
     verify_cached,
 )
 from hive.protocol.consensus.ledger import COMMAND_LIFE_ENTRIES, Ledger
+from hive.protocol.consensus.members import Members
 from hive.protocol.consensus.messages import (
     EVIDENCE_BYTES_MAX,
     EVIDENCE_COUNT_MAX,
@@ -43,7 +43,6 @@ from hive.protocol.consensus.messages import (
     Submit,
     VoterMessage,
 )
-from hive.protocol.consensus.nodes.members import Members
 from hive.protocol.consensus.raft import HardState, Raft, Role
 from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.relaying import may_relay
@@ -55,6 +54,7 @@ from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import SharedMap, in_turn
 from hive.protocol.machine import earliest
 from hive.protocol.messages import ID_COUNT_MAX, WantRecords
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.ids import Digest, PeerId, peer_id
 from hive.wire.version import OWN_AUTHORITY

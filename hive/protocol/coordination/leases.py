@@ -10,12 +10,14 @@ from typing import Annotated, Final
 from hive.lazy_dataclass import dataclass
 from hive.policy.regions import admits
 from hive.protocol.consensus.application import Application, Applied, Validation
-from hive.protocol.consensus.entries import Command, Number
+from hive.protocol.consensus.entries import Command
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
-from hive.protocol.consensus.nodes.members import Member, Members
-from hive.protocol.consensus.nodes.roster import NodeRoster
+from hive.protocol.consensus.members import Members
 from hive.protocol.coordination.messages import Prefix
 from hive.protocol.core import Core
+from hive.protocol.fields import Number
+from hive.protocol.roster.members import Member
+from hive.protocol.roster.nodes import NodeRoster
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Many, Record, record
 
@@ -55,7 +57,7 @@ class OrdererLeases(Application):
 
     def __init__(self, core: Core, members: Members, changed: Callable[[], None]) -> None:
         self._core, self._members, self._changed = core, members, changed
-        self._roster = NodeRoster(core, members)
+        self._roster = NodeRoster(core, members.listed)
         self.by_prefix: dict[str, Lease] = {}
 
     def of(self, prefix: str) -> Lease:

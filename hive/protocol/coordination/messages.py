@@ -6,7 +6,6 @@ from enum import IntEnum
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Id, Number
 from hive.protocol.coordination.table import (
     ENTRY_BYTES,
     KEY_BYTES,
@@ -15,6 +14,7 @@ from hive.protocol.coordination.table import (
     PAGE_ENTRY_COUNT_MAX,
     Position,
 )
+from hive.protocol.fields import Id, Number
 from hive.wire.codec import Flag, Integer, Octets, Text
 from hive.wire.schema import Many, Part, Record, part, record
 

@@ -14,7 +14,6 @@ from hive.lazy_dataclass import dataclass
 from hive.policy.table import overlaps
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
-from hive.protocol.connections.pins import StreamPins
 from hive.protocol.consensus.service import Governance
 from hive.protocol.coordination.leases import LEASE, Lease, OrdererLeases
 from hive.protocol.coordination.liveness import ROUND_TRIP_US_MAX, Liveness
@@ -35,6 +34,7 @@ from hive.protocol.core import Effects
 from hive.protocol.events import Reply, RequestId, Store
 from hive.protocol.limits.backoff import Delays, Retry, RoundTrip
 from hive.protocol.machine import Token, earliest
+from hive.protocol.pins import StreamPins
 from hive.protocol.ports import DropMeta, PutMeta
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.stalls import Work

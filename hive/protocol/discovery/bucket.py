@@ -14,8 +14,8 @@ from itertools import chain
 
 from kademlia.routing import KBucket
 
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import PEER_ID_BYTES, Inception, PeerId
 
 ID_BITS = 8 * PEER_ID_BYTES

@@ -5,32 +5,18 @@ from __future__ import annotations
 import ipaddress
 from dataclasses import field
 from functools import lru_cache
-from typing import Annotated, Final, Self
+from typing import Final, Self
 
 from kademlia.node import Node
 
 from hive.lazy_dataclass import dataclass
-from hive.wire.codec import Integer, Text, decode_untrusted, encode
+from hive.protocol.peer_records import HOST_BYTES_MAX, Address
+from hive.wire.codec import decode_untrusted, encode
 from hive.wire.ids import PEER_ID_BYTES, Inception, PeerId
-from hive.wire.schema import Part, part
-
-HOST_BYTES_MAX = 128
-ADDRESSES_MAX = 4
-PORT_MAX = 2**16 - 1
 
 _SUBNET_BITS = {4: 24, 6: 48}
 SUBNETS_KEPT: Final = 4_096
 """Size of the cache of host subnets, which all routing tables share."""
-
-
-@part
-@dataclass(frozen=True, slots=True)
-class Address(Part):
-    """An address that a peer advertises. `host` is an IP address or a name."""
-
-    host: Annotated[str, Text(HOST_BYTES_MAX)]
-    udp_port: Annotated[int, Integer(1, PORT_MAX)]
-    tls_port: Annotated[int, Integer(0, PORT_MAX)]
 
 
 POINTER_BYTES_MIN = PEER_ID_BYTES + 1

@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import TypeAlias
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.contact import Address, Contact
-from hive.protocol.discovery.records import DiscoveryRecord, SignedRecord
+from hive.protocol.discovery.contact import Contact
+from hive.protocol.discovery.records import DiscoveryRecord
 from hive.protocol.machine import Received, Send, Ticked, Token, Verified, Verify
+from hive.protocol.peer_records import Address, SignedRecord
 from hive.wire.ids import Inception, PeerId
 
 

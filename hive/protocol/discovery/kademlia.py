@@ -28,7 +28,6 @@ from typing import assert_never
 from hive.errors import MalformedFrame, StateError
 from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.bucket import ID_BITS, Bucket
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
     ContactAlive,
@@ -51,11 +50,13 @@ from hive.protocol.discovery.events import (
 from hive.protocol.discovery.messages import REQUESTS, Answer, Ping, Pong, decode_message_untrusted
 from hive.protocol.discovery.publications import Publications
 from hive.protocol.discovery.queries import Probing, Purpose, Queries, QuerySpec
-from hive.protocol.discovery.records import KEY_BYTES, KeyBook, Opened, SignedRecord, open_untrusted
+from hive.protocol.discovery.records import KEY_BYTES, KeyBook, Opened, open_untrusted
 from hive.protocol.discovery.rpc import Exchange, Rpc
 from hive.protocol.discovery.service import PendingStore, Service, Verifications
 from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Received, Ticked, Token, Verified, earliest
+from hive.protocol.peer_records import SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

@@ -43,9 +43,9 @@ from kademlia.node import Node
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.discovery.bucket import ID_BITS
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact, split_pointer_untrusted, to_integer
 from hive.protocol.discovery.shortlist import Candidate, Shortlist, Standing
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import PEER_ID_BYTES, PeerId
 
 BACKGROUND_OPEN_MAX: Final = 8

@@ -17,9 +17,10 @@ from typing import Annotated, ClassVar, TypeAlias
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DATAGRAM_BYTES_MAX
 from hive.protocol.discovery.contact import POINTER_BYTES_MAX, POINTER_BYTES_MIN
-from hive.protocol.discovery.records import KEY_BYTES, SignedRecord
+from hive.protocol.discovery.records import KEY_BYTES
+from hive.protocol.peer_records import SignedRecord
+from hive.protocol.settings.discovery import DATAGRAM_BYTES_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, decode_untrusted, encode
 from hive.wire.schema import Many, Part, part
 

@@ -16,8 +16,8 @@ from typing import Final
 
 from hive.errors import StateError
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.records import Opened
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception
 from hive.wire.randomness import Stream

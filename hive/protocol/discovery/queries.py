@@ -23,7 +23,6 @@ from typing import Final, TypeAlias
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import (
     Contact,
     address_from_untrusted,
@@ -57,6 +56,7 @@ from hive.protocol.discovery.shortlist import Candidate, Standing
 from hive.protocol.discovery.storage import StoreVerdict
 from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Token
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 

@@ -17,11 +17,12 @@ from collections import Counter
 from collections.abc import Iterable, Sequence
 
 from hive.errors import MalformedFrame
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.events import FoundRecord
-from hive.protocol.discovery.records import KeyBook, Opened, SignedRecord, open_untrusted
+from hive.protocol.discovery.records import KeyBook, Opened, open_untrusted
 from hive.protocol.discovery.service import check_of, is_org_true
 from hive.protocol.machine import Check
+from hive.protocol.peer_records import SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import Digest, Inception, PeerId
 
 _Slot = tuple[str, Inception]

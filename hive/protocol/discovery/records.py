@@ -12,27 +12,16 @@ from typing import Annotated, Protocol, TypeAlias
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.contact import ADDRESSES_MAX, Address
-from hive.wire.codec import INTEGER_MAX, Integer, Octets, decode_untrusted, encode
-from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, Inception, RecordId, digest, peer_id
-from hive.wire.schema import Many, Part, Record, part, record
+from hive.protocol.peer_records import (
+    BODY_BYTES_MAX,
+    PeerRecord,
+    SignedRecord,
+)
+from hive.wire.codec import INTEGER_MAX, Integer, Octets
+from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, Inception, digest, peer_id
+from hive.wire.schema import Record, record
 
-BODY_BYTES_MAX = 800
-SIGNATURE_BYTES = 64
-SIGNED_BYTES_MAX = BODY_BYTES_MAX + SIGNATURE_BYTES + 8
 KEY_BYTES = PEER_ID_BYTES
-
-
-@record("peer", 1, bytes_max=BODY_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
-class PeerRecord(Record):
-    """A peer's addresses. `sequence` increases with every change."""
-
-    inception: Annotated[Inception, Octets(DIGEST_BYTES, DIGEST_BYTES)]
-    org: Annotated[Inception, Octets(DIGEST_BYTES, DIGEST_BYTES)]
-    node_record_id: Annotated[RecordId, Octets(DIGEST_BYTES, DIGEST_BYTES)]
-    addresses: Annotated[tuple[Address, ...], Many(ADDRESSES_MAX)]
-    sequence: Annotated[int, Integer(0, INTEGER_MAX)]
 
 
 @record("provider", 1, bytes_max=BODY_BYTES_MAX)
@@ -48,24 +37,6 @@ class ProviderRecord(Record):
 
 
 DiscoveryRecord: TypeAlias = PeerRecord | ProviderRecord
-
-
-@part
-@dataclass(frozen=True, slots=True)
-class SignedRecord(Part):
-    """A record's encoded body, and the signature over the body's id."""
-
-    body: Annotated[bytes, Octets(1, BODY_BYTES_MAX)]
-    signature: Annotated[bytes, Octets(SIGNATURE_BYTES, SIGNATURE_BYTES)]
-
-    def to_bytes(self) -> bytes:
-        """The canonical `[body, signature]`."""
-        return encode(self.to_plain())
-
-    @classmethod
-    def from_bytes_untrusted(cls, untrusted: bytes) -> SignedRecord:
-        """The inverse of `to_bytes`; raises `MalformedFrame`."""
-        return cls.from_plain(decode_untrusted(untrusted, cls.SHAPE, bytes_max=SIGNED_BYTES_MAX))
 
 
 @dataclass(frozen=True, slots=True)

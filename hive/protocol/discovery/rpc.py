@@ -23,10 +23,10 @@ from heapq import heappop, heappush
 from typing import Final, Generic, TypeVar
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Request, encode_message
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Send
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 

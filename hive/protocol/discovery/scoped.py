@@ -17,7 +17,6 @@ from dataclasses import replace
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
     ContactDied,
@@ -28,6 +27,7 @@ from hive.protocol.discovery.events import (
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.discovery.records import KeyBook
 from hive.protocol.machine import Received, Send
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import Now
 from hive.wire.codec import encode
 from hive.wire.ids import PeerId, digest

@@ -13,7 +13,6 @@ from typing import assert_never
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact, to_integer
 from hive.protocol.discovery.messages import (
     POINTERS_MAX,
@@ -33,10 +32,12 @@ from hive.protocol.discovery.messages import (
     pointer_sizes,
     record_sizes,
 )
-from hive.protocol.discovery.records import KeyBook, Opened, SignedRecord, open_untrusted
+from hive.protocol.discovery.records import KeyBook, Opened, open_untrusted
 from hive.protocol.discovery.storage import RecordStore, StoredRecord, StoreVerdict
 from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Check, Send, Token, Verify
+from hive.protocol.peer_records import SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import Now
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.randomness import Stream

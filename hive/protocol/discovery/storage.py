@@ -13,9 +13,9 @@ from enum import IntEnum
 from kademlia.storage import IStorage
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import to_integer
 from hive.protocol.discovery.records import Opened
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import Now
 from hive.wire.ids import Inception, PeerId
 

@@ -24,9 +24,9 @@ from kademlia.node import Node
 from kademlia.routing import RoutingTable
 
 from hive.protocol.discovery.bucket import ID_BITS, Bucket
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import Contact
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import Inception, PeerId
 
 ORGS_MET_MAX: Final = 4_096

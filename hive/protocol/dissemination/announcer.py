@@ -14,20 +14,17 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link, Views
 from hive.protocol.dissemination.flow import FlowPorts
-from hive.protocol.dissemination.messages import (
-    DIGEST_COUNT_MAX,
-    HOPS_MAX,
-    IHave,
-)
+from hive.protocol.dissemination.messages import DIGEST_COUNT_MAX, IHave
 from hive.protocol.dissemination.payloads import Payload
 from hive.protocol.dissemination.pulls import ROUND_SPACING_US
 from hive.protocol.dissemination.ranked_trees import RankedTrees
 from hive.protocol.dissemination.sender import Sender
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import earliest
+from hive.protocol.messages import HOPS_MAX
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.randomness import Stream
 

@@ -13,14 +13,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import QUEUE_COUNT_MAX, REPORT_LIFE_US, FlowPorts, SlowestLine
-from hive.protocol.dissemination.load import TRUSTED_SPACING_US
 from hive.protocol.dissemination.missing import Missing
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.load_meter import TRUSTED_SPACING_US
 from hive.protocol.limits.load_state import Load
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 

@@ -13,9 +13,9 @@ from dataclasses import field
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.load import SPACING_US_MAX, LoadMeter
 from hive.protocol.dissemination.messages import Credit, Sent
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.load_meter import SPACING_US_MAX, LoadMeter
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import MESSAGE_BYTES, SLOWEST_BYTES_PER_S
 from hive.wire.clock import MILLISECOND_US, SECOND_US

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link, Views
 from hive.protocol.dissemination.messages import (
     DIGEST_COUNT_MAX,
@@ -14,6 +13,7 @@ from hive.protocol.dissemination.missing import Missing
 from hive.protocol.dissemination.payloads import Arriving
 from hive.protocol.dissemination.ranked_trees import RankedTrees
 from hive.protocol.dissemination.sender import Sender
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -8,8 +8,8 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.deltas.delta import DELTA_BYTES_MAX
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol import labels
+from hive.protocol.labels import FLOW_LABELS
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
@@ -18,10 +18,8 @@ from hive.wire.schema import Record, record
 
 ID_BYTES: Final = 16
 DIGEST_COUNT_MAX: Final = 1_024
-HOPS_MAX: Final = 255
 PROBE_HOPS: Final = 1
 ECHO_HOPS: Final = 2
-GATEWAY_BYTES: Final = 8
 NAMED_MAX: Final = 16
 WALK_HOPS_MAX: Final = 16
 
@@ -37,25 +35,7 @@ _Layer = Annotated[int, Integer(CELL, RING)]
 _Walk = Annotated[int, Integer(0, WALK_HOPS_MAX)]
 
 
-@record("push", 1, bytes_max=FRAME_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
-class Push(Record):
-    """Delta envelopes pushed along a tree edge, in log order. Each must pass ingress.
-
-    `hops` includes this hop. `is_aside` marks an off-tree push, which only legacy peers send.
-    `gateway` identifies the node that brought the deltas into this region, and is empty if they
-    were written in it.
-
-    Without envelopes it is a probe (`PROBE_HOPS`) or its echo, and `gateway` is their nonce.
-    """
-
-    hops: Annotated[int, Integer(1, HOPS_MAX)]
-    is_aside: Annotated[int, Integer(0, 1)]
-    gateway: Annotated[bytes, Octets(0, GATEWAY_BYTES)]
-    envelopes: Annotated[tuple[bytes, ...], Array(Octets(1, DELTA_BYTES_MAX), DELTA_COUNT_MAX)]
-
-
-@record("ihave", 1, bytes_max=FRAME_BYTES_MAX)
+@record(labels.IHAVE, 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class IHave(Record):
     """A digest: ids of one namespace that the sender has verified, each with its hop count."""
@@ -82,7 +62,7 @@ class Prune(Record):
     namespace: _Namespace
 
 
-@record("push-credit", 1, bytes_max=64)
+@record(labels.CREDIT, 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Credit(Record):
     """The envelope bytes of the pushes taken from a link, and the time wanted between batches."""
@@ -91,7 +71,7 @@ class Credit(Record):
     spacing_ms: Annotated[int, Integer(0, 65_535)]
 
 
-@record("push-sent", 1, bytes_max=64)
+@record(labels.SENT, 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Sent(Record):
     """The last `CancelPushes` handled, the envelope bytes pushed on this link, and the number of
@@ -102,7 +82,7 @@ class Sent(Record):
     queued_count: _Count
 
 
-@record("push-cancel", 1, bytes_max=FRAME_BYTES_MAX)
+@record(labels.CANCEL_PUSHES, 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class CancelPushes(Record):
     """Asks that these ids be announced instead of pushed. It is answered by `Sent`."""
@@ -111,7 +91,7 @@ class CancelPushes(Record):
     ids: _Ids
 
 
-@record("push-want", 1, bytes_max=FRAME_BYTES_MAX)
+@record(labels.WANT_PUSHES, 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class WantPushes(Record):
     """Requests announced payloads. Unlike `Graft`, it leaves the edge lazy."""
@@ -186,7 +166,6 @@ class ShuffleReply(Record):
 FlowMessage = Credit | Sent | CancelPushes | WantPushes
 FLOW_MESSAGES: Final = (Credit, Sent, CancelPushes, WantPushes)
 """They are sent only to peers that speak `PACED_LINKS`."""
-FLOW_LABELS: Final = tuple(cls.LABEL for cls in FLOW_MESSAGES)
 TREE_LABELS: Final = (IHave.LABEL, Graft.LABEL, Prune.LABEL, *FLOW_LABELS)
 ViewMessage = Join | ForwardJoin | Neighbour | NeighbourReply | Disconnect | Shuffle | ShuffleReply
 VIEW_MESSAGES: Final[dict[str, type[ViewMessage]]] = {

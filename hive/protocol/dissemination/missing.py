@@ -8,8 +8,8 @@ from collections.abc import Callable
 from dataclasses import field
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.limits.backoff import Delays
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -23,7 +23,6 @@ from itertools import takewhile
 from typing import Final
 
 from hive.protocol.dissemination.announcer import Announcer
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import (
     BATCH_BYTES,
@@ -32,14 +31,15 @@ from hive.protocol.dissemination.flow import (
     RESERVE_BYTES,
     FlowPorts,
 )
-from hive.protocol.dissemination.load import SPACING_US_MIN
-from hive.protocol.dissemination.messages import HOPS_MAX, CancelPushes, Credit, Sent, ids_in
+from hive.protocol.dissemination.messages import CancelPushes, Credit, Sent, ids_in
 from hive.protocol.dissemination.parcels import parcels
 from hive.protocol.dissemination.payloads import Payload
 from hive.protocol.dissemination.sender import Sender
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.load_meter import SPACING_US_MIN
 from hive.protocol.machine import Send
-from hive.protocol.messages import DELTA_COUNT_MAX, Records, portions
+from hive.protocol.messages import DELTA_COUNT_MAX, HOPS_MAX, Records, portions
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.config import TreeConfig
-from hive.protocol.dissemination.messages import HOPS_MAX, Push
 from hive.protocol.dissemination.payloads import Payload
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.messages import DELTA_COUNT_MAX, HOPS_MAX, Push
+from hive.protocol.settings.dissemination import TreeConfig
 
 
 @dataclass(slots=True)

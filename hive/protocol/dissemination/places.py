@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.config import ViewConfig
 from hive.protocol.dissemination.events import Place
+from hive.protocol.settings.dissemination import ViewConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

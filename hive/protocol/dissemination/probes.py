@@ -21,13 +21,14 @@ from collections.abc import Callable, Iterable, Mapping
 from statistics import median_low
 from typing import Final, NamedTuple
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.events import Pushed
-from hive.protocol.dissemination.messages import ECHO_HOPS, GATEWAY_BYTES, PROBE_HOPS, Push
+from hive.protocol.dissemination.messages import ECHO_HOPS, PROBE_HOPS
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.limits.load_state import Load
 from hive.protocol.machine import Send, earliest
+from hive.protocol.messages import GATEWAY_BYTES, Push
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -23,20 +23,16 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
 from typing import Final
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.congestion import Congestion
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.flow import SILENCE_US, FlowPorts
-from hive.protocol.dissemination.messages import (
-    DIGEST_COUNT_MAX,
-    HOPS_MAX,
-    CancelPushes,
-    WantPushes,
-)
+from hive.protocol.dissemination.messages import DIGEST_COUNT_MAX, CancelPushes, WantPushes
 from hive.protocol.dissemination.missing import Missing, MissingId
 from hive.protocol.dissemination.payloads import Arriving
 from hive.protocol.dissemination.sender import Sender
 from hive.protocol.limits.load_state import Load
+from hive.protocol.messages import HOPS_MAX
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -26,13 +26,13 @@ from dataclasses import field
 from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link, Views
 from hive.protocol.dissemination.events import Admissible, Rank
 from hive.protocol.dissemination.messages import Graft, Prune
 from hive.protocol.dissemination.missing import Missing
 from hive.protocol.dissemination.probes import RelayProbes
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId
 

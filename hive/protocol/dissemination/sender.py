@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.edges import Link
 from hive.protocol.dissemination.events import (
     Admissible,
@@ -18,6 +17,7 @@ from hive.protocol.dissemination.messages import (
 from hive.protocol.dissemination.parcels import Counts
 from hive.protocol.dissemination.payloads import Payload, Payloads
 from hive.protocol.machine import Send
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record
 

@@ -20,11 +20,11 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final
 
-from hive.protocol.dissemination.config import ViewConfig
 from hive.protocol.dissemination.events import Rank
 from hive.protocol.dissemination.places import REGION_COUNT_MAX, Members
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import in_turn
+from hive.protocol.settings.dissemination import ViewConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -21,7 +21,6 @@ from hive.memory.proofs.storage_receipts import PAGE_COUNT, SignedReceipt, Stora
 from hive.policy.regions import admits
 from hive.protocol.commands import Command
 from hive.protocol.component import Component, Relay
-from hive.protocol.connections.pins import StreamPins
 from hive.protocol.core import Core, Effects
 from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
 from hive.protocol.durability.placement import Placement, required_classes
@@ -31,6 +30,7 @@ from hive.protocol.limits.backoff import Delays, RoundTrip
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Check, Token, earliest
 from hive.protocol.messages import Deltas, WantRecords
+from hive.protocol.pins import StreamPins
 from hive.protocol.state.stalls import Work
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import SECOND_US, MonotonicUs, Now

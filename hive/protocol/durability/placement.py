@@ -7,11 +7,11 @@ from typing import Final
 
 from hive.memory.durability import LMDB, LOCAL, Copy
 from hive.policy.regions import admits
-from hive.protocol.connections.handshake import Handshakes
-from hive.protocol.consensus.nodes.members import Member, Members
-from hive.protocol.consensus.nodes.roster import NodeRoster
+from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core
-from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.roster.members import ListedNodes, Member
+from hive.protocol.roster.nodes import NodeRoster
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
@@ -40,8 +40,12 @@ class Placement:
     outage never weakens a durability class.
     """
 
-    def __init__(self, core: Core, handshakes: Handshakes, members: Members) -> None:
-        self._core, self._handshakes, self._roster = core, handshakes, NodeRoster(core, members)
+    def __init__(
+        self, core: Core, members: ListedNodes, *, known: SharedMap[PeerId, KnownPeer]
+    ) -> None:
+        self._core = core
+        self._known = known
+        self._roster = NodeRoster(core, members)
         self.backends: BoundedMap[PeerId, tuple[tuple[str, str], ...]]
         self.backends = BoundedMap(REMEMBERED_COUNT_MAX)
         """The name and zone of each node's backends other than LMDB."""
@@ -114,7 +118,7 @@ class Placement:
 
     def is_reachable(self, peer: PeerId) -> bool:
         """Whether the node is this one, or a contact that has not been declared dead."""
-        known = self._handshakes.known.get(peer)
+        known = self._known.get(peer)
         return peer == self._core.own.peer or bool(known and known.is_reached and not known.is_dead)
 
     def ranked(self, namespace: str, now: Now) -> list[PeerId]:

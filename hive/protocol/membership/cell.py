@@ -7,7 +7,6 @@ from dataclasses import fields
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.token_bucket import TokenBuckets
 from hive.protocol.machine import Send, Token
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.damping import Damping
 from hive.protocol.membership.events import (
     Effect,
@@ -22,6 +21,7 @@ from hive.protocol.membership.health import LocalHealth
 from hive.protocol.membership.messages import STATEMENTS_BYTES_MAX, Gossip, Message, Signed
 from hive.protocol.membership.suspicion import Suspicions, sends_max
 from hive.protocol.membership.view import Member, View
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import MonotonicUs, WallUs
 from hive.wire.ids import Digest, Inception, PeerId, digest
 from hive.wire.randomness import Stream

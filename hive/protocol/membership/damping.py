@@ -11,7 +11,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.ids import PeerId
 
 FLAP_MILLI: Final = 1_000

@@ -7,7 +7,7 @@ from typing import TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Received, Send, Sign, SignatureMade, Ticked, Verified, Verify
-from hive.protocol.membership.place import Place
+from hive.protocol.state.place import Place
 from hive.wire.ids import Inception, PeerId
 
 

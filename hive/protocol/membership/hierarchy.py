@@ -25,7 +25,6 @@ from hive.protocol.membership.events import (
     Retired,
 )
 from hive.protocol.membership.messages import Standing
-from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.ring_messages import (
     InterestTold,
     Outline,
@@ -44,6 +43,7 @@ from hive.protocol.membership.summaries import (
 )
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
+from hive.protocol.state.place import Level, Place
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream

@@ -11,7 +11,7 @@ from typing import Annotated, Final, TypeAlias
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.membership.messages import PAYLOAD_BYTES_MAX
-from hive.protocol.membership.place import Level
+from hive.protocol.state.place import Level
 from hive.wire.codec import Array, Integer, Octets
 from hive.wire.ids import DIGEST_BYTES, PEER_ID_BYTES, Digest, PeerId
 from hive.wire.schema import Record, label_of_untrusted, record

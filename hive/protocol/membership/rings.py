@@ -30,7 +30,6 @@ from hive.protocol.machine import (
     earliest,
     is_due,
 )
-from hive.protocol.membership.config import HierarchyConfig as HierarchyConfig
 from hive.protocol.membership.events import (
     Effect,
     Event,
@@ -46,10 +45,11 @@ from hive.protocol.membership.events import (
     Retired,
 )
 from hive.protocol.membership.messages import Gossip, Signed
-from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.settling import Settling
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member
+from hive.protocol.settings.membership import HierarchyConfig as HierarchyConfig
+from hive.protocol.state.place import Level, Place
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 

@@ -8,8 +8,8 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
-from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.ring_messages import TOKENS_MAX, InterestTold, Outline
+from hive.protocol.state.place import Level, Place
 from hive.wire.ids import Digest, PeerId
 
 OUTLINES_MAX: Final = 4_096

@@ -35,7 +35,6 @@ from hive.errors import MalformedFrame
 from hive.protocol.machine import Received, SignatureMade, Ticked, Verified, earliest
 from hive.protocol.membership.author import Author
 from hive.protocol.membership.cell import Cell, Tally
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.digest_exchange import DigestExchange
 from hive.protocol.membership.events import (
     Effect,
@@ -64,6 +63,7 @@ from hive.protocol.membership.prober import Prober
 from hive.protocol.membership.relays import Relays
 from hive.protocol.membership.statements import StatementHandler
 from hive.protocol.membership.view import Member, View
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId
 

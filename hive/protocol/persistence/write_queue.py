@@ -40,8 +40,8 @@ from hive.protocol.ports import (
     Write,
     binding_forgets,
 )
-from hive.protocol.reconciliation.digests import ChangedLeaves
 from hive.protocol.refusals import Refusal
+from hive.protocol.state.digests import ChangedLeaves
 from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.protocol.state.truncation import CUTS_META, TRUNCATION_BATCH_COUNT

@@ -39,11 +39,11 @@ from hive.policy.actions import ACTIVATE, CONFIRM, Action
 from hive.policy.approvals import Approvals
 from hive.protocol.consensus.application import Validation
 from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.nodes.members import Member
-from hive.protocol.consensus.nodes.roster import RosterEntry
 from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs
+from hive.protocol.roster.members import Member
+from hive.protocol.roster.nodes import RosterEntry
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.identity.departures import departures
 from hive.trust.links import org_of

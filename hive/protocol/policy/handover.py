@@ -20,8 +20,6 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head, Held, State
 from hive.policy.regions import admits
 from hive.protocol.component import Component, Cost
-from hive.protocol.consensus.nodes.members import Member, Members
-from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.requests import Pins
@@ -30,6 +28,8 @@ from hive.protocol.messages import IDS_PER_CHECK, Deltas
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import Truncate
 from hive.protocol.refusals import Refusal
+from hive.protocol.roster.members import ListedNodes, Member
+from hive.protocol.roster.nodes import NodeRoster
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.codec import Array, Fields, Flag, Integer, Octets, Text
@@ -106,7 +106,7 @@ class Handover(Component):
     def __init__(
         self,
         core: Core,
-        members: Members,
+        members: ListedNodes,
         write_queue: WriteQueue,
         wants: Callable[[str], bool],
         pins: Pins | None = None,

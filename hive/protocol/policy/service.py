@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE, WITHDRAW
@@ -10,12 +10,9 @@ from hive.policy.approvals import Approvals
 from hive.policy.table import Reset
 from hive.protocol.component import Component
 from hive.protocol.consensus.application import Outcome
-from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
-from hive.protocol.durability.collecting import ReceiptCollector
-from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.application import PolicyApplication
 from hive.protocol.policy.handover import Handover, peer_of
@@ -35,15 +32,6 @@ REVIEW_US: Final = 5 * SECOND_US
 LINK_COUNT_MAX: Final = 32
 
 
-def last_reset(ledger: Ledger) -> Reset | None:
-    """See `PolicyTable.last_reset`. A later entry corrects the date of a clock that was ahead."""
-    last = ledger.last
-    if last is None or last.generation == 1 or not ledger.position.is_synced:
-        return None
-    assert ledger.charter is not None
-    return Reset(last.generation, min(ledger.charter.at_ms, last.at_ms))
-
-
 class PolicyService(Component):
     """Drives leases, activation and held writes, on governance changes and a timer."""
 
@@ -53,32 +41,22 @@ class PolicyService(Component):
         self,
         log: GovernanceLog,
         dispatcher: Dispatcher,
-        receipts: ReceiptCollector,
-        lag: LagMonitor,
-        make_watermarks: Callable[[Approvals], WatermarkCommands] | None = None,
-        wake_reviewer: Callable[[], None] | None = None,
+        approvals: Approvals,
+        handover: Handover,
+        held_writes: HeldWrites,
+        watermarks: WatermarkCommands | None,
     ) -> None:
         core = dispatcher.core
         super().__init__(core)
         self._log, self._dispatcher = log, dispatcher
-        self.approvals = Approvals(core.policies)
+        self.approvals = approvals
         self.leases = Leases(core, log, self._wake)
         self.activation = Activation(core, log, self.approvals, dispatcher.authoring.in_flight)
-        wants = dispatcher.replication.wants
-        pins = dispatcher.replication.pins
-        self.handover = Handover(core, log.members, dispatcher.write_queue, wants, pins)
-        self.held_writes = HeldWrites(
-            core,
-            self.approvals,
-            dispatcher.write_queue,
-            dispatcher.authoring,
-            receipts,
-            lag,
-            wake_reviewer,
-        )
-        self.watermarks = watermarks = make_watermarks(self.approvals) if make_watermarks else None
+        self.handover = handover
+        self.held_writes = held_writes
+        self.watermarks = watermarks
         activating = watermarks.activating if watermarks else None
-        log.register(PolicyApplication(self.approvals, self.activation, self._wake, activating))
+        log.register(PolicyApplication(approvals, self.activation, self._wake, activating))
         if watermarks:
             log.register(watermarks)
         self._due_us = self._review_at_us = 0
@@ -90,6 +68,15 @@ class PolicyService(Component):
     def is_incomplete(self) -> bool:
         """Whether this node enforced policies before and is now fetching the log again."""
         return self._log.is_catching_up and self.core.reader.meta(AUDITED_META) is not None
+
+    def last_reset(self) -> Reset | None:
+        """See `PolicyTable.last_reset`. A later entry corrects a date from a fast clock."""
+        ledger = self._log.ledger
+        last = ledger.last
+        if last is None or last.generation == 1 or not ledger.position.is_synced:
+            return None
+        assert ledger.charter is not None
+        return Reset(last.generation, min(ledger.charter.at_ms, last.at_ms))
 
     def _wake(self) -> None:
         self._due_us = 0

@@ -34,9 +34,10 @@ from typing import Final
 
 from hive.errors import NotPermitted
 from hive.policy.epochs import UNKNOWN_EPOCH
-from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.policy.proposals import binding, live_orgs
+from hive.protocol.roster.members import ListedNodes
+from hive.protocol.roster.nodes import NodeRoster
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.clones import sources_of
 from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
@@ -72,24 +73,35 @@ def private_epoch(record: NodeRecord) -> tuple[int, int]:
 class Vouching:
     """What an issuer node must do when it signs a node record."""
 
-    def __init__(self, core: Core, log: GovernanceLog, recall_days: int = RECALL_DAYS) -> None:
-        self._core, self._log, self._recall_days = core, log, recall_days
+    def __init__(
+        self,
+        core: Core,
+        listed: ListedNodes,
+        recall_days: int = RECALL_DAYS,
+        *,
+        is_copy: bool,
+    ) -> None:
+        self._core = core
+        self._listed = listed
+        self._recall_days = recall_days
+        self._is_copy = is_copy
 
     def tagged(self, backends: Sequence[str], not_before_ms: int) -> tuple[str, ...]:
         """The `storage_backends` of a new record. Pass the signed record to `signed`."""
-        log, own = self._log, self._core.trust.signed(self._core.own.record)
+        policies = self._core.policies
+        own = self._core.trust.signed(self._core.own.record)
         backends = with_recall_days(backends, self._recall_days)
         tags = ENFORCES_POLICIES, READS_NEW_FORMATS
         kept = [b for b in backends if b not in tags and not _ANY_EPOCH_TAG.fullmatch(b)]
         told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None
-        if not log.is_enabled and told is None:
+        if not policies.has_log() and told is None:
             return tuple(kept)
-        is_awaited = log.members.is_listed_issuer(not_before_ms) and not log.is_copy
-        may_vouch = is_awaited and not log.is_catching_up
-        epoch = self._core.policies.newest_epoch if may_vouch else UNKNOWN_EPOCH
+        is_awaited = self._listed.is_listed_issuer(not_before_ms) and not self._is_copy
+        may_vouch = is_awaited and not policies.is_syncing()
+        epoch = policies.newest_epoch if may_vouch else UNKNOWN_EPOCH
         added = [f"epoch:{epoch}@{not_before_ms}"]
         if not may_vouch and self._speaks_for_org():
-            added.append(f"own-epoch:{self._core.policies.newest_epoch}@{not_before_ms}")
+            added.append(f"own-epoch:{policies.newest_epoch}@{not_before_ms}")
         return *kept[: REGION_COUNT_MAX - len(added)], *added
 
     def is_own_tag_outdated(self) -> bool:
@@ -97,33 +109,35 @@ class Vouching:
         own = self._core.trust.signed(self._core.own.record)
         if not (own and isinstance(own.record, NodeRecord) and sources_of(own.record)):
             return False
-        is_listed = self._core.own.inception in self._log.members.nodes
+        is_listed = self._core.own.inception in self._listed.nodes
         is_untagged = private_epoch(own.record)[0] == UNKNOWN_EPOCH
         return is_untagged and not is_listed and self._speaks_for_org()
 
     def _speaks_for_org(self) -> bool:
         """False if another issuer node may have confirmed a policy in this one's place."""
-        log, core = self._log, self._core
-        if not log.is_enabled or log.is_catching_up:
+        core = self._core
+        policies = core.policies
+        roster = NodeRoster(core, self._listed)
+        if not policies.has_log() or policies.is_syncing():
             return False
         issuers = [
             each.node
-            for each in log.members.nodes.values()
+            for each in self._listed.nodes.values()
             if each.org == core.own.org and each.may_issue
-            if not log.roster.entry_of(each).is_removed
+            if not roster.entry_of(each).is_removed
         ]
-        return not log.is_copy if core.own.inception in issuers else not issuers
+        return not self._is_copy if core.own.inception in issuers else not issuers
 
     def signed(self, record: RecordId, now: Now) -> None:
         """Holds back this node's confirmations until the new record has been admitted."""
-        self._log.members.expect(record, now)
+        self._listed.expect(record, now)
 
     def has_policy(self, at_ms: int) -> bool:
         """Whether a policy covers, or may cover, a namespace of this node's organisation."""
         core = self._core
         org = live_orgs(core.trust, at_ms).get(core.own.org)
         is_bound = any(org and binding(org, name).is_owner for name in core.policies.prefixes)
-        return is_bound or self._log.is_catching_up
+        return is_bound or core.policies.is_syncing()
 
     def check_joiner(self, tags: Sequence[str], at_ms: int) -> None:
         """Raises `NotPermitted` if the sender of an enrolment request runs too old a release."""

@@ -15,12 +15,13 @@ from dataclasses import replace
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.entries import Entry, Name, Voter, VoterSet
+from hive.protocol.consensus.entries import Entry, Voter, VoterSet
 from hive.protocol.consensus.messages import Slot
 from hive.protocol.consensus.quorum import Change, Configuration
 from hive.protocol.consensus.raft import HardState, Raft, Role
+from hive.protocol.fields import Name
 from hive.protocol.pool.messages import Committed, Hello
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import ZERO_DIGEST, PeerId

@@ -9,10 +9,10 @@ from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import BackgroundCommand, Command, Done
 from hive.protocol.component import Component
-from hive.protocol.connections.pins import StreamPins
-from hive.protocol.consensus.entries import Number
 from hive.protocol.core import Effects
 from hive.protocol.events import Reply, RequestId
+from hive.protocol.fields import Number
+from hive.protocol.pins import StreamPins
 from hive.protocol.pool.messages import Hello
 from hive.wire.clock import Now
 from hive.wire.codec import Flag, Octets

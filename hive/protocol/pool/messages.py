@@ -6,7 +6,8 @@ from enum import IntEnum
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Entry, Id, Name, Number, Voter, VoterSet
+from hive.protocol.consensus.entries import Entry, Voter, VoterSet
+from hive.protocol.fields import Id, Name, Number
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 from hive.wire.schema import Many, Part, Record, part, record

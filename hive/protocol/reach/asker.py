@@ -20,11 +20,12 @@ from hive.protocol.component import Component
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SignAs
+from hive.protocol.limits.jobs import POLL_US
 from hive.protocol.machine import Token
 from hive.protocol.messages import WantRecords
 from hive.protocol.reach.access import ReadAccess, Reader
 from hive.protocol.reach.coverage import Branch, Coverage, is_selected
-from hive.protocol.reach.holder import POLL_US, Findings
+from hive.protocol.reach.holder import Findings
 from hive.protocol.reach.messages import (
     ANSWERED,
     PREFIX_COUNT_MAX,

@@ -23,6 +23,13 @@ from hive.protocol.component import Component, Cost
 from hive.protocol.core import Core, Effects
 from hive.protocol.erasure.expiry import Expiry
 from hive.protocol.events import Evaluate, Reply, RequestId
+from hive.protocol.limits.jobs import (
+    CHAIN_WAIT_US,
+    CHECKS_PER_PREFIX,
+    JOB_COUNT_MAX,
+    ORG_JOB_COUNT_MAX,
+    POLL_US,
+)
 from hive.protocol.messages import WantRecords
 from hive.protocol.ports import binding_forgets
 from hive.protocol.reach.access import ReadAccess, Reader, Share
@@ -41,18 +48,12 @@ from hive.protocol.reach.messages import (
 from hive.protocol.refusals import Refusal
 from hive.trust.capability import covers_namespace
 from hive.trust.crypto.keys import verify
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
+from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
 from hive.wire.version import EXTENSIONS
 
-JOB_COUNT_MAX: Final = 128
-ORG_JOB_COUNT_MAX: Final = 32
 SIGNATURE_LIFE_MS: Final = 300_000
-CHAIN_WAIT_US: Final = 5 * SECOND_US
-POLL_US: Final = 10 * MILLISECOND_US
-CHECKS_PER_PREFIX: Final = 8
-"""The cost of one policy decision, in the rate limiter's unit of signature checks."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,9 +13,9 @@ from typing import Final
 from hive.memory.deltas.delta import Delta, Header
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.messages import WantDeltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.fetcher import Fetcher
 from hive.protocol.reconciliation.replica import Replica
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import DeltaId, PeerId
 from hive.wire.randomness import Stream

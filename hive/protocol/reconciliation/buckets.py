@@ -11,8 +11,14 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import islice
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.digests import (
+from hive.protocol.limits.slices import Work
+from hive.protocol.reconciliation.elements import ChargeWork, numbers_of_untrusted, steps_of
+from hive.protocol.reconciliation.messages import BUCKET_DIGEST_BYTES
+from hive.protocol.reconciliation.messages import Buckets as BucketsMessage
+from hive.protocol.reconciliation.replica import Replica, cut
+from hive.protocol.reconciliation.session import Dirty, Session
+from hive.protocol.settings.reconciliation import BUCKET_COUNT_MAX, ReconciliationConfig
+from hive.protocol.state.digests import (
     FINE,
     LEAF,
     NOTHING,
@@ -23,12 +29,6 @@ from hive.protocol.reconciliation.digests import (
     short,
     span_of,
 )
-from hive.protocol.reconciliation.elements import ChargeWork, numbers_of_untrusted, steps_of
-from hive.protocol.reconciliation.messages import BUCKET_COUNT_MAX, BUCKET_DIGEST_BYTES
-from hive.protocol.reconciliation.messages import Buckets as BucketsMessage
-from hive.protocol.reconciliation.replica import Replica, cut
-from hive.protocol.reconciliation.session import Dirty, Session
-from hive.protocol.reconciliation.slices import Work
 
 
 class BucketsStep:

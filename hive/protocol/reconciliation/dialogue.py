@@ -12,9 +12,9 @@ from collections import deque
 from collections.abc import Callable
 from typing import assert_never
 
+from hive.protocol.limits.slices import Work
 from hive.protocol.messages import Forks, WantDeltas
 from hive.protocol.reconciliation.buckets import BucketsStep
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.fetcher import Fetcher
 from hive.protocol.reconciliation.heads import HeadsStep
@@ -41,9 +41,9 @@ from hive.protocol.reconciliation.messages import (
 from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.replica import FEW_NAMESPACES, RANGE_NAMESPACES, Replica
 from hive.protocol.reconciliation.session import Comparison, Session, session_key
-from hive.protocol.reconciliation.slices import Work
 from hive.protocol.reconciliation.turns import Turn
 from hive.protocol.reconciliation.windows import WindowsStep
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

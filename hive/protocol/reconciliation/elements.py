@@ -10,17 +10,17 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
+from hive.protocol.limits.slices import Slice, Work
 from hive.protocol.ports import LINE_BYTES, StoreReader
-from hive.protocol.reconciliation.digests import (
+from hive.protocol.reconciliation.iblt import Symbols, Walk
+from hive.protocol.reconciliation.short_ids import Numbers, rows_of, session_ids
+from hive.protocol.state.digests import (
     PAGE,
     STAMP_BYTES,
     lines_between,
     number_last,
     span_of,
 )
-from hive.protocol.reconciliation.iblt import Symbols, Walk
-from hive.protocol.reconciliation.short_ids import Numbers, rows_of, session_ids
-from hive.protocol.reconciliation.slices import Slice, Work
 from hive.wire.clock import Hlc
 from hive.wire.ids import DIGEST_BYTES
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Received, Send, Ticked
-from hive.wire.clock import Hlc
+from hive.protocol.reconcile_events import Changed, ReconcileRequested, Replied
 from hive.wire.ids import PeerId
 
 
@@ -23,14 +23,6 @@ class PeerGone:
 
 
 @dataclass(frozen=True, slots=True)
-class Changed:
-    """A delta at `hlc` was stored, forgotten or removed. None means anywhere in the namespace."""
-
-    namespace: str
-    hlc: Hlc | None
-
-
-@dataclass(frozen=True, slots=True)
 class Taken:
     """Ingress accepted `count` deltas from a peer. This paces the requests to it.
 
@@ -40,20 +32,6 @@ class Taken:
     peer: PeerId
     count: int
     has_bodies: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class Replied:
-    """A `Deltas` frame has arrived from a peer. Ingress has not checked it yet."""
-
-    peer: PeerId
-
-
-@dataclass(frozen=True, slots=True)
-class ReconcileRequested:
-    """Starts a session with one peer now, or with None with a few, as after a partition."""
-
-    peer: PeerId | None
 
 
 @dataclass(frozen=True, slots=True)

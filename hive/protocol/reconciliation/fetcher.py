@@ -29,7 +29,6 @@ from functools import cache
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import StoreReader
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.holds import REVIEW_US, Holds
 from hive.protocol.reconciliation.messages import (
     PREVIOUS_BYTES,
@@ -40,6 +39,7 @@ from hive.protocol.reconciliation.messages import (
     WantChains,
 )
 from hive.protocol.reconciliation.pace import Allowance, Pace
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.protocol.state.stalls import KEPT_US, Stalls, Work
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Digest, PeerId

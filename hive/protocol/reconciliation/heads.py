@@ -14,7 +14,6 @@ from hive.memory.deltas.log import Head
 from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.messages import Forks
 from hive.protocol.ports import KeptFork
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
 from hive.protocol.reconciliation.messages import SLOT_BYTES, HeadEntry, Heads, Slots
@@ -28,6 +27,7 @@ from hive.protocol.reconciliation.replica import (
     is_in,
 )
 from hive.protocol.reconciliation.session import Comparison, Session
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Digest, PeerId
 

@@ -11,7 +11,10 @@ from typing import Annotated, Final
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
+from hive.protocol import labels
 from hive.protocol.messages import WantDeltas
+from hive.protocol.settings.reconciliation import BUCKET_COUNT_MAX, HEAD_COUNT_MAX, SYMBOL_COUNT_MAX
+from hive.protocol.state.digests import SHORT_BYTES, SLOT_COUNT
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.framing import FRAME_BYTES_MAX
@@ -19,19 +22,14 @@ from hive.wire.ids import DIGEST_BYTES
 from hive.wire.schema import Many, Part, Record, part, record
 
 SESSION_BYTES: Final = 8
-SHORT_BYTES: Final = 8
-SLOT_COUNT: Final = 256
 SLOT_BYTES: Final = 4
 PREVIOUS_BYTES: Final = 16
 ROOT_COUNT_MAX: Final = 256
 NAME_RANGE_COUNT_MAX: Final = 128
-HEAD_COUNT_MAX: Final = 4_096
-BUCKET_COUNT_MAX: Final = 4_096
 BUCKET_DIGEST_BYTES: Final = 4
 LEVEL_LAST: Final = 3
 SHORT_ID_COUNT_MAX: Final = 65_536
 SYMBOL_BYTES: Final = 12
-SYMBOL_COUNT_MAX: Final = 65_536
 PLACE_BYTES_MAX: Final = 1 << 17
 RANGE_COUNT_MAX: Final = 1_024
 
@@ -291,7 +289,7 @@ class Pull(Record):
     count: _Position
 
 
-@record("rc-served", 1, bytes_max=64)
+@record(labels.SERVED, 1, bytes_max=64)
 @dataclass(frozen=True, slots=True)
 class Served(Record):
     """How much of a request was served.

@@ -16,7 +16,7 @@ from dataclasses import field
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import SharedMap
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, PeerId
 

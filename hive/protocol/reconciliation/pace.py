@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Final
 
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US, MonotonicUs
 
 LATENCY_MULTIPLE: Final = 24

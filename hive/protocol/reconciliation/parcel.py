@@ -19,7 +19,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.deltas.run import joined
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.ids import Digest
 
 

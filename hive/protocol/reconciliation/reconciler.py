@@ -35,24 +35,22 @@ from collections.abc import Callable, Iterator, Sequence
 from typing import assert_never
 
 from hive.errors import MalformedFrame
+from hive.protocol.limits.slices import Jobs, Work
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, WantDeltas
 from hive.protocol.ports import StoreReader
+from hive.protocol.reconcile_events import Changed, ReconcileRequested, Replied
 from hive.protocol.reconciliation.bodies import Bodies
-from hive.protocol.reconciliation.config import ReconcilerPorts, ReconciliationConfig
+from hive.protocol.reconciliation.config import ReconcilerPorts
 from hive.protocol.reconciliation.dialogue import Dialogue, Outgoing
-from hive.protocol.reconciliation.digests import Digests
 from hive.protocol.reconciliation.elements import ChargeWork
 from hive.protocol.reconciliation.events import (
     Agreed,
-    Changed,
     Effect,
     Event,
     PeerConnected,
     PeerGone,
     Reconciled,
-    ReconcileRequested,
-    Replied,
     Taken,
 )
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
@@ -73,7 +71,8 @@ from hive.protocol.reconciliation.replica import FEW_NAMESPACES, Admissible, Rep
 from hive.protocol.reconciliation.server import Answer, Server
 from hive.protocol.reconciliation.session import Session, session_key
 from hive.protocol.reconciliation.settled import Settled
-from hive.protocol.reconciliation.slices import Jobs, Work
+from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.protocol.state.digests import Digests
 from hive.protocol.state.stalls import Work as StalledWork
 from hive.trust.records import chain_digest
 from hive.wire.clock import SECOND_US, Hlc, MonotonicUs, Now

@@ -7,20 +7,25 @@ from itertools import islice
 from typing import Final
 
 from hive.memory.deltas.log import Head
+from hive.protocol.limits.slices import Work
 from hive.protocol.ports import StoreReader
-from hive.protocol.reconciliation.digests import HEADS_COMPARED_MAX, Digests, short, slot_digests
 from hive.protocol.reconciliation.messages import (
     NAME_RANGE_COUNT_MAX,
     ROOT_COUNT_MAX,
-    SHORT_BYTES,
     SLOT_BYTES,
-    SLOT_COUNT,
     HeadEntry,
     NameRange,
     Root,
 )
-from hive.protocol.reconciliation.slices import Work
 from hive.protocol.reconciliation.views import View, Views
+from hive.protocol.state.digests import (
+    HEADS_COMPARED_MAX,
+    SHORT_BYTES,
+    SLOT_COUNT,
+    Digests,
+    short,
+    slot_digests,
+)
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.wire.clock import Hlc
 from hive.wire.ids import Digest, PeerId, digest

@@ -16,11 +16,11 @@ from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import Held, State
 from hive.protocol.limits.token_bucket import Rate, TokenBucket
 from hive.protocol.messages import DELTA_COUNT_MAX, Deltas, WantDeltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.messages import ChainRange, Pull, Served, WantChains
 from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.parcel import Parcel
 from hive.protocol.reconciliation.replica import Replica
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import DeltaId, Digest, PeerId
 

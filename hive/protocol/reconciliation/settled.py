@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TypeAlias
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.session import Session
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import Digest, PeerId
 

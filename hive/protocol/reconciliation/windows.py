@@ -15,7 +15,7 @@ from typing import Final
 
 import numpy as np
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.limits.slices import Work
 from hive.protocol.reconciliation.elements import (
     ChargeWork,
     Elements,
@@ -29,9 +29,7 @@ from hive.protocol.reconciliation.fetcher import Fetcher
 from hive.protocol.reconciliation.iblt import SYMBOL_BYTES, peel
 from hive.protocol.reconciliation.iblt import unpack_untrusted as unpack_symbols_untrusted
 from hive.protocol.reconciliation.messages import (
-    BUCKET_COUNT_MAX,
     PLACE_BYTES_MAX,
-    SHORT_BYTES,
     SHORT_ID_COUNT_MAX,
     CodedSymbols,
     Done,
@@ -45,7 +43,8 @@ from hive.protocol.reconciliation.offers import Offers
 from hive.protocol.reconciliation.replica import Replica
 from hive.protocol.reconciliation.session import Dirty, Session
 from hive.protocol.reconciliation.short_ids import Numbers, is_among, pack, unpack_untrusted
-from hive.protocol.reconciliation.slices import Work
+from hive.protocol.settings.reconciliation import BUCKET_COUNT_MAX, ReconciliationConfig
+from hive.protocol.state.digests import SHORT_BYTES
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import PeerId
 

@@ -18,8 +18,8 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Digest
 
 if TYPE_CHECKING:
-    from hive.protocol.connections.unlinked import NoComparisons
     from hive.protocol.reconciliation.reconciler import Reconciler
+    from hive.protocol.unlinked import NoComparisons
 
 COMPARISON_US_MAX: Final = SECOND_US
 """The longest wait for the first comparison, from the first connection after the start."""

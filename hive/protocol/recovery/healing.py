@@ -28,7 +28,7 @@ from hive.protocol.core import Core, Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.machine import Sign, Token, earliest
 from hive.protocol.ports import PutMeta, all_cut_offs
-from hive.protocol.reconciliation.events import ReconcileRequested
+from hive.protocol.reconcile_events import ReconcileRequested
 from hive.protocol.recovery.branches import BranchFetcher
 from hive.protocol.recovery.catch_up import CatchUp
 from hive.protocol.recovery.replay import Replay, Step

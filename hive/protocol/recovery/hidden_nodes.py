@@ -20,11 +20,11 @@ from typing import Final
 
 from hive.protocol.component import Component
 from hive.protocol.connections.handshake import Handshakes
-from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.core import Core, Effects
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.messages import ID_COUNT_MAX, WantRecords
 from hive.protocol.recovery.version_survey import WantKnownNodes
+from hive.protocol.roster.members import Member
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.version import NEW_FORMATS

@@ -40,7 +40,7 @@ from hive.protocol.persistence.damage import (
     lacks_body,
 )
 from hive.protocol.ports import PutRecord
-from hive.protocol.reconciliation.events import Changed
+from hive.protocol.reconcile_events import Changed
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import DeltaId, PeerId, RecordId
 from hive.wire.version import OWN

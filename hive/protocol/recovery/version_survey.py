@@ -15,14 +15,14 @@ from typing import Annotated, Final, Literal, TypeAlias
 from hive.lazy_dataclass import dataclass
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
-from hive.protocol.connections.pins import StreamPins
-from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS, Member, Members
-from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import RequestTracker
 from hive.protocol.machine import earliest
+from hive.protocol.pins import StreamPins
+from hive.protocol.roster.members import EXPIRED_KEPT_MS, ListedNodes, Member
+from hive.protocol.roster.nodes import NodeRoster
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now
 from hive.wire.framing import FRAME_BYTES_MAX
 from hive.wire.ids import PeerId, peer_id
@@ -88,7 +88,7 @@ class VersionSurvey(Component):
     def __init__(
         self,
         core: Core,
-        members: Members,
+        members: ListedNodes,
         pins: StreamPins,
         listed: Callable[[Sequence[Member], PeerId, Now], Effects] = lambda nodes, sender, now: [],
     ) -> None:

@@ -46,14 +46,14 @@ from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.proofs.evidence import header_fault
 from hive.protocol.commands import Answer, BackgroundCommand, Command
 from hive.protocol.component import Component, Cost
-from hive.protocol.consensus.nodes.members import Member, Members
-from hive.protocol.consensus.nodes.roster import NodeRoster
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, SendFrame
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import Pins, RequestTracker
 from hive.protocol.machine import earliest
 from hive.protocol.messages import WantRecords
+from hive.protocol.roster.members import ListedNodes, Member
+from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.seals.issued_logs import IssuedLogs
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import SEAL_ENTRY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
@@ -305,7 +305,7 @@ class HeadCollection(Component):
     commands = (CollectHeads,)
     version = RECOVERY
 
-    def __init__(self, core: Core, members: Members, pins: Pins) -> None:
+    def __init__(self, core: Core, members: ListedNodes, pins: Pins) -> None:
         super().__init__(core)
         self._roster = NodeRoster(core, members)
         self._requests = RequestTracker[RequestId](pins, DELAYS)

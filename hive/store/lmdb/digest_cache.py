@@ -12,7 +12,7 @@ from contextlib import AbstractContextManager
 from typing import Final
 
 from hive.protocol.ports import StoreReader
-from hive.protocol.reconciliation.digests import NOTHING, ChangedLeaves, Digests, leaf_of
+from hive.protocol.state.digests import NOTHING, ChangedLeaves, Digests, leaf_of
 from hive.store.lmdb import saved_digests
 from hive.store.lmdb.schema import Tables, Transaction
 from hive.wire.ids import Digest

@@ -13,7 +13,7 @@ from itertools import starmap
 from struct import Struct
 from typing import Final
 
-from hive.protocol.reconciliation.digests import Bucket, Buckets
+from hive.protocol.state.digests import Bucket, Buckets
 from hive.store.lmdb.schema import Tables, Transaction, space_name, under
 from hive.wire.ids import DIGEST_BYTES
 

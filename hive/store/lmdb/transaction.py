@@ -38,7 +38,7 @@ from hive.protocol.ports import (
     Write,
     is_mended,
 )
-from hive.protocol.reconciliation.digests import ChangedLeaves
+from hive.protocol.state.digests import ChangedLeaves
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at

@@ -14,11 +14,11 @@ from hive.errors import StateError
 from hive.protocol.commands import AdmitRecords, Answer, Authored, Command
 from hive.protocol.consensus.application import Probe
 from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.entries import Certified
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.protocol.consensus.service import Propose
 from hive.protocol.consensus.upgrades import UPGRADE
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, PeerId
 from hive.wire.schema import label_of_untrusted

@@ -40,7 +40,7 @@ from hive.errors import StateError
 from hive.node import clocks
 from hive.node.runtime.driver import YIELD_EVERY
 from hive.protocol.config import PeerConfig
-from hive.protocol.membership.place import Level
+from hive.protocol.state.place import Level
 from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US
 

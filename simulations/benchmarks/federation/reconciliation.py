@@ -28,11 +28,12 @@ from hive.errors import ConfigError
 from hive.memory.deltas.log import Head, State
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.ports import LINE_BYTES
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.digests import HEADS_COMPARED_MAX
-from hive.protocol.reconciliation.events import Event, PeerConnected, ReconcileRequested
+from hive.protocol.reconcile_events import ReconcileRequested
+from hive.protocol.reconciliation.events import Event, PeerConnected
 from hive.protocol.reconciliation.messages import Pull, WantChains
 from hive.protocol.reconciliation.reconciler import Reconciler
+from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.protocol.state.digests import HEADS_COMPARED_MAX
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import SECOND_US, Hlc, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Digest, Inception, PeerId, digest

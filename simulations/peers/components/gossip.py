@@ -10,7 +10,6 @@ import hashlib
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
-from hive.protocol.dissemination.config import DisseminationConfig
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import (
     Blamed,
@@ -29,9 +28,10 @@ from hive.protocol.dissemination.events import (
     Say,
     StoredDelta,
 )
-from hive.protocol.dissemination.messages import ID_BYTES, Push
+from hive.protocol.dissemination.messages import ID_BYTES
 from hive.protocol.machine import Received, Send, Ticked
-from hive.protocol.messages import Interest
+from hive.protocol.messages import Interest, Push
+from hive.protocol.settings.dissemination import DisseminationConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted

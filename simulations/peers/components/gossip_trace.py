@@ -13,8 +13,9 @@ from typing import Any, Final
 from hive.errors import StateError
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import DeltasStored, Pushed, StoredDelta
-from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, Push, ids_in
+from hive.protocol.dissemination.messages import ID_BYTES, Graft, IHave, Prune, ids_in
 from hive.protocol.machine import Received, Send, Ticked
+from hive.protocol.messages import Push
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import label_of_untrusted

@@ -11,14 +11,14 @@ from typing import Any, Final, NamedTuple
 
 from hive.protocol.machine import Send, Sign, Ticked, Verify
 from hive.protocol.membership.cell import scope_of
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Event, Introduction, Joined, MemberDied, PeerUnknown
 from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.membership.messages import SIGNED_LABEL, Signed, Standing, Statement
-from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.rings import HierarchyConfig
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
+from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.state.place import Level, Place
 from hive.wire import merkle
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId

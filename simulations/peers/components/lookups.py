@@ -10,8 +10,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any, Final
 
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address, Contact
+from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
     ContactVerified,
     Introduce,
@@ -21,6 +20,8 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.machine import Received, Send, Ticked, Token
+from hive.protocol.peer_records import Address
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, PeerId, digest, peer_id
 from hive.wire.randomness import Stream

@@ -7,7 +7,7 @@ import sys
 from dataclasses import asdict, dataclass
 from typing import Final
 
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 
 from ...engine.link_faults import Loss

@@ -15,7 +15,6 @@ from typing import Any, Final, NamedTuple
 from hive.errors import ConfigError
 from hive.protocol.machine import Received, Send, Sign, Ticked, Verify
 from hive.protocol.membership.cell import scope_of
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import (
     Introduction,
     MemberAlive,
@@ -45,6 +44,7 @@ from hive.protocol.membership.messages import (
 )
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire import merkle
 from hive.wire.clock import SECOND_US, MonotonicUs
 from hive.wire.ids import PeerId

@@ -11,12 +11,12 @@ from dataclasses import dataclass, field, replace
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.protocol.dissemination.config import DisseminationConfig, TreeConfig, ViewConfig
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import InterestHeard, LinkOpened, MemberKnown, Place, Say
 from hive.protocol.dissemination.messages import CELL, ID_BYTES, NeighbourReply
 from hive.protocol.machine import Received, Ticked
 from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.settings.dissemination import DisseminationConfig, TreeConfig, ViewConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import PeerId
 

@@ -15,11 +15,11 @@ from typing import Final, TypeAlias
 from hive.protocol.commands import Answer
 from hive.protocol.config import PeerConfig
 from hive.protocol.consensus.charter import ENABLE, RESET, VOTERS
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex
 from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.randomness import Stream
 from hive.wire.version import NEW_FORMATS

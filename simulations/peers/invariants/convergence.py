@@ -8,7 +8,7 @@ from typing import NamedTuple
 from hive.memory.proofs.fork import parse_fork_untrusted
 from hive.protocol.membership.messages import Standing
 from hive.protocol.ports import KeptFork
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state.digests import replica_digest
 from hive.wire.ids import Digest
 
 from ..world.nodes import Node

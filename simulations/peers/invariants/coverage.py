@@ -10,8 +10,8 @@ from typing import Final
 
 from hive.protocol import events as ev
 from hive.protocol.commands import Answer, Authored, Declined
-from hive.protocol.membership.place import Level
 from hive.protocol.ports import Write
+from hive.protocol.state.place import Level
 
 from ..faults.byzantine import LIES
 from ..faults.swarm import DRAWS

@@ -12,9 +12,8 @@ from functools import lru_cache
 from typing import Final
 
 from hive.protocol.core import OwnNode
-from hive.protocol.discovery.contact import Address
-from hive.protocol.discovery.records import PeerRecord, SignedRecord
 from hive.protocol.events import Endpoint
+from hive.protocol.peer_records import Address, PeerRecord, SignedRecord
 from hive.trust.capability import ALL_ACTIONS, FOREVER_MS, Capability
 from hive.trust.crypto.boxes import DatagramKey
 from hive.trust.crypto.keys import Ed25519Key, SigningKey

@@ -24,9 +24,9 @@ from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Answer, Command, Join, Recall, Subscribe
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.core import OwnNode
-from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import SignatureMade, Ticked, Verified, Verify
 from hive.protocol.peer import Peer
+from hive.protocol.peer_records import SignedRecord
 from hive.protocol.ports import LawPort, Write
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import OwnIdentity

@@ -8,8 +8,7 @@ from typing import Final
 from hive.errors import MalformedFrame
 from hive.memory.deltas.run import decode_run_typed
 from hive.protocol import events as ev
-from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import Deltas
+from hive.protocol.messages import Deltas, Push
 from hive.wire.schema import label_of_untrusted
 
 OTHER: Final = "other"

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from hive import system
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import SECOND_US
 
 from ...engine import calibration

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.dissemination.config import ViewConfig
+from hive.protocol.settings.discovery import DiscoveryConfig
+from hive.protocol.settings.dissemination import ViewConfig
 
 from ...engine.runs.rows import SWEEP, Result, Results, figure
 from ...engine.runs.statistics import Interval, interval, intervals_of_curves, number

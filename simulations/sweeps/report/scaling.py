@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hive.protocol.dissemination.config import ViewConfig
+from hive.protocol.settings.dissemination import ViewConfig
 
 from ...engine.runs.rows import Result, Results
 from ...peers.components.gossip import INGRESS_US

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import math
 
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 
 
 def first_suspicion_s(config: SwimConfig) -> float:

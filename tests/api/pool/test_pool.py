@@ -15,8 +15,8 @@ from hive.node.pool import source
 from hive.node.pool.service import PoolUnavailable
 from hive.protocol.commands import Author, Import
 from hive.protocol.consensus.messages import TimeoutNow
-from hive.protocol.dissemination.messages import IHave, Push
-from hive.protocol.messages import Deltas
+from hive.protocol.dissemination.messages import IHave
+from hive.protocol.messages import Deltas, Push
 from hive.store.import_log import Block, ImportLog
 from hive.wire.schema import label_of_untrusted
 from simulations.nodes import operators

@@ -3,8 +3,7 @@
 import pytest
 from hive.node.network.push_batcher import BURST_COUNT, HELD_BYTES_MAX, WINDOW_US, PushBatcher
 
-from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import DELTA_COUNT_MAX
+from hive.protocol.messages import DELTA_COUNT_MAX, Push
 from hive.wire.randomness import Stream
 
 ANN, BOB = b"a" * 20, b"b" * 20

@@ -6,7 +6,7 @@ import pytest
 from hive.node.home import first_settings
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.network.sockets import SOCKETS
-from hive.protocol.discovery.contact import Address
+from hive.protocol.peer_records import Address
 
 INTERFACES = [
     ("lo", "127.0.0.1"),

@@ -16,7 +16,8 @@ from hive.node import clocks
 from hive.node.home import DATAGRAM, Home, datagram_key, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.network.trust_lookup import TrustLookup
-from hive.protocol.discovery.records import PeerRecord, open_untrusted
+from hive.protocol.discovery.records import open_untrusted
+from hive.protocol.peer_records import PeerRecord
 from hive.trust.crypto.keys import verify
 from hive.wire.ids import FederationId
 from tests.support.node.node_processes import Process

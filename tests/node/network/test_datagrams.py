@@ -10,7 +10,7 @@ import trio
 from hive.node import clocks
 from hive.node.home import Home
 from hive.protocol import events as ev
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state.digests import replica_digest
 from hive.transport.addresses import Address
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.events import Arrived, Outgoing, Transmit

@@ -20,8 +20,9 @@ from hive.node.network import peer_cache
 from hive.node.network.peer_cache import ADDRESSES_PER_NAME_MAX, PEERS_MAX, PeerCache, parsed
 from hive.node.reporting.logs import Log
 from hive.protocol.connections.handshake import KnownPeer
-from hive.protocol.discovery.records import PeerRecord, open_untrusted
+from hive.protocol.discovery.records import open_untrusted
 from hive.protocol.events import Endpoint
+from hive.protocol.peer_records import PeerRecord
 from hive.transport.addresses import parse_seed
 from hive.wire.ids import Inception, PeerId
 from tests.support.node.node_world import Living, Skew, living, run, settled, until

@@ -22,9 +22,8 @@ from hive.node.runtime.followers.indexer import Indexer
 from hive.node.runtime.workers import Verifiers
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.dissemination.messages import Push
 from hive.protocol.machine import Verify
-from hive.protocol.messages import Deltas
+from hive.protocol.messages import Deltas, Push
 from hive.protocol.reconciliation.messages import Served
 from hive.wire.schema import label_of_untrusted
 from tests.support.protocol.peer_world import three

@@ -15,9 +15,8 @@ from hive.node.runtime.inbox import (
 )
 from hive.protocol.consensus.final_past.roots.branches import WantBranches
 from hive.protocol.consensus.messages import Read
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Ping, Pong, encode_message
-from hive.protocol.dissemination.messages import Push, Sent
+from hive.protocol.dissemination.messages import Sent
 from hive.protocol.events import (
     DISCOVERY,
     MEMBERSHIP,
@@ -31,8 +30,9 @@ from hive.protocol.events import (
     StreamOpened,
 )
 from hive.protocol.machine import Ticked
-from hive.protocol.messages import MESSAGE_BYTES, Deltas, Records
-from hive.protocol.policy.leases import LEASE_US
+from hive.protocol.messages import MESSAGE_BYTES, Deltas, Push, Records
+from hive.protocol.settings.discovery import DiscoveryConfig
+from hive.protocol.settings.governance import LEASE_US
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 

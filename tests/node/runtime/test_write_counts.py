@@ -12,8 +12,7 @@ from hive.node.runtime.scheduling import (
     RECEIPTS_PER_WRITE,
     Scheduler,
 )
-from hive.protocol.dissemination.messages import Push
-from hive.protocol.messages import Deltas
+from hive.protocol.messages import Deltas, Push
 from hive.store.lmdb.reader import Snapshot
 from hive.wire.schema import label_of_untrusted
 from simulations.nodes.disk import _Store

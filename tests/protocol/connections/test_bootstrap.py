@@ -9,7 +9,7 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
-from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.settings.discovery import DiscoveryConfig
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import World
 

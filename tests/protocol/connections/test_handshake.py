@@ -6,8 +6,7 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.protocol.commands import Announce, Join
-from hive.protocol.discovery.contact import Address
-from hive.protocol.discovery.records import PeerRecord
+from hive.protocol.peer_records import Address, PeerRecord
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import NodeRecord
 from hive.wire.ids import PeerId

@@ -5,9 +5,9 @@ from __future__ import annotations
 from itertools import combinations
 
 from hive.protocol.config import PeerConfig
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.membership.election import rank
-from hive.protocol.membership.place import Place
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
+from hive.protocol.state.place import Place
 from hive.trust.identity.issuing import NodePlace
 from simulations.peers.world.federation import own_node
 from tests.protocol.state.test_holders import BOARD, id_of, write

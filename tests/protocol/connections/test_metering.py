@@ -9,10 +9,7 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.protocol.config import PeerConfig
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address
 from hive.protocol.discovery.messages import Find, Store, encode_message
-from hive.protocol.discovery.records import PeerRecord, SignedRecord
 from hive.protocol.limits.rate_limits import FULL_HEALTH, BudgetConfig, Budgets
 from hive.protocol.machine import Verify
 from hive.protocol.membership.messages import (
@@ -23,6 +20,8 @@ from hive.protocol.membership.messages import (
     Standing,
     Statement,
 )
+from hive.protocol.peer_records import Address, PeerRecord, SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire import merkle
 from hive.wire.clock import MILLISECOND_US
 from hive.wire.ids import PeerId

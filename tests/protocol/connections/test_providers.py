@@ -16,21 +16,17 @@ from hive.policy.rules import CapabilityRules
 from hive.protocol import events as ev
 from hive.protocol.commands import Authored
 from hive.protocol.config import PeerConfig
-from hive.protocol.connections.providers import (
-    ProviderConfig,
-    Providers,
-    Told,
-    name_digest,
-    prefixes_of,
-)
-from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.connections.providers import Providers, Told, name_digest, prefixes_of
 from hive.protocol.discovery.events import FoundRecord, RecordFound, RecordRequested
-from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
+from hive.protocol.discovery.records import ProviderRecord, provider_key
 from hive.protocol.discovery.scoped import Scope
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.events import MemberKnown
 from hive.protocol.limits.quota import QuotaConfig
+from hive.protocol.peer_records import SignedRecord
 from hive.protocol.ports import PutDelta, Truncate
+from hive.protocol.settings.connections import ProviderConfig
+from hive.protocol.settings.discovery import DiscoveryConfig
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
 from hive.store.memory_store import MemoryStore
 from hive.trust.envelope import Signed
 from hive.trust.records import AgentRecord

@@ -3,8 +3,8 @@
 from dataclasses import replace
 
 from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.service import Propose
+from hive.protocol.settings.governance import GovernanceConfig
 from simulations.engine.link_faults import Cut
 from simulations.peers.faults.catalogue import start_again
 from simulations.peers.governance.counter import INCREMENT

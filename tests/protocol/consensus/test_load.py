@@ -6,11 +6,11 @@ import pytest
 
 from hive.protocol.commands import Authored
 from hive.protocol.consensus.final_past.anchors import ANCHOR
-from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.final_past.roots.table import REPORT, Report
-from hive.protocol.consensus.nodes.members import Roster
+from hive.protocol.consensus.members import Roster
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.consensus.upgrades import UPGRADE
+from hive.protocol.state.past import Past
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
 from hive.wire.version import ANCHOR_ROUNDS, OWN, SCREENING, Versions

@@ -10,8 +10,8 @@ from hive.protocol.consensus.charter import RESET, verify_charter
 from hive.protocol.consensus.entries import Endorsement, Entry
 from hive.protocol.consensus.final_past import anchors
 from hive.protocol.consensus.ledger import Ledger, Snapshot
+from hive.protocol.consensus.members import Roster
 from hive.protocol.consensus.messages import Slot, Update
-from hive.protocol.consensus.nodes.members import Roster
 from hive.protocol.consensus.reconfiguration import VoterKey
 from hive.protocol.consensus.service import Propose
 from hive.protocol.consensus.storage import Storage

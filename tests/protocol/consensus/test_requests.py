@@ -2,8 +2,8 @@
 
 from unittest.mock import Mock
 
-from hive.protocol.consensus.config import GovernanceConfig
 from hive.protocol.consensus.requests import NO_QUORUM, Requests
+from hive.protocol.settings.governance import GovernanceConfig
 
 
 def test_an_unanswered_request_backs_off_until_it_times_out():

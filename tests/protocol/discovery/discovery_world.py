@@ -8,8 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
 
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address, Contact
+from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.events import (
     ContactUnreachable,
     ContactVerified,
@@ -25,13 +24,10 @@ from hive.protocol.discovery.events import (
     RefreshRequested,
 )
 from hive.protocol.discovery.kademlia import Discovery
-from hive.protocol.discovery.records import (
-    DiscoveryRecord,
-    PeerRecord,
-    ProviderRecord,
-    SignedRecord,
-)
+from hive.protocol.discovery.records import DiscoveryRecord, ProviderRecord
 from hive.protocol.machine import Check, Received, Send, Ticked, Token, Verify
+from hive.protocol.peer_records import Address, PeerRecord, SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import MILLISECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import Digest, Inception, PeerId, RecordId, digest, peer_id
 from hive.wire.randomness import Stream

@@ -5,8 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hive.protocol.discovery.bucket import Bucket
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address, Contact
+from hive.protocol.discovery.contact import Contact
+from hive.protocol.peer_records import Address
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import Inception, PeerId
 
 CONFIG = DiscoveryConfig()

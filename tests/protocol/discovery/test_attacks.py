@@ -9,8 +9,7 @@ from itertools import count
 
 import pytest
 
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address, Contact, subnet_of
+from hive.protocol.discovery.contact import Contact, subnet_of
 from hive.protocol.discovery.events import ContactVerified
 from hive.protocol.discovery.messages import (
     Read,
@@ -22,10 +21,12 @@ from hive.protocol.discovery.messages import (
 )
 from hive.protocol.discovery.queries import Queries
 from hive.protocol.discovery.reading import Reading
-from hive.protocol.discovery.records import SignedRecord, provider_key
+from hive.protocol.discovery.records import provider_key
 from hive.protocol.discovery.storage import StoreVerdict
 from hive.protocol.discovery.table import Table
 from hive.protocol.machine import Received, Send, Ticked, Verified, Verify
+from hive.protocol.peer_records import Address, SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import PeerId, digest
 from hive.wire.randomness import Stream
 from tests.protocol.discovery.discovery_world import (

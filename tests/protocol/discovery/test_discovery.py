@@ -9,8 +9,6 @@ from pathlib import Path
 
 import pytest
 
-from hive.protocol.discovery.config import DATAGRAM_BYTES_MAX
-from hive.protocol.discovery.contact import Address
 from hive.protocol.discovery.events import (
     ContactDied,
     ContactMoved,
@@ -21,6 +19,8 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.records import provider_key
 from hive.protocol.machine import Ticked, Token
+from hive.protocol.peer_records import Address
+from hive.protocol.settings.discovery import DATAGRAM_BYTES_MAX
 from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX
 from hive.wire.ids import digest
 from hive.wire.randomness import Stream

@@ -6,7 +6,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import pointer_to
 from hive.protocol.discovery.events import Introduce
 from hive.protocol.discovery.lookup import Lookup
@@ -22,8 +21,10 @@ from hive.protocol.discovery.messages import (
     encode_message,
 )
 from hive.protocol.discovery.queries import Querying
-from hive.protocol.discovery.records import SignedRecord, provider_key
+from hive.protocol.discovery.records import provider_key
 from hive.protocol.machine import Received, Send, Verify
+from hive.protocol.peer_records import SignedRecord
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.codec import encode
 from hive.wire.ids import PeerId, digest
 from hive.wire.randomness import Stream

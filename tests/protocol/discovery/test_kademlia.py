@@ -8,8 +8,6 @@ from dataclasses import replace
 
 import pytest
 
-from hive.protocol.discovery.config import DATAGRAM_BYTES_MAX
-from hive.protocol.discovery.contact import Address
 from hive.protocol.discovery.events import ContactVerified
 from hive.protocol.discovery.messages import (
     Found,
@@ -21,9 +19,11 @@ from hive.protocol.discovery.messages import (
     decode_message_untrusted,
     encode_message,
 )
-from hive.protocol.discovery.records import SignedRecord, provider_key
+from hive.protocol.discovery.records import provider_key
 from hive.protocol.discovery.storage import StoreVerdict
 from hive.protocol.machine import Received, Send, Verified, Verify
+from hive.protocol.peer_records import Address, SignedRecord
+from hive.protocol.settings.discovery import DATAGRAM_BYTES_MAX
 from hive.wire.codec import encode
 from hive.wire.ids import digest
 from tests.protocol.discovery.discovery_world import (

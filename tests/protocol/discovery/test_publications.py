@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.events import RefreshRequested, WithdrawRequested
 from hive.protocol.discovery.publications import Publications
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import HOUR_US, SECOND_US
 from tests.protocol.discovery.discovery_world import World, peer_record
 

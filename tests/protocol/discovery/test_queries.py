@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 import pytest
 
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.contact import pointer_to
 from hive.protocol.discovery.events import (
     ContactSuspected,
@@ -18,6 +17,7 @@ from hive.protocol.discovery.events import (
 )
 from hive.protocol.discovery.messages import Find, Found, decode_message_untrusted, encode_message
 from hive.protocol.machine import Received, Send, Token
+from hive.protocol.settings.discovery import DiscoveryConfig
 from tests.protocol.discovery.discovery_world import Resident, World, make_contact, peer_record
 
 

@@ -8,17 +8,10 @@ import pytest
 
 from hive.errors import MalformedFrame, StateError
 from hive.protocol.discovery.events import PublishRequested, RecordRequested
-from hive.protocol.discovery.records import (
-    SIGNED_BYTES_MAX,
-    PeerRecord,
-    ProviderRecord,
-    SignedRecord,
-    open_untrusted,
-    provider_key,
-    record_key,
-)
+from hive.protocol.discovery.records import ProviderRecord, open_untrusted, provider_key, record_key
 from hive.protocol.discovery.storage import StoreVerdict
 from hive.protocol.machine import Token
+from hive.protocol.peer_records import SIGNED_BYTES_MAX, PeerRecord, SignedRecord
 from hive.wire.ids import Inception, RecordId, digest, peer_id
 from tests.protocol.discovery.discovery_world import (
     Resident,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.messages import Ping, decode_message_untrusted
 from hive.protocol.discovery.rpc import Rpc
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream
 

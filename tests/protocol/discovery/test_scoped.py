@@ -13,9 +13,10 @@ from hive.protocol.discovery.messages import (
     decode_message_untrusted,
     encode_message,
 )
-from hive.protocol.discovery.records import ProviderRecord, SignedRecord, provider_key
+from hive.protocol.discovery.records import ProviderRecord, provider_key
 from hive.protocol.discovery.scoped import TAG_BYTES, Scope, ScopedDiscovery
 from hive.protocol.machine import Received, Send, Token
+from hive.protocol.peer_records import SignedRecord
 from hive.transport.datagrams.packets import PAYLOAD_BYTES_MAX
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream

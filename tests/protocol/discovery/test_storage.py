@@ -2,9 +2,9 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.discovery.config import DiscoveryConfig
 from hive.protocol.discovery.records import ProviderRecord, open_untrusted
 from hive.protocol.discovery.storage import RecordStore, StoredRecord, StoreVerdict
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.clock import HOUR_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import digest
 from tests.protocol.discovery.discovery_world import (

@@ -7,9 +7,10 @@ from dataclasses import replace
 import pytest
 from kademlia.node import Node
 
-from hive.protocol.discovery.config import DiscoveryConfig
-from hive.protocol.discovery.contact import Address, Contact
+from hive.protocol.discovery.contact import Contact
 from hive.protocol.discovery.table import Table
+from hive.protocol.peer_records import Address
+from hive.protocol.settings.discovery import DiscoveryConfig
 from hive.wire.ids import Inception, PeerId
 from hive.wire.randomness import Stream
 from tests.protocol.discovery.discovery_world import make_contact

@@ -6,7 +6,6 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from hive.protocol.dissemination import events
-from hive.protocol.dissemination.config import DisseminationConfig, TreeConfig, ViewConfig
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.events import (
     DeltasStored,
@@ -22,10 +21,12 @@ from hive.protocol.dissemination.events import (
     ViewEffect,
 )
 from hive.protocol.dissemination.flow import FlowPorts
-from hive.protocol.dissemination.load import SPACING_US_MAX, LoadMeter
-from hive.protocol.dissemination.messages import CELL, ID_BYTES, RING, Graft, IHave, Prune, Push
+from hive.protocol.dissemination.messages import CELL, ID_BYTES, RING, Graft, IHave, Prune
 from hive.protocol.dissemination.views import PartialView
+from hive.protocol.limits.load_meter import SPACING_US_MAX, LoadMeter
 from hive.protocol.machine import Received, Send, Ticked
+from hive.protocol.messages import Push
+from hive.protocol.settings.dissemination import DisseminationConfig, TreeConfig, ViewConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, WallUs
 from hive.wire.ids import PeerId
 from hive.wire.randomness import Stream

@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.messages import Graft, IHave, Prune, ids_in
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US
 from tests.protocol.dissemination.helpers import (
     ALICE,

@@ -1,11 +1,11 @@
 import pytest
 
 from hive.protocol.dissemination import events
-from hive.protocol.dissemination.config import DisseminationConfig
-from hive.protocol.dissemination.load import SPACING_US_MAX
 from hive.protocol.dissemination.messages import CELL, ID_BYTES, Credit, IHave, Sent, WantPushes
+from hive.protocol.limits.load_meter import SPACING_US_MAX
 from hive.protocol.limits.load_state import Load
 from hive.protocol.machine import Received
+from hive.protocol.settings.dissemination import DisseminationConfig
 from hive.wire.clock import SECOND_US
 from tests.protocol.dissemination.helpers import PEER, SIZE, Writer
 

@@ -6,7 +6,6 @@ from dataclasses import replace
 
 import pytest
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.events import (
     Blamed,
     DeltasStored,
@@ -15,15 +14,10 @@ from hive.protocol.dissemination.events import (
     LinkClosed,
     Pushed,
 )
-from hive.protocol.dissemination.messages import (
-    HOPS_MAX,
-    RING,
-    Graft,
-    IHave,
-    Prune,
-    Push,
-)
+from hive.protocol.dissemination.messages import RING, Graft, IHave, Prune
 from hive.protocol.machine import Received
+from hive.protocol.messages import HOPS_MAX, Push
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 from tests.protocol.dissemination.helpers import (

@@ -1,8 +1,8 @@
 from __future__ import annotations
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.events import Pushed
 from hive.protocol.dissemination.messages import RING, Graft, IHave, Prune
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US
 from tests.protocol.dissemination.helpers import (
     ALICE,

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.messages import Graft, IHave, ids_in
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import SECOND_US
 from tests.protocol.dissemination.helpers import ALICE, BOB, NAME, Bench
 

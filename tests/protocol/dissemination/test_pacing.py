@@ -1,15 +1,8 @@
 """Which writes wait for a link's spacing, and how they are batched."""
 
 from hive.protocol.dissemination import events
-from hive.protocol.dissemination.messages import (
-    ID_BYTES,
-    CancelPushes,
-    Credit,
-    Push,
-    Sent,
-    WantPushes,
-)
-from hive.protocol.messages import Records
+from hive.protocol.dissemination.messages import ID_BYTES, CancelPushes, Credit, Sent, WantPushes
+from hive.protocol.messages import Push, Records
 from hive.wire.schema import label_of_untrusted
 from tests.protocol.dissemination.helpers import PEER, SIZE, Writer
 

@@ -1,8 +1,8 @@
 from __future__ import annotations
 
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.dissemination.messages import Graft
 from hive.protocol.dissemination.payloads import ANNOUNCED, Payload, Payloads
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MonotonicUs
 from tests.protocol.dissemination.helpers import ALICE, NAME, flood_then_honest, id_of, pushes
 

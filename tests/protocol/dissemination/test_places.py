@@ -1,9 +1,9 @@
 from __future__ import annotations
 
-from hive.protocol.dissemination.config import ViewConfig
 from hive.protocol.dissemination.events import Place, Say
 from hive.protocol.dissemination.messages import CELL
 from hive.protocol.dissemination.places import Places, Seat
+from hive.protocol.settings.dissemination import ViewConfig
 from tests.protocol.dissemination.helpers import NOW, crowded, later, peer
 
 

@@ -7,11 +7,11 @@ from itertools import permutations
 import pytest
 
 from hive.protocol.dissemination import events as ev
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.dissemination.messages import CELL, RING, Neighbour, NeighbourReply
 from hive.protocol.dissemination.views import AS_OUTLOOK, PartialView
 from hive.protocol.machine import Received, Ticked
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.randomness import Stream
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.dissemination.config import ViewConfig
 from hive.protocol.dissemination.events import (
     LinkOpened,
     LinkUnwanted,
@@ -16,6 +15,7 @@ from hive.protocol.dissemination.events import (
 from hive.protocol.dissemination.messages import CELL, NeighbourReply
 from hive.protocol.dissemination.views import PartialView
 from hive.protocol.machine import Received, Ticked
+from hive.protocol.settings.dissemination import ViewConfig
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.randomness import Stream
 from tests.protocol.dissemination.helpers import HERE, NOW, crowded, later, peer

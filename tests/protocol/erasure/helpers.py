@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hive.protocol.ports import PutForget
-from hive.protocol.reconciliation.events import Changed
+from hive.protocol.reconcile_events import Changed
 from tests.support.protocol.peer_world import three
 
 SPACE = "commons/notes"

@@ -10,8 +10,8 @@ import pytest
 
 from hive.memory.deltas.log import State
 from hive.protocol.commands import Authored
-from hive.protocol.dissemination.config import TreeConfig
 from hive.protocol.messages import Deltas, Records
+from hive.protocol.settings.dissemination import TreeConfig
 from tests.protocol.peer_history import (
     AT_MS,
     HOUR_MS,

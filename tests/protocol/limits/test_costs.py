@@ -10,9 +10,9 @@ import pytest
 
 from hive.protocol import events as ev
 from hive.protocol import refusals
-from hive.protocol.discovery.records import SignedRecord
 from hive.protocol.machine import Verified, Verify
 from hive.protocol.messages import REVOCATION_COUNT_MAX, Records, RevocationList, WantRevocations
+from hive.protocol.peer_records import SignedRecord
 from tests.protocol.peer_history import (
     AT_MS,
     HOUR_MS,

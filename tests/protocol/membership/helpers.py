@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from hive.protocol.machine import Received, Send, Sign, Ticked, Verify
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Joined, MemberDied
 from hive.protocol.membership.messages import Gossip, Signed, Standing, message_from_untrusted
-from hive.protocol.membership.place import Place
 from hive.protocol.membership.swim import Swim
+from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.state.place import Place
 from hive.wire.ids import PeerId
 from simulations.engine.harness import LockstepHarness
 from tests.protocol.membership.hierarchy_network import HierarchyNetwork

@@ -22,7 +22,6 @@ from hive.protocol.machine import (
     Verify,
 )
 from hive.protocol.membership.cell import scope_of
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import (
     Event,
     Introduction,
@@ -35,6 +34,7 @@ from hive.protocol.membership.events import (
 from hive.protocol.membership.messages import SIGNED_LABEL, Signed, Standing, Statement
 from hive.protocol.membership.swim import Swim
 from hive.protocol.membership.view import Member, View
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire import merkle
 from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import Inception, PeerId

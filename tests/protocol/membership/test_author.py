@@ -1,9 +1,9 @@
 from __future__ import annotations
 
 from hive.protocol.machine import Received
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import MemberDied
 from hive.protocol.membership.messages import Gossip, Standing
+from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.helpers import LAN, MILLISECOND, Lone, cell_of
 from tests.protocol.membership.membership_network import SECOND
 

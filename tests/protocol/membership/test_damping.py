@@ -3,10 +3,10 @@ from __future__ import annotations
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.damping import Damping
 from hive.protocol.membership.events import MemberAlive, MemberDied
 from hive.protocol.membership.messages import Standing
+from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.helpers import cell_of
 from tests.protocol.membership.membership_network import SECOND, Identity, Network
 

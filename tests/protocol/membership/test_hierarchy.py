@@ -10,7 +10,6 @@ from nacl.signing import SigningKey
 from hive.protocol.machine import Send, Verified, Verify
 from hive.protocol.membership.events import Joined, LeaveRequested
 from hive.protocol.membership.messages import Gossip, Standing
-from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.ring_messages import (
     TOKENS_MAX,
     InterestTold,
@@ -19,6 +18,7 @@ from hive.protocol.membership.ring_messages import (
     SpeakersWanted,
     ring_message_from_untrusted,
 )
+from hive.protocol.state.place import Level, Place
 from hive.wire.ids import Digest, PeerId
 from tests.protocol.membership.helpers import CELLS, MEMBERS, speakers, world
 from tests.protocol.membership.hierarchy_network import HierarchyNetwork

@@ -14,7 +14,6 @@ from hypothesis import strategies as st
 from nacl.signing import SigningKey
 
 from hive.protocol.machine import Received, Send, Sign, Ticked, Verify
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Joined, MemberDied, PeerUnknown, SelfRefuted
 from hive.protocol.membership.messages import (
     INCARNATION_MAX,
@@ -30,6 +29,7 @@ from hive.protocol.membership.messages import (
     message_from_untrusted,
 )
 from hive.protocol.membership.swim import Swim
+from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.helpers import LAN, all_see, cell, deaths, tell
 from tests.protocol.membership.membership_network import SECOND, Identity, Network, now_at
 

@@ -9,10 +9,10 @@ from __future__ import annotations
 import pytest
 
 from hive.protocol.machine import Send
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import LeaveRequested
 from hive.protocol.membership.messages import Gossip, Ping, Standing, message_from_untrusted
-from hive.protocol.membership.place import Level, Place
+from hive.protocol.settings.membership import SwimConfig
+from hive.protocol.state.place import Level, Place
 from hive.wire.randomness import Stream
 from tests.protocol.membership.hierarchy_network import HierarchyNetwork
 from tests.protocol.membership.membership_network import SECOND, now_at

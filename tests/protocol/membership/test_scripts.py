@@ -8,7 +8,6 @@ from pathlib import Path
 import pytest
 
 from hive.protocol.machine import Received
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import (
     MemberAlive,
     MemberAstray,
@@ -22,6 +21,7 @@ from hive.protocol.membership.events import (
     SelfRefuted,
 )
 from hive.protocol.membership.messages import Gossip, Standing
+from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.membership_network import SECOND, Identity, Network
 
 SCRIPTS = sorted((Path(__file__).parent / "scripts").glob("*.txt"))

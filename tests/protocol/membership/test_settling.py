@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-from hive.protocol.membership.place import Level, Place
 from hive.protocol.membership.settling import WAITS_MAX
+from hive.protocol.state.place import Level, Place
 from tests.protocol.membership.helpers import CELLS, MEMBERS, world
 from tests.protocol.membership.membership_network import SECOND
 

@@ -5,9 +5,9 @@ import pytest
 from hive.protocol.machine import Verify
 from hive.protocol.membership.author import Author
 from hive.protocol.membership.cell import Cell
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.messages import INCARNATION_MAX, Signed, Standing
 from hive.protocol.membership.statements import StatementHandler
+from hive.protocol.settings.membership import SwimConfig
 from tests.protocol.membership.helpers import LAN, all_see, cell, deaths, tell
 from tests.protocol.membership.membership_network import SECOND, Network
 

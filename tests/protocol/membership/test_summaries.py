@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-from hive.protocol.membership.place import Level
 from hive.protocol.membership.ring_messages import Outline
+from hive.protocol.state.place import Level
 from hive.wire.ids import Digest
 from tests.protocol.membership.helpers import CELLS, MEMBERS, speakers, world
 from tests.protocol.membership.membership_network import SECOND, now_at

@@ -8,9 +8,9 @@ from __future__ import annotations
 import pytest
 
 from hive.protocol.machine import Received
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.events import Joined, LeaveRequested, Retired
 from hive.protocol.membership.messages import Gossip, Standing
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.randomness import Stream
 from tests.protocol.membership.membership_network import SECOND, Event, Network
 from tests.support.tiers import first_by_default

@@ -4,8 +4,8 @@ from types import SimpleNamespace as Stub
 
 import pytest
 
-from hive.protocol.consensus.nodes.roster import Removal, RosterEntry
 from hive.protocol.policy.activation import Activation
+from hive.protocol.roster.nodes import Removal, RosterEntry
 
 NOW_MS = 1_000
 RETIREMENT = Removal(b"revocation", 0, "retired", is_final=True)

@@ -1,6 +1,6 @@
 from hive.memory.deltas.log import State
 from hive.protocol.events import Stored
-from hive.protocol.policy.leases import LEASE_US
+from hive.protocol.settings.governance import LEASE_US
 from tests.protocol.policy.helpers import FROZEN, code
 from tests.support.policy.policy_world import holds
 

@@ -5,10 +5,10 @@ from unittest import mock
 from hive.memory.deltas.log import State
 from hive.policy.actions import VOTE
 from hive.policy.rules import CapabilityRules
-from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.events import FrameReceived
 from hive.protocol.messages import Deltas
+from hive.protocol.state.past import Past
 from hive.trust.envelope import parse_untrusted
 from tests.protocol.peer_history import EU as PLACE
 from tests.protocol.peer_history import pen

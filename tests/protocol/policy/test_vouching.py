@@ -7,7 +7,7 @@ import pytest
 
 from hive.policy.epochs import FIRST_EPOCH, UNKNOWN_EPOCH
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.nodes.members import Roster
+from hive.protocol.consensus.members import Roster
 from hive.protocol.policy.vouching import Vouching, vouched_epoch
 from tests.protocol.policy.helpers import FROZEN, code, revoke
 from tests.protocol.policy.test_policy import PLACE
@@ -20,7 +20,9 @@ def world():
 
 
 def sign(world, issuer, name="acme-new"):
-    vouching, now = Vouching(issuer.peer.core, issuer.peer.governance.log), world.now(issuer)
+    peer = issuer.peer
+    vouching = Vouching(peer.core, peer.listed, is_copy=peer.governance.log.is_copy)
+    now = world.now(issuer)
     place = replace(PLACE, storage_backends=vouching.tagged(("lmdb",), now.wall_us // 1000))
     record = world.federation.orgs["acme"].node(name, place, now.wall_us // 1000)
     vouching.signed(record.id, now)

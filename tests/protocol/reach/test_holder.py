@@ -1,5 +1,5 @@
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.reach.holder import ORG_JOB_COUNT_MAX
+from hive.protocol.limits.jobs import ORG_JOB_COUNT_MAX
 from hive.protocol.reach.messages import Response
 from tests.protocol.reach.helpers import found, outcomes
 

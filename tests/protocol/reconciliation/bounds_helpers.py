@@ -5,7 +5,6 @@ from __future__ import annotations
 from hive.memory.deltas.delta import Delta
 from hive.protocol.machine import Received, Send
 from hive.protocol.messages import WantDeltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.messages import (
     Buckets,
@@ -33,6 +32,7 @@ from hive.protocol.reconciliation.messages import (
     WantSymbols,
 )
 from hive.protocol.reconciliation.replica import ALL_SLOTS
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import PeerId
 from tests.support.protocol.reconciliation_world import (

@@ -8,9 +8,8 @@ import numpy as np
 import pytest
 
 from hive.protocol.machine import Received, Send
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.digests import TOP, bucket_of
-from hive.protocol.reconciliation.events import PeerConnected, ReconcileRequested
+from hive.protocol.reconcile_events import ReconcileRequested
+from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.messages import (
     Buckets,
     CodedSymbols,
@@ -30,6 +29,8 @@ from hive.protocol.reconciliation.messages import (
 )
 from hive.protocol.reconciliation.reconciler import INBOX_MAX, Reconciler
 from hive.protocol.reconciliation.replica import NO_SLOTS
+from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.protocol.state.digests import TOP, bucket_of
 from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import PeerId

@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from tests.support.protocol.reconciliation_world import (
     Replica,

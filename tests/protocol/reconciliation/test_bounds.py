@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from hive.protocol.machine import Received
 from hive.protocol.messages import WantDeltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.events import PeerGone, ReconcileRequested
+from hive.protocol.reconcile_events import ReconcileRequested
+from hive.protocol.reconciliation.events import PeerGone
 from hive.protocol.reconciliation.messages import (
     ChainRange,
     Message,
@@ -17,6 +17,7 @@ from hive.protocol.reconciliation.messages import (
     WantRoots,
     parse_untrusted,
 )
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 from tests.protocol.reconciliation.bounds_helpers import (

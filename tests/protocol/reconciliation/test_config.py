@@ -3,8 +3,7 @@ from __future__ import annotations
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.messages import HEAD_COUNT_MAX
+from hive.protocol.settings.reconciliation import HEAD_COUNT_MAX, ReconciliationConfig
 
 
 def test_inconsistent_limits_are_refused() -> None:

@@ -7,8 +7,8 @@ from types import SimpleNamespace
 import pytest
 
 from hive.protocol.machine import Received
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.events import PeerConnected, ReconcileRequested
+from hive.protocol.reconcile_events import ReconcileRequested
+from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.fetcher import Fetcher, Gap
 from hive.protocol.reconciliation.messages import (
     HeadEntry,
@@ -20,6 +20,7 @@ from hive.protocol.reconciliation.messages import (
     parse_untrusted,
 )
 from hive.protocol.reconciliation.replica import ALL_SLOTS
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from tests.protocol.reconciliation.bounds_helpers import NOTES, STRANGER, chain

@@ -14,11 +14,11 @@ import pytest
 from hive.memory.deltas.delta import Delta, parse_delta_untrusted
 from hive.memory.deltas.log import Head, head_after
 from hive.node.network.origins import overtaken_count
-from hive.protocol.dissemination.messages import Push
 from hive.protocol.machine import Received, Send
-from hive.protocol.messages import Deltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.events import Event, PeerConnected, PeerGone, Replied, Taken
+from hive.protocol.messages import Deltas, Push
+from hive.protocol.reconcile_events import Replied
+from hive.protocol.reconciliation.events import Event, PeerConnected, PeerGone, Taken
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import HOUR_US, MILLISECOND_US, SECOND_US
 from hive.wire.ids import DeltaId, PeerId
 from hive.wire.schema import label_of_untrusted

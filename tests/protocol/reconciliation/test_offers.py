@@ -1,7 +1,7 @@
 from __future__ import annotations
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.offers import Offers
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import MonotonicUs
 from hive.wire.ids import DeltaId, Digest
 from tests.support.protocol.reconciliation_world import peer

@@ -2,8 +2,8 @@
 
 import pytest
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.pace import Pace
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 
 
 def sizes_on(latency_ms, delta_us):

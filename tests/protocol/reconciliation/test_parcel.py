@@ -8,8 +8,8 @@ from hive.compat.core.functions import parse_run_untrusted
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.run import joined
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.parcel import Parcel
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from simulations.benchmarks.fixtures.federation import DeltaWriter, staffed
 
 

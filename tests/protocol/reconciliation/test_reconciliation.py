@@ -10,8 +10,9 @@ from hypothesis import strategies as st
 
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State, head_after
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.events import PeerConnected, ReconcileRequested
+from hive.protocol.reconcile_events import ReconcileRequested
+from hive.protocol.reconciliation.events import PeerConnected
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import HOUR_US, SECOND_US
 from hive.wire.randomness import Stream
 from tests.support.protocol.reconciliation_world import (

@@ -5,10 +5,10 @@ import pytest
 from hive.memory.deltas.delta import parse_delta_untrusted
 from hive.protocol.machine import Send
 from hive.protocol.messages import Deltas, WantDeltas
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.messages import ChainRange, Served, WantChains, parse_untrusted
 from hive.protocol.reconciliation.server import SLICE_COUNT
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
 from tests.protocol.reconciliation.bounds_helpers import STRANGER, alone, chain, served_to

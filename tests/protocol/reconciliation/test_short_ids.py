@@ -4,9 +4,9 @@ import numpy as np
 import pytest
 
 from hive.protocol.reconciliation import elements
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.short_ids import Numbers, is_among, pack, rows_of, session_ids
 from hive.protocol.reconciliation.short_ids import unpack_untrusted as unpack_ids_untrusted
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from tests.protocol.reconciliation.helpers import chain, items
 from tests.support.protocol.reconciliation_world import Replica, World, peer

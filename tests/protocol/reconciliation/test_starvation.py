@@ -5,7 +5,6 @@ from __future__ import annotations
 import pytest
 
 from hive.protocol.machine import Received
-from hive.protocol.reconciliation.digests import TOP
 from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.messages import (
     HeadEntry,
@@ -17,6 +16,7 @@ from hive.protocol.reconciliation.messages import (
     parse_untrusted,
 )
 from hive.protocol.reconciliation.replica import ALL_SLOTS
+from hive.protocol.state.digests import TOP
 from hive.wire.clock import SECOND_US
 from tests.support.protocol.reconciliation_world import (
     START_US,

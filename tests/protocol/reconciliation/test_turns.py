@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.reconciliation.config import ReconciliationConfig
 from hive.protocol.reconciliation.turns import Turn
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from tests.support.protocol.reconciliation_world import (
     Replica,

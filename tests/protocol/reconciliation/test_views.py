@@ -3,9 +3,9 @@
 import pytest
 
 from hive.protocol.ports import Truncate
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.events import Changed, ReconcileRequested
+from hive.protocol.reconcile_events import Changed, ReconcileRequested
 from hive.protocol.reconciliation.messages import Roots, SkipRoots, parse_untrusted
+from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.randomness import Stream
 from tests.support.protocol.reconciliation_world import (

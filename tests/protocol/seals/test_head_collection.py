@@ -1,6 +1,6 @@
 """The streams that a node opens to collect log heads."""
 
-from hive.protocol.connections.pins import StreamPins
+from hive.protocol.pins import StreamPins
 from hive.protocol.seals.head_collection import LINGER_US, CollectHeads
 from hive.wire.clock import SECOND_US
 from tests.support.protocol.peer_world import three

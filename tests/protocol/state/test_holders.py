@@ -12,9 +12,9 @@ from hive.memory.proofs.fork import fork_proof
 from hive.node.trust.seals import all_heads, seal_of
 from hive.protocol import events as ev
 from hive.protocol.commands import AdmitRecords, Author
-from hive.protocol.connections.pins import Pin
 from hive.protocol.dissemination.messages import IHave
 from hive.protocol.messages import Deltas, Forks, WantDeltas
+from hive.protocol.pins import Pin
 from hive.protocol.ports import PutDelta
 from hive.trust.envelope import sign_record
 from hive.trust.revocation import COMPROMISED, RETIRED, ROTATED, make_revocation

@@ -15,7 +15,7 @@ from click.testing import CliRunner
 
 from cli.main import main
 from hive.errors import ConfigError, StateError
-from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.settings.dissemination import TreeConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from simulations.engine.runs.rows import read
 from simulations.kernels import tree_tables as tables
@@ -147,7 +147,7 @@ CHANGES = (
     Change(f"{MACHINES}/plumtree.py", "if hops < HOPS_MAX:", "if False:"),
 )
 PROGRAM = f"""
-from hive.protocol.dissemination.config import TreeConfig
+from hive.protocol.settings.dissemination import TreeConfig
 from simulations.peers.components.overlay import OverlayConfig
 from simulations.kernels.dissemination import TreesTwin
 from simulations.peers.components.gossip_trace import TreesWorld

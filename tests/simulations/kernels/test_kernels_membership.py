@@ -18,7 +18,7 @@ import numpy as np
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.randomness import Stream
 from simulations.engine.randomness import Draws
@@ -184,7 +184,7 @@ CHANGES = (
     ),
 )
 PROGRAM = """
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from simulations.kernels.membership import Twin
 from simulations.peers.components.membership_trace import SettledConfig
 twin = Twin({config!r}, b"twin")

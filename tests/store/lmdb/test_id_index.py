@@ -13,7 +13,7 @@ from hive.graph.index import VERSION, VERSION_WITH_GAPS, GraphIndex
 from hive.memory.deltas.log import Held, State, head_after
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import LINE_BYTES, Forget, PutForget, PutRun, Truncate
-from hive.protocol.reconciliation import digests
+from hive.protocol.state import digests
 from hive.store.backups.backup import back_up, opened_backup
 from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.consistency import check

@@ -31,8 +31,8 @@ from hive.protocol.ports import (
     Truncate,
     Write,
 )
-from hive.protocol.reconciliation import digests
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state import digests
+from hive.protocol.state.digests import replica_digest
 from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig

@@ -23,7 +23,7 @@ from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
 from hive.protocol.machine import Ticked, Verify
 from hive.protocol.peer import Peer
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.state.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.trust.capability import covers_namespace
 from hive.trust.crypto.keys import SigningKey

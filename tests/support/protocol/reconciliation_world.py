@@ -14,19 +14,19 @@ from hive.memory.proofs.fork import fork_proof, parse_fork_untrusted
 from hive.protocol.machine import Received, Send, Ticked
 from hive.protocol.messages import Deltas, Forks
 from hive.protocol.ports import Forget, PutBody, PutDelta, PutForget, PutFork, Truncate
-from hive.protocol.reconciliation.config import ReconcilerPorts, ReconciliationConfig
-from hive.protocol.reconciliation.digests import replica_digest
+from hive.protocol.reconcile_events import Changed, ReconcileRequested
+from hive.protocol.reconciliation.config import ReconcilerPorts
 from hive.protocol.reconciliation.events import (
     Agreed,
-    Changed,
     Effect,
     Event,
     PeerConnected,
     Reconciled,
-    ReconcileRequested,
     Taken,
 )
 from hive.protocol.reconciliation.reconciler import Reconciler
+from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.protocol.state.digests import replica_digest
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import Hlc, MonotonicUs, Now, WallUs
 from hive.wire.ids import DeltaId, Digest, FederationId, Inception, PeerId, RecordId

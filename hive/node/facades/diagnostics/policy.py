@@ -15,7 +15,7 @@ def policy_status(peer: Peer, now: Now) -> dict[str, Any]:
         "epochs": {name: list(core.policies.of(name).epochs) for name in core.policies.prefixes},
         "lease_left_ms": max(0, core.access.gate.lease_until_us - now.monotonic_us)
         // MILLISECOND_US,
-        "open_actions": sum(each.is_open(at_ms) for each in peer.policy.approvals.actions.values()),
+        "open_actions": sum(each.is_open(at_ms) for each in peer.approvals.actions.values()),
         "handover": handovers(peer),
     }
 
@@ -23,7 +23,7 @@ def policy_status(peer: Peer, now: Now) -> dict[str, Any]:
 def handovers(peer: Peer) -> list[dict[str, Any]]:
     """The namespaces that still have to leave this node."""
     found = []
-    for namespace, transfer in peer.policy.handover.transfers.items():
+    for namespace, transfer in peer.handover.transfers.items():
         stored = sum(head.sequence for head in peer.core.reader.heads(namespace))
         confirmed = sum(transfer.confirmed.values())
         state = "handing over" if confirmed < stored else "erasing"

@@ -15,7 +15,7 @@ from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding
 from hive.node.retirement.holdings import Survey
-from hive.protocol.consensus.nodes.members import Member
+from hive.protocol.roster.members import Member
 
 _SECOND_COPY: Final = (
     "Add a node that may hold it (`hive invite NAME --standby --region REGION`), or widen another "

@@ -19,8 +19,8 @@ from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 from hive.protocol.consensus.entries import Voter
-from hive.protocol.consensus.nodes.roster import RosterEntry
-from hive.protocol.membership.place import Place
+from hive.protocol.roster.nodes import RosterEntry
+from hive.protocol.state.place import Place
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId

@@ -10,8 +10,8 @@ from hive.node.erasure.former_holders import FORMER_HOLDERS_META
 from hive.node.standbys.kind import Row
 from hive.node.standbys.kinds.base import MetaKind, SharingNode, canonical_json
 from hive.node.standbys.kinds.residency import Residency
-from hive.protocol.consensus.nodes.roster import FORMER_META, FormerNode
 from hive.protocol.erasure.receipts import NOT_A_HOLDER
+from hive.protocol.roster.nodes import FORMER_META, FormerNode
 from hive.wire.ids import RecordId
 
 UNANSWERED: Final = ("no_answer", "not_asked", "revoked")

@@ -19,7 +19,7 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
-from hive.protocol.consensus.entries import Command, Number
+from hive.protocol.consensus.entries import Command
 from hive.protocol.consensus.final_past.anchors import (
     ANCHOR,
     CLOSE,
@@ -40,9 +40,10 @@ from hive.protocol.consensus.final_past.unanchored import UnanchoredLogs
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.messages import WantClose
-from hive.protocol.consensus.nodes.members import Member
 from hive.protocol.consensus.storage import PREFIX
+from hive.protocol.fields import Number
 from hive.protocol.messages import WantRecords
+from hive.protocol.roster.members import Member
 from hive.protocol.state.marks import Marker, may_have_marks
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
 from hive.wire.codec import Array, Octets

@@ -25,7 +25,6 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from typing import Final
 
-from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.protocol.consensus.final_past.anchors import (
@@ -43,8 +42,9 @@ from hive.protocol.consensus.final_past.anchors import (
 from hive.protocol.consensus.final_past.roots.application import AnchorRoots
 from hive.protocol.consensus.final_past.roots.table import OPEN
 from hive.protocol.consensus.final_past.stored_names import StoredNames
-from hive.protocol.consensus.nodes.members import Members
+from hive.protocol.consensus.members import Members
 from hive.protocol.core import Core
+from hive.protocol.state.past import Past
 from hive.protocol.state.revivals import revived_at_ms
 from hive.trust.capability import covers_namespace
 from hive.trust.records import RevocationRecord, chain_digest
@@ -59,17 +59,6 @@ MISSING_BODY_COUNT_MAX: Final = 1_024
 PAGE_COUNT: Final = 256
 PATIENT_ATTEMPTS: Final = 5
 """Requests for a missing branch before a node anchors the logs that it may contain."""
-
-
-@dataclass(frozen=True, slots=True)
-class Past:
-    """How to answer as of one time. `final` means that nothing will be added to that answer."""
-
-    final: bool = False
-    hidden: frozenset[DeltaId] = frozenset()
-    """Deltas stamped at or before that time that must be treated as not yet written."""
-    needs_archive: bool = False
-    """The time is closed, but its anchors are in a part of the log that this node lacks."""
 
 
 class Finality:

@@ -15,12 +15,12 @@ from itertools import count
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.entries import Number
 from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import Fetch, Update
 from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
+from hive.protocol.fields import Number
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.codec import Flag
 from hive.wire.ids import PeerId

@@ -12,12 +12,13 @@ from dataclasses import field
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.entries import Certified, Id, Number
+from hive.protocol.consensus.entries import Certified
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
 from hive.protocol.consensus.storage import Storage
+from hive.protocol.fields import Id, Number
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.codec import Integer, Octets
 from hive.wire.ids import ZERO_DIGEST, PeerId
 from hive.wire.schema import Many, Record, record

@@ -13,8 +13,8 @@ from hive.protocol.consensus.final_past.anchors import (
     blinded,
     path_of,
 )
-from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.service import Propose, RequestClose
+from hive.protocol.state.past import Past
 from hive.trust.records import chain_digest
 from simulations.peers.governance.past import backdate
 from tests.protocol.consensus.consensus_world import Governed

@@ -1,8 +1,8 @@
 """An upgraded log takes anchor roots, and only voters and archives keep its history."""
 
 from hive.protocol.consensus.charter import RESET, VOTERS
-from hive.protocol.consensus.final_past.finality import Past
 from hive.protocol.consensus.history import transfer
+from hive.protocol.state.past import Past
 from simulations.peers.governance.past import backdate
 from tests.protocol.consensus.consensus_world import Governed
 from tests.protocol.consensus.history.helpers import close, final, grow, upgraded

@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from hive.protocol.dissemination.messages import Push
+from hive.protocol.messages import Push
 from hive.protocol.refusals import REASONS
 from simulations.benchmarks.federation import fuzz
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.events import Place
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
 from hive.wire.clock import SECOND_US
 from simulations.engine.randomness import Draws
 from simulations.engine.topology import Topology, TopologyConfig

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from hive.protocol.machine import Received
-from hive.protocol.membership.config import SwimConfig
 from hive.protocol.membership.messages import Standing
+from hive.protocol.settings.membership import SwimConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 from simulations.engine.link_faults import Cut

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 from hive.node.facades.network import Network
 from hive.node.monitoring.topology import state_of
 from hive.protocol.membership.messages import Standing
-from hive.protocol.membership.place import Level
+from hive.protocol.state.place import Level
 from hive.wire.clock import SECOND_US
 from simulations.peers.faults.catalogue import Crash, Leaving, Processor
 from simulations.sweeps.scenario import parse

@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.dissemination.config import DisseminationConfig, ViewConfig
 from hive.protocol.dissemination.events import Place
 from hive.protocol.dissemination.places import Places
+from hive.protocol.settings.dissemination import DisseminationConfig, ViewConfig
 from simulations.engine.randomness import Draws
 from simulations.engine.topology import Topology, TopologyConfig
 from simulations.peers.components.gossip import GossipWorld

@@ -7,7 +7,9 @@ import pytest
 from hive.errors import ConfigError
 from hive.memory.deltas.log import State
 from hive.protocol import events as ev
-from hive.protocol.dissemination.messages import FLOW_LABELS, Credit, Push, Sent
+from hive.protocol.dissemination.messages import Credit, Sent
+from hive.protocol.labels import FLOW_LABELS
+from hive.protocol.messages import Push
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted
 from hive.wire.version import OWN, PACED_LINKS, Versions

@@ -2,7 +2,7 @@ from __future__ import annotations
 
 import pytest
 
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 from simulations.sweeps.report import theory
 
 

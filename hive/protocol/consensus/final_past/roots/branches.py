@@ -11,11 +11,12 @@ from collections.abc import Callable, Iterable, Sequence
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Number
+from hive.protocol import labels
 from hive.protocol.consensus.final_past.anchors import Anchor, overlaps
 from hive.protocol.consensus.final_past.roots.table import BRANCH_HEAD_COUNT_MAX, Branch
 from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
+from hive.protocol.fields import Number
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.requests import Fetch
 from hive.trust.records import SealEntry
@@ -33,7 +34,7 @@ BATCH_WAIT_US: Final = 400 * MILLISECOND_US
 LATE_WAIT_US: Final = SECOND_US
 
 
-@record("gov-want-branches", 1, bytes_max=1_024)
+@record(labels.WANT_BRANCHES, 1, bytes_max=1_024)
 @dataclass(frozen=True, slots=True)
 class WantBranches(Record):
     """Asks for the heads of some branches. The peer sends those that it has."""
@@ -41,7 +42,7 @@ class WantBranches(Record):
     numbers: Annotated[tuple[int, ...], Array(Integer(), WANTED_COUNT_MAX)]
 
 
-@record("gov-branch", 1, bytes_max=FRAME_BYTES_MAX)
+@record(labels.BRANCH_HEADS, 1, bytes_max=FRAME_BYTES_MAX)
 @dataclass(frozen=True, slots=True)
 class BranchHeads(Record):
     """The anchors of one branch, as sent and as stored. The receiver recomputes the root."""

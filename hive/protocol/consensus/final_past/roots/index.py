@@ -17,7 +17,6 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Id, Identity, Number
 from hive.protocol.consensus.final_past.anchors import (
     ANCHORS_PER_STEP,
     Anchor,
@@ -34,6 +33,7 @@ from hive.protocol.consensus.final_past.roots.table import OPEN, Branch, Changes
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
+from hive.protocol.fields import Id, Identity, Number
 from hive.wire.codec import Flag
 from hive.wire.ids import Digest
 from hive.wire.schema import Many, Part, Record, part, record

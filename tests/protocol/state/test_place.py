@@ -1,6 +1,6 @@
 from __future__ import annotations
 
-from hive.protocol.membership.place import Place
+from hive.protocol.state.place import Place
 
 
 def test_a_records_cell_field_is_parsed_as_cluster_and_cell() -> None:

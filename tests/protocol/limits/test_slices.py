@@ -7,10 +7,10 @@ from dataclasses import replace
 import pytest
 
 from hive.memory.deltas.delta import Delta
+from hive.protocol.limits.slices import GIVE_WAY_MULTIPLE, Jobs, Slice, Work
 from hive.protocol.machine import Received, Send, Ticked
-from hive.protocol.reconciliation.config import ReconciliationConfig
-from hive.protocol.reconciliation.digests import PAGE, TOP, TimeTree, bucket_of
-from hive.protocol.reconciliation.events import Changed, PeerConnected, ReconcileRequested
+from hive.protocol.reconcile_events import Changed, ReconcileRequested
+from hive.protocol.reconciliation.events import PeerConnected
 from hive.protocol.reconciliation.messages import (
     Buckets,
     CodedSymbols,
@@ -21,7 +21,8 @@ from hive.protocol.reconciliation.messages import (
     WantIds,
     parse_untrusted,
 )
-from hive.protocol.reconciliation.slices import GIVE_WAY_MULTIPLE, Jobs, Slice, Work
+from hive.protocol.settings.reconciliation import ReconciliationConfig
+from hive.protocol.state.digests import PAGE, TOP, TimeTree, bucket_of
 from hive.wire.clock import HOUR_US, SECOND_US, MonotonicUs
 from tests.support.protocol.reconciliation_world import (
     START_US,

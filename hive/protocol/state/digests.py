@@ -19,12 +19,13 @@ from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Head
+from hive.protocol.limits.slices import Slice, Work, finish
 from hive.protocol.ports import LINE_BYTES, StoreReader
-from hive.protocol.reconciliation.messages import SHORT_BYTES, SLOT_COUNT
-from hive.protocol.reconciliation.slices import Slice, Work, finish
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import DIGEST_BYTES, Digest, digest
 
+SHORT_BYTES: Final = 8
+SLOT_COUNT: Final = 256
 COUNTER_BITS: Final = 16
 SHIFTS: Final = tuple(COUNTER_BITS + bits for bits in (30, 25, 20, 15))
 """By level, the right shift that turns a timestamp into a bucket number."""
@@ -139,9 +140,9 @@ def lines_between(reader: StoreReader, namespace: str, first: Hlc, last: Hlc) ->
 
 def pairs_of(lines: bytes) -> bytes:
     """The (id, state) pairs of the lines, which is what a digest covers."""
-    from hive.protocol.reconciliation.short_ids import rows_of  # loads numpy
+    import numpy as np  # only here, because a write does not need it
 
-    return rows_of(lines)[:, STAMP_BYTES:].tobytes()
+    return np.frombuffer(lines, np.uint8).reshape(-1, LINE_BYTES)[:, STAMP_BYTES:].tobytes()
 
 
 def runs_of(lines: bytes, level: int) -> Iterator[tuple[int, bytes]]:

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.dissemination.config import TreeConfig, ViewConfig
+from hive.protocol.settings.dissemination import TreeConfig, ViewConfig
 
 
 def test_inconsistent_limits_are_refused() -> None:

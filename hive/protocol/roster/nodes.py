@@ -25,9 +25,9 @@ from typing import Final, Literal, TypeAlias, cast
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Id, Number
-from hive.protocol.consensus.nodes.members import Member, Members
 from hive.protocol.core import Core
+from hive.protocol.fields import Id, Number
+from hive.protocol.roster.members import ListedNodes, Member
 from hive.trust.identity.departures import departures
 from hive.trust.records import NODE_LIFE_MS, NodeRecord, RevocationRecord
 from hive.trust.revocation import RETIRED, ROTATED
@@ -114,7 +114,7 @@ class FormerNode(Record):
 class NodeRoster:
     """A view with no state of its own. A listing reads every node record in memory."""
 
-    def __init__(self, core: Core, members: Members) -> None:
+    def __init__(self, core: Core, members: ListedNodes) -> None:
         self._trust, self._reader, self._members = core.trust, core.reader, members
 
     def entries(self) -> list[RosterEntry]:

@@ -1,4 +1,4 @@
-from hive.protocol.dissemination.load import JOBS_PER_BATCH, SPACING_US_MAX, LoadMeter
+from hive.protocol.limits.load_meter import JOBS_PER_BATCH, SPACING_US_MAX, LoadMeter
 
 
 def spacings_after(*phases):

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.discovery.config import DiscoveryConfig
+from hive.protocol.settings.discovery import DiscoveryConfig
 from tests.protocol.discovery.helpers import CONFIG
 
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from hive.protocol.connections.pins import StreamPins
 from hive.protocol.core import Effects
-from hive.protocol.dissemination.load import LoadMeter
-from hive.protocol.dissemination.messages import Push
 from hive.protocol.ingress.outcomes import DeltasAdmitted, GapFound
+from hive.protocol.limits.load_meter import LoadMeter
+from hive.protocol.messages import Push
+from hive.protocol.pins import StreamPins
 from hive.protocol.ports import Forget
 from hive.protocol.reconciliation.events import Event
 from hive.wire.clock import Now

@@ -3,7 +3,7 @@ from __future__ import annotations
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.membership.config import SwimConfig
+from hive.protocol.settings.membership import SwimConfig
 
 
 @pytest.mark.parametrize("preset", ["for_lan", "for_internet", "for_simulation"])

@@ -8,9 +8,12 @@ from hypothesis import strategies as st
 
 from hive.errors import StoreError
 from hive.memory.deltas.log import State, head_after
+from hive.protocol.limits.slices import finish
 from hive.protocol.ports import LINE_BYTES, Truncate
-from hive.protocol.reconciliation import digests as digests_module
-from hive.protocol.reconciliation.digests import (
+from hive.protocol.reconcile_events import Changed
+from hive.protocol.reconciliation.replica import Replica as Eyes
+from hive.protocol.state import digests as digests_module
+from hive.protocol.state.digests import (
     LEAF,
     Digests,
     leaf_of,
@@ -18,9 +21,6 @@ from hive.protocol.reconciliation.digests import (
     replica_digest,
     span_of,
 )
-from hive.protocol.reconciliation.events import Changed
-from hive.protocol.reconciliation.replica import Replica as Eyes
-from hive.protocol.reconciliation.slices import finish
 from hive.wire.clock import HLC_MAX, HOUR_US, Hlc
 from tests.support.protocol.reconciliation_world import (
     START_US,

@@ -11,55 +11,19 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
-from hive.protocol.consensus.config import GovernanceConfig
-from hive.protocol.consensus.entries import Command, Id, Identity, Name, Number
+from hive.protocol.consensus.entries import Command
 from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
-from hive.trust.records import DAY_MS, ORG_LIFE_MS, IssuerRecord, NodeRecord, RevocationRecord
-from hive.trust.verification.chain import Chain
-from hive.wire.clock import SECOND_US, Now
-from hive.wire.codec import Array, Flag, Octets
+from hive.protocol.roster.members import EXPIRED_KEPT_MS, ListedNodes, Member
+from hive.protocol.settings.governance import GovernanceConfig
+from hive.trust.records import IssuerRecord, NodeRecord, RevocationRecord
+from hive.wire.clock import Now
+from hive.wire.codec import Array, Octets
 from hive.wire.ids import DIGEST_BYTES, Inception, RecordId
-from hive.wire.schema import Many, Part, Record, part, record
+from hive.wire.schema import Many, Record, record
 
 REPORT_COUNT_MAX: Final = 64
-EXPIRED_KEPT_MS: Final = 30 * DAY_MS
-ADMISSION_US_MAX: Final = 600 * SECOND_US
-"""A node record that this node signed counts as refused if it is not admitted within this time."""
-
-
-@part
-@dataclass(frozen=True, slots=True)
-class Member(Part):
-    """A node with its newest reported record."""
-
-    node: Identity
-    org: Identity
-    name: Name
-    region: Name
-    record: Id
-    generation: Number
-    not_after_ms: Number
-    may_issue: Annotated[bool, Flag()] = True
-    """False once the node itself has reported that it holds no issuer key."""
-
-    @property
-    def fenced_after_ms(self) -> int:
-        """The time after which this node can no longer hold a valid record. A node with an issuer
-        key can renew itself and others until its organisation's record expires."""
-        return self.not_after_ms + (ORG_LIFE_MS if self.may_issue else 0)
-
-    @classmethod
-    def of(cls, chain: Chain) -> Member:
-        """The member that a node's chain describes."""
-        life = chain.leaf, chain.generation, chain.not_after_ms
-        return cls(chain.identity, chain.org, chain.name, chain.region, *life)
-
-    def replaces(self, other: Member | None) -> bool:
-        """Whether this record is newer than the listed one."""
-        rank = self.generation, self.not_after_ms
-        return other is None or rank > (other.generation, other.not_after_ms)
 
 
 @record("governance-members", 1, bytes_max=STATE_BYTES_MAX)
@@ -80,15 +44,19 @@ class Members(Application):
     kinds = idempotent_kinds = ("members",)
 
     def __init__(
-        self, core: Core, config: GovernanceConfig, ledger: Ledger, requests: Requests
+        self,
+        core: Core,
+        config: GovernanceConfig,
+        ledger: Ledger,
+        requests: Requests,
+        listed: ListedNodes,
     ) -> None:
         self._core, self._config, self._ledger, self._requests = core, config, ledger, requests
-        self.nodes: dict[Inception, Member] = {}
-        self.revocations: dict[RecordId, int] = {}
-        """When the log recorded each; 0 if it came in a snapshot, which has no times."""
+        self.listed = listed
+        self.nodes = listed.nodes
+        self.revocations = listed.revocations
         self._is_reporting = False
         self._noticed: dict[Inception, None] = {}
-        self._expected: dict[RecordId, int] = {}
 
     def validate(self, command: Command, check: Validation) -> str:
         roster = Roster.from_body_untrusted(command.payload)
@@ -140,26 +108,7 @@ class Members(Application):
 
     def is_complete(self, now: Now) -> bool:
         """Whether every live node that this node knows is on the roster with its newest record."""
-        return not self._still_expected(now) and not self._unlisted(now)
-
-    def expect(self, record: RecordId, now: Now) -> None:
-        """Makes `is_complete` wait for a node record that this node signed but has not admitted."""
-        self._expected = {**self._still_expected(now), record: now.monotonic_us + ADMISSION_US_MAX}
-
-    def _still_expected(self, now: Now) -> dict[RecordId, int]:
-        return {
-            id: until_us
-            for id, until_us in self._expected.items()
-            if now.monotonic_us < until_us and self._core.trust.recalled(id) is None
-        }
-
-    def is_listed_issuer(self, at_ms: int) -> bool:
-        """Whether the roster lists this node as an issuer until a record signed at `at_ms` expires.
-
-        A namespace's first policy waits for every node that is listed as an issuer.
-        """
-        own = self.nodes.get(self._core.own.inception)
-        return own is not None and own.may_issue and at_ms + DAY_MS <= own.fenced_after_ms
+        return not self.listed.still_expected(now) and not self._unlisted(now)
 
     def _own_report(self, unlisted: list[Member], now: Now) -> list[Member]:
         """This node's entry, if the roster lacks it or is wrong about its issuer key."""

@@ -14,13 +14,12 @@ from dataclasses import replace
 from typing import Final
 
 from hive.protocol.component import ANY_VERSION, Component
-from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.nodes.members import EXPIRED_KEPT_MS
-from hive.protocol.consensus.nodes.roster import FORMER_META, NO_RECORD, FormerNode, RosterEntry
-from hive.protocol.core import Effects
+from hive.protocol.core import Core, Effects
 from hive.protocol.messages import Records
 from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutMeta
+from hive.protocol.roster.members import EXPIRED_KEPT_MS, ListedNodes
+from hive.protocol.roster.nodes import FORMER_META, NO_RECORD, FormerNode, NodeRoster, RosterEntry
 from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import PeerId, RecordId
 
@@ -34,20 +33,22 @@ class FormerNodes(Component):
     version = ANY_VERSION
     has_upkeep = True
 
-    def __init__(self, log: GovernanceLog, write_queue: WriteQueue) -> None:
-        super().__init__(log.core)
-        self._log, self._write_queue = log, write_queue
+    def __init__(self, core: Core, listed: ListedNodes, write_queue: WriteQueue) -> None:
+        super().__init__(core)
+        self._listed = listed
+        self._roster = NodeRoster(core, listed)
+        self._write_queue = write_queue
         self._reviewed = 0, 0, 0
         """The numbers of known revocations, recorded revocations and nodes at the last review."""
         self._unlisted: tuple[bytes, ...] = ()
 
     def ticked(self, now: Now) -> Effects:
         trust = self.core.trust
-        counts = trust.revocation_index, len(self._log.members.revocations), trust.known_node_count
+        counts = trust.revocation_index, len(self._listed.revocations), trust.known_node_count
         if counts == self._reviewed or not trust.revocation_index:
             return []
         self._reviewed = counts
-        removed = [each for each in self._log.roster.entries() if each.is_removed]
+        removed = [each for each in self._roster.entries() if each.is_removed]
         removed.sort(key=lambda each: each.removals[0].at_ms)
         self._write_queue.retry_later(filter(None, (self._note(each, now) for each in removed)))
         unlisted = tuple(filter(None, (self._unlisted_record(each, now) for each in removed)))
@@ -61,7 +62,7 @@ class FormerNodes(Component):
 
     def _unlisted_record(self, entry: RosterEntry, now: Now) -> bytes | None:
         """The record of a node whose revocation the log has, although it never listed the node."""
-        member, log, trust = entry.member, self._log.members, self.core.trust
+        member, log, trust = entry.member, self._listed, self.core.trust
         is_missed = entry.removals[0].revocation in log.revocations and member.node not in log.nodes
         if not is_missed or member.not_after_ms + EXPIRED_KEPT_MS < now.wall_us // MILLISECOND_US:
             return None
@@ -72,8 +73,8 @@ class FormerNodes(Component):
     def _note(self, entry: RosterEntry, now: Now) -> PutMeta | None:
         """None if the node has a note, or if the log has yet to record its revocation."""
         member, revocation = entry.member, entry.removals[0].revocation
-        recorded = self._log.members.revocations
-        if self._log.is_enabled and revocation not in recorded:
+        recorded = self._listed.revocations
+        if self.core.policies.has_log() and revocation not in recorded:
             return None
         key = FORMER_META + member.node.hex()
         earlier = FormerNode.parse(self.core.reader.meta(key))

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
 from hive.wire.clock import MILLISECOND_US, SECOND_US
+
+LEASE_US: Final = 10 * SECOND_US
+"""How long a write lease lasts; see `hive.protocol.policy.leases`."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
