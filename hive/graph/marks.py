@@ -95,7 +95,7 @@ def link_markings(fact: Fact) -> Iterator[Marking]:
 
 
 def derivation_markings(link: Delta) -> Iterator[Marking]:
-    for id in dict.fromkeys(cited_parents(link.header)):
+    for id in dict.fromkeys(cited_parents(link.header)) if link.header.parents else ():
         yield Marking(id.hex(), MarkKind.DERIVATION)
 
 

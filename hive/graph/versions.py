@@ -2,17 +2,21 @@
 
 A memory that has no key and was never updated has no row. An ordinary update or expiry changes a
 few rows. Any other change resolves its family again, so the rows never depend on arrival order.
+
+New versions are related in memory, a batch at a time, and each row is written once.
 """
 
 from __future__ import annotations
 
 import json
 import sqlite3
-from collections.abc import Callable, Collection, Iterable, Sequence
-from typing import Any, Final
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from itertools import chain
+from typing import Any, Final, NamedTuple
 
 from hive.graph.deltas import Deltas, intact_body, is_intact
 from hive.graph.marks import MarkKind
+from hive.graph.sql import insert_rows, select_in
 from hive.memory.deltas.bodies import ForgetBody, content_of, may_have_key
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
@@ -49,6 +53,13 @@ CREATE INDEX marked_versions ON versions (family, marks, hlc) WHERE marks;
 CREATE INDEX cut_off_versions ON versions (id) WHERE is_cut_off;
 CREATE INDEX forgotten_edits ON versions (id) WHERE {_STORED} AND is_forgotten;
 """
+
+
+class _Joined(NamedTuple):
+    """A version's family. It `is_leaf` if no version had named it before."""
+
+    family: int
+    is_leaf: bool
 
 
 class VersionTable:
@@ -175,7 +186,7 @@ class VersionTable:
 
     def _select(self, clause: str, *values: object) -> list[Version]:
         rows = self.db.execute(f"SELECT {_COLUMNS} FROM versions {clause}", values)
-        return [Version(x[0], x[1], _split(x[2]), _split(x[3]), *x[4:]) for x in rows]
+        return list(map(_version, rows))
 
     def _value(self, sql: str, *values: object) -> Any:
         row = self.db.execute(sql, values).fetchone()
@@ -193,8 +204,7 @@ class VersionTable:
 
     def add(self, batch: Sequence[Held]) -> None:
         """Takes new rows of the store. Their marks must have been inserted."""
-        for held in self.concerned(batch):
-            self._put_with_parents(held)
+        self._put_with_parents(self.concerned(batch))
         for held in (each for each in batch if each.delta.header.kind == Kind.FORGET):
             body = intact_body(held.delta)
             self._reload(
@@ -229,8 +239,7 @@ class VersionTable:
     def put_all(self, ids: Iterable[bytes]) -> None:
         """Takes deltas that are in no batch of rows."""
         for id in ids:
-            for held in self.concerned(filter(None, [self._deltas.delta(DeltaId(id))])):
-                self._put_with_parents(held)
+            self._put_with_parents(self.concerned(filter(None, [self._deltas.delta(DeltaId(id))])))
         self._finish()
 
     def read(self, held: Held) -> Version | None:
@@ -252,59 +261,80 @@ class VersionTable:
             else:
                 self._remove(id)
 
-    def _put_with_parents(self, held: Held) -> None:
+    def _put_with_parents(self, batch: Sequence[Held]) -> None:
         """A first version gets its row when another version names it."""
-        if version := self.read(held):
-            first = (
-                self._deltas.ids_with_prefix(version.first_hint, 2) if version.first_hint else ()
-            )
-            for id in dict.fromkeys((*first, *version.replaces, *version.origins)):
-                other = None if self.family_of(id) else self._deltas.delta(DeltaId(id))
+        if not batch:
+            return
+        children = [(held, self.read(held)) for held in batch]
+        named = [self._named_by(version) if version else () for _, version in children]
+        ids = {*(held.delta.id for held in batch), *chain.from_iterable(named)}
+        stored = {id for (id,) in select_in(self.db, "SELECT id FROM versions WHERE id IN {}", ids)}
+        found: dict[bytes, tuple[Held, Version | None]] = {}
+        for (held, version), parents in zip(children, named, strict=True):
+            for id in parents:
+                other = None if id in stored or id in found else self._deltas.delta(DeltaId(id))
                 if other and self._owner_of(other) == self._owner_of(held):
-                    self._put(other, self.read(other))
-        self._put(held, version)
+                    found[id] = other, self.read(other)
+            found[held.delta.id] = held, version
+        new = []
+        for id, (held, version) in found.items():
+            if id in stored:
+                self._put(held, version)
+            elif version:
+                new.append((held, version))
+        if new:
+            self._insert(new)
+
+    def _named_by(self, version: Version) -> tuple[bytes, ...]:
+        first = self._deltas.ids_with_prefix(version.first_hint, 2) if version.first_hint else ()
+        return *first, *version.replaces, *version.origins
 
     def _put(self, held: Held, version: Version | None) -> None:
         if version is None:
             self._remove(held.delta.id)
         elif (old := self.get(version.id)) is None:
-            self._insert(held, version)
+            self._insert([(held, version)])
         elif old.unresolved() != version:
             self._change(held, old, version)
         elif version.has_body:  # a repair gives it a new row
             self.db.execute("UPDATE versions SET row = ? WHERE id = ?", (held.row, version.id))
 
-    def _insert(self, held: Held, version: Version) -> None:
-        family, is_leaf = self._join(self._owner_of(held), version)
-        values = family, held.row, _MARKED * version.has_sources, *_row(version)
-        self.db.execute(f"INSERT INTO versions VALUES ({','.join('?' * len(values))})", values)
-        sql = "SELECT DISTINCT kind FROM marks WHERE target IN (?, ?)"
-        for (kind,) in self.db.execute(
-            sql, (version.id.hex(), version.blinded_id.hex())
-        ).fetchall():
-            self._mark(version.id, kind)
-        if is_leaf and not (version.replaces or version.origins):
-            return
-        if is_leaf and (changed := self._extended(family, version)):
-            self._update(changed)
-        else:
-            self._unresolved.add(family)
+    def _insert(self, new: Sequence[tuple[Held, Version]]) -> None:
+        """Adds the rows of versions that have none, and applies the marks that came before them."""
+        joined = self._join(new)
+        changed = self._extend([version for _, version in new], joined)
+        rows = []
+        for (held, version), (family, _) in zip(new, joined, strict=True):
+            resolved = changed.pop(version.id, version)
+            rows.append((family, held.row, _MARKED * version.has_sources, *_row(resolved)))
+        insert_rows(self.db, "INSERT INTO versions VALUES {}", rows)
+        self._update(changed.values())
+        targets = [id.hex() for _, version in new for id in (version.id, version.blinded_id)]
+        sql = "SELECT DISTINCT target, kind FROM marks WHERE target IN {}"
+        for target, kind in select_in(self.db, sql, targets):
+            self._mark(bytes.fromhex(target), kind)
 
-    def _extended(self, family: int, version: Version) -> list[Version] | None:
-        clause = "WHERE id = ? AND +family = ?"
-        replaced = [each for id in version.replaces for each in self._select(clause, id, family)]
-        if not replaced or len(replaced) < len(version.replaces):
-            return None
-        sql = f"""SELECT 1 FROM versions INDEXED BY irregular_versions
-            WHERE family = ? AND hlc >= ? AND {_IRREGULAR}"""
-        # Any copy of an unreplaced version is later than that version.
-        since = min(
-            [version.hlc, *(x.hlc for x in replaced if x is replaced[0] or not x.replaced_hlc)]
-        )
-        return None if self._value(sql, family, since) else extend(version, replaced)
+    def _extend(self, new: Sequence[Version], joined: Sequence[_Joined]) -> dict[bytes, Version]:
+        """The versions that ordinary updates change. Other new ones leave a family unresolved."""
+        sql = f"SELECT family, {_COLUMNS} FROM versions WHERE id IN {{}}"
+        stored = select_in(self.db, sql, {id for version in new for id in version.replaces})
+        known = {(family, bytes(row[1])): _version(row) for family, *row in stored}
+        sql = f"""SELECT value, (
+            SELECT coalesce(max(hlc), -1) FROM versions INDEXED BY irregular_versions
+            WHERE family = value AND {_IRREGULAR}) FROM json_each(?)"""
+        irregular_hlcs = dict(self.db.execute(sql, (json.dumps([each.family for each in joined]),)))
+        changed: dict[bytes, Version] = {}
+        for version, (family, is_leaf) in zip(new, joined, strict=True):
+            replaced = [known.get((family, id)) for id in version.replaces]
+            extended = _extended(version, replaced, irregular_hlcs[family]) if is_leaf else None
+            if extended is None:
+                self._unresolved.add(family)
+            for each in extended or ():
+                known[family, each.id] = changed[each.id] = each
+        return changed
 
     def _change(self, held: Held, old: Version, version: Version) -> None:
-        family, _ = self._join(self._owner_of(held), version)
+        ((family, _),) = self._join([(held, version)])
         self.db.execute("UPDATE versions SET row = ? WHERE id = ?", (held.row, version.id))
         parent = self.get(old.replaces[0]) if old.replaces else None
         is_oldest = old.has_body and old.has_stored_successor and not (parent and parent.has_body)
@@ -327,20 +357,42 @@ class VersionTable:
     def _owner_of(self, held: Held) -> tuple[str, str]:
         return held.delta.header.namespace, self._deltas.org(held.delta)
 
-    def _join(self, owner: tuple[str, str], version: Version) -> tuple[int, bool]:
-        """Merges the families that a version connects. Also says whether none had named it."""
-        db, names = self.db, list(map(_name, version.family_names))
-        found = self.families_named(owner, version)
-        insert = "INSERT INTO families VALUES (NULL, ?, ?, 0)"
-        family, *others = sorted(set(found) - {0}) or [db.execute(insert, owner).lastrowid or 0]
-        for other in others:
-            db.execute("UPDATE versions SET family = ? WHERE family = ?", (family, other))
-            db.execute("UPDATE family_names SET family = ? WHERE family = ?", (family, other))
-            self._unresolved |= {family, other}
-        new = [(name, family) for name, known in zip(names, found, strict=True) if not known]
-        db.executemany("INSERT INTO family_names VALUES (?, ?)", new)
-        self._touched.add(family)
-        return family, not found[0]
+    def _join(self, versions: Sequence[tuple[Held, Version]]) -> list[_Joined]:
+        """Finds or creates each version's family, and merges the families that one connects."""
+        names = [list(map(_name, version.family_names)) for _, version in versions]
+        sql = """SELECT namespace, org, name, family
+            FROM family_names CROSS JOIN families ON number = family WHERE name IN {}"""
+        rows = select_in(self.db, sql, set(chain.from_iterable(names)))
+        families = {((namespace, org), name): family for namespace, org, name, family in rows}
+        last = self._value("SELECT coalesce(max(number), 0) FROM families")
+        new_families: list[tuple[object, ...]] = []
+        new_names: list[tuple[object, ...]] = []
+        merged: dict[int, int] = {}
+        joined = []
+        for (held, _), own_names in zip(versions, names, strict=True):
+            owner = self._owner_of(held)
+            found = [_root(merged, families.get((owner, name), 0)) for name in own_names]
+            if not any(found):
+                last += 1
+                new_families.append((last, *owner, False))
+            family, *others = sorted(set(found) - {0}) or [last]
+            merged.update(dict.fromkeys(others, family))
+            for name in (name for name, known in zip(own_names, found, strict=True) if not known):
+                families[owner, name] = family
+                new_names.append((name, family))
+            joined.append(_Joined(family, is_leaf=not found[0]))
+        insert_rows(self.db, "INSERT INTO families VALUES {}", new_families)
+        insert_rows(self.db, "INSERT INTO family_names VALUES {}", new_names)
+        for other in merged:
+            self._merge(other, _root(merged, other))
+        joined = [_Joined(_root(merged, family), is_leaf) for family, is_leaf in joined]
+        self._touched.update(each.family for each in joined)
+        return joined
+
+    def _merge(self, other: int, family: int) -> None:
+        self.db.execute("UPDATE versions SET family = ? WHERE family = ?", (family, other))
+        self.db.execute("UPDATE family_names SET family = ? WHERE family = ?", (family, other))
+        self._unresolved |= {family, other}
 
     def _mark(self, id: bytes, kind: int) -> None:
         where = "WHERE id = :id OR blinded_id = :id"
@@ -392,6 +444,30 @@ class VersionTable:
             self.changed.add(family)
 
 
+def _root(merged: Mapping[int, int], family: int) -> int:
+    while family in merged:
+        family = merged[family]
+    return family
+
+
+def _extended(
+    version: Version, named: Sequence[Version | None], irregular_hlc: int
+) -> list[Version] | None:
+    """A new leaf and the versions that it changes; None if its family must be resolved.
+
+    `irregular_hlc` is the latest stamp of a copy, or of a version after a gap, in that family.
+    """
+    if not (version.replaces or version.origins):
+        return [version]
+    replaced = list(filter(None, named))
+    if not replaced or len(replaced) < len(named):
+        return None
+    # Any copy of an unreplaced version is later than that version.
+    unreplaced = (other.hlc for other in replaced[1:] if not other.replaced_hlc)
+    since_hlc = min(version.hlc, replaced[0].hlc, *unreplaced)
+    return None if irregular_hlc >= since_hlc else extend(version, replaced)
+
+
 def _has_family(held: Held) -> bool:
     """Whether a version is an update, is a restored copy or has a key."""
     header = held.delta.header
@@ -407,6 +483,10 @@ def _name(id: bytes) -> int:
 
 def _row(version: Version) -> tuple[object, ...]:
     return *version[:2], b"".join(version.replaces), b"".join(version.origins), *version[4:]
+
+
+def _version(row: Sequence[Any]) -> Version:
+    return Version(row[0], row[1], _split(row[2]), _split(row[3]), *row[4:])
 
 
 def _split(ids: bytes) -> tuple[bytes, ...]:

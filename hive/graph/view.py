@@ -278,13 +278,13 @@ class View:
 
     def intervals(self, edges: Iterable[Edge]) -> Intervals:
         """When these links are true. It charges no steps."""
-        sql = f"""SELECT l.row, valid_from, {_VALID_UNTIL} FROM {self._link_tables}
-            WHERE {_IN_ROWS}"""
+        sql = f"""SELECT valid_from, {_VALID_UNTIL} FROM json_each(:rows) j
+            CROSS JOIN {self._link_tables} WHERE l.row = j.value ORDER BY j.key"""
         rows = (edge.row for edge in edges)
-        intervals = {}
+        intervals: dict[int, tuple[int, int]] = {}
         while batch := list(islice(rows, PAUSE_STEP_COUNT)):
             found = self._index.db.execute(sql, self._values | {"rows": json.dumps(batch)})
-            intervals.update({row: (start_ms, end_ms) for row, start_ms, end_ms in found})
+            intervals.update(zip(batch, found, strict=True))
             self.note_work(len(batch))
         return intervals
 

@@ -1,6 +1,7 @@
 """The life cycle's rules, and that its index gives them whatever the order of arrival."""
 
 from dataclasses import replace
+from itertools import chain
 
 import pytest
 
@@ -168,6 +169,40 @@ def test_the_index_equals_the_pure_function_in_any_order_of_arrival(replica, wri
         assert replica.life(each).heads == expected.heads
     stored = replica.life(deltas[0], count=ALL).versions
     assert [x for x in stored if x.has_body] == [x for x in expected.versions if x.has_body]
+
+
+@pytest.mark.parametrize("seed", range(20))
+def test_batches_of_any_size_give_the_versions_of_the_pure_function(replica, write, seed):
+    draw = Stream(seed.to_bytes(32), "batches").below
+    memories = [[write(f"memory {number}")] for number in range(3)]
+    for _ in range(24):
+        versions = memories[draw(3)]
+        versions.append(write(str(draw(2)), versions[max(0, len(versions) - 1 - draw(2))]))
+    pending = sorted(chain(*memories), key=lambda delta: delta.header.hlc)
+    while pending:
+        count = min(len(pending), 1 + draw(9))
+        deltas = [pending.pop(0 if draw(4) else draw(len(pending))) for _ in range(count)]
+        batch = [Held(row, x, State.LIVE) for row, x in enumerate(deltas, len(replica.deltas) + 1)]
+        for held in batch:
+            replica.deltas.add(held, ORG)
+        replica.index.add([(held, None) for held in batch])
+    for versions in memories:
+        stored = [replica.deltas.delta(delta.id) for delta in versions]
+        expected = resolve(map(replica.index.versions.read, stored))
+        assert list(replica.life(versions[0], count=ALL).versions) == expected
+
+
+def test_a_batch_of_updates_takes_few_statements_for_each(replica, write):
+    first = [write(f"memory {number}") for number in range(64)]
+    replica.add(*first)
+    batch = [Held(65 + at, write("new", delta), State.LIVE) for at, delta in enumerate(first)]
+    for held in batch:
+        replica.deltas.add(held, ORG)
+    statements = []
+    replica.index.db.set_trace_callback(statements.append)
+    replica.index.add([(held, None) for held in batch])
+    assert len(statements) < 4 * len(batch)
+    assert [replica.heads(delta) for delta in first] == [[held.delta.id] for held in batch]
 
 
 @pytest.mark.parametrize("text_of", [str, lambda number: "same"], ids=["puts", "edits"])
