@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from typing import Annotated, NotRequired, TypedDict
@@ -32,6 +32,7 @@ from hive.memory.deltas.authority import has_authority
 from hive.memory.deltas.bodies import InvalidateBody, LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.delta import SALT_BYTES, Kind
 from hive.memory.deltas.log import Held
+from hive.memory.life_cycle import VERSION_KINDS
 from hive.node import clocks
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
@@ -112,7 +113,7 @@ async def link_many(
     if dry_run:
         known = await written() if once else {}
         new = [fact for fact in (dict.fromkeys(facts) if once else facts) if fact not in known]
-        drafts = await call.check(where, _drafts(new))
+        drafts = await call.check(where, _drafts(dict(enumerate(new))))
         size = sum(await paced_map(lambda each: len(each.body.to_body()), drafts))
         skipped = len(facts) - len(new)
         return {"ids": [], "written": len(new), "skipped": skipped, "body_bytes": size}
@@ -162,18 +163,18 @@ async def _write(
     call: Call, namespace: str, facts: Sequence[Fact], positions: Sequence[int], source: str
 ) -> dict[int, DeltaId]:
     """Writes the facts at these positions, and returns their ids by position."""
-    drafts = _drafts([facts[at] for at in positions], source)
-    numbered = [replace(draft, item=at) for at, draft in zip(positions, drafts, strict=True)]
-    ids = await call.write(namespace, numbered) if numbered else ()
+    drafts = _drafts({at: facts[at] for at in positions}, source)
+    ids = await call.write(namespace, drafts) if drafts else ()
     return dict(zip(positions, ids, strict=True))
 
 
-def _drafts(facts: Sequence[Fact], source: str = "") -> Sequence[Draft]:
+def _drafts(facts: Mapping[int, Fact], source: str = "") -> Sequence[Draft]:
+    """The facts are given by their positions in the request."""
     entropy = clocks.entropy(SALT_BYTES * len(facts))
     salts = (entropy[at : at + SALT_BYTES] for at in range(0, len(entropy), SALT_BYTES))
     return tuple(
-        Draft(Kind.LINK, fact.to_body(tagged_salt(salt, source) if source else salt))
-        for fact, salt in zip(facts, salts, strict=True)
+        Draft(Kind.LINK, fact.to_body(tagged_salt(salt, source) if source else salt), item=at)
+        for (at, fact), salt in zip(facts.items(), salts, strict=True)
     )
 
 
@@ -183,6 +184,8 @@ async def _to_invalidate(call: Call, named: Held) -> Held:
     The named version ends the memory too (`Life.invalidation`). It is kept if there are several
     current ones, and for a client that signs by itself, which accepts no other target.
     """
+    if named.delta.header.kind not in VERSION_KINDS:
+        return named
     life = await life_of(call, named)
     version = life.get(named.delta.id)
     if version is None:

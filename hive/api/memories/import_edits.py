@@ -11,9 +11,10 @@ So the ids always belong to a prefix of the items, also in an error after a part
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from itertools import takewhile
 from typing import Annotated, Final, NamedTuple, NotRequired, Required, TypedDict, TypeVar
 
@@ -32,8 +33,11 @@ from hive.errors import ConfigError, DeltaTooLarge, NotFound, NotPermitted, Stat
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
+from hive.memory.life_cycle import Life
+from hive.node.concurrency.pacing import SLICE_S
 from hive.policy.decisions import ALLOW
 from hive.trust.capability import INVALIDATE, SUPERSEDE
+from hive.wire.ids import DeltaId, RecordId
 
 T = TypeVar("T")
 
@@ -55,10 +59,14 @@ class InvalidationItem(TypedDict):
     reason: NotRequired[str]
 
 
+Item = TypeVar("Item", UpdateItem, InvalidationItem)
+
+
 class _Targets(NamedTuple):
-    """The entries that the first items name, all in one namespace."""
+    """The entries that the first items name, all of one organisation in one namespace."""
 
     namespace: str
+    org: bytes
     named: list[Held]
 
 
@@ -67,13 +75,38 @@ async def import_updates(
     call: Call, items: Annotated[Sequence[UpdateItem], Range(0, EDIT_COUNT_MAX)]
 ) -> WrittenIds:
     """Update the first of these memories in one write. Pass the next item to `update`."""
+    return await _edit_first(call, Kind.SUPERSEDE, items, _update)
+
+
+@operation(agents=True, needs=INVALIDATE, is_tool=False)
+async def import_invalidations(
+    call: Call, items: Annotated[Sequence[InvalidationItem], Range(0, EDIT_COUNT_MAX)]
+) -> WrittenIds:
+    """Invalidate the first of these links in one write. Pass the next item to `kg_invalidate`."""
+    return await _edit_first(call, Kind.INVALIDATE, items, _invalidate)
+
+
+async def _edit_first(
+    call: Call,
+    kind: Kind,
+    items: Sequence[Item],
+    edit: Callable[[Call, _Targets, Sequence[Item]], Awaitable[Sequence[DeltaId]]],
+) -> WrittenIds:
+    """What an interrupted request with the same `Idempotency-Key` wrote is a prefix too."""
+    ids: Iterable[DeltaId | None]
     if call.earlier or not items:
-        return _written_earlier(call, len(items))
-    namespace, named = await _targets(call, Kind.SUPERSEDE, [item["id"] for item in items])
+        ids = takewhile(bool, map(call.earlier.id_of, range(len(items))))
+    else:
+        ids = await edit(call, await _targets(call, kind, [item["id"] for item in items]), items)
+    return {"ids": [id.hex() for id in ids if id]}
+
+
+async def _update(call: Call, targets: _Targets, items: Sequence[UpdateItem]) -> Sequence[DeltaId]:
+    namespace, org, named = targets
     replaced: set[bytes] = set()
 
-    async def draft_at(position: int) -> Draft | None:
-        draft = await plain_update(call, named[position], items[position])
+    async def draft_at(lives: Sequence[Life], position: int) -> Draft | None:
+        draft = await plain_update(call, named[position], lives[position], items[position])
         if draft is None or draft.parents[0] in replaced:  # a second update builds on the first
             return None
         replaced.add(draft.parents[0])
@@ -82,48 +115,48 @@ async def import_updates(
     await call.node.writes.wait_for_log(call.agent, namespace)
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
-        return await _write(call, namespace, await _prefix(draft_at, len(named)))
+        lives = await call.node.lives.of_all(namespace, org, named)
+        return await _write(call, targets, partial(draft_at, lives))
 
 
-@operation(agents=True, needs=INVALIDATE, is_tool=False)
-async def import_invalidations(
-    call: Call, items: Annotated[Sequence[InvalidationItem], Range(0, EDIT_COUNT_MAX)]
-) -> WrittenIds:
-    """Invalidate the first of these links in one write. Pass the next item to `kg_invalidate`."""
-    if call.earlier or not items:
-        return _written_earlier(call, len(items))
-    namespace, named = await _targets(call, Kind.INVALIDATE, [item["id"] for item in items])
-
+async def _invalidate(
+    call: Call, targets: _Targets, items: Sequence[InvalidationItem]
+) -> Sequence[DeltaId]:
     async def draft_at(position: int) -> Draft:
         item = items[position]
         ending = item.get("valid_until"), item.get("reason", "")
-        return await invalidation_draft(call, item["id"], named[position], *ending)
+        return await invalidation_draft(call, item["id"], targets.named[position], *ending)
 
-    return await _write(call, namespace, await _prefix(draft_at, len(named)))
+    return await _write(call, targets, draft_at)
 
 
 async def _targets(call: Call, kind: Kind, ids: Sequence[str]) -> _Targets:
     """The policy must allow the write outright, because each edit is approved by itself."""
-    namespaces: list[str] = []
+    owners: list[tuple[str, bytes]] = []
 
     async def find(position: int) -> Held | None:
         held = await to_change(call, await find_relocated(call, ids[position]))
-        namespaces.append(held.delta.header.namespace)
-        return held if namespaces[-1] == namespaces[0] else None
+        header = held.delta.header
+        owners.append((header.namespace, call.node.trust.org_of(RecordId(header.leaf)) or b""))
+        return held if owners[-1] == owners[0] else None
 
     named = await _prefix(find, len(ids))
-    if decide(call, kind, namespaces[0]).effect != ALLOW:
+    namespace, org = owners[0]
+    if decide(call, kind, namespace).effect != ALLOW:
         raise _needs_own_call()
-    return _Targets(namespaces[0], named)
+    return _Targets(namespace, org, named)
 
 
 async def _prefix(step: Callable[[int], Awaitable[T | None]], count: int) -> list[T]:
     """The results of the steps before the first that fails or gives None. Never empty."""
     found: list[T] = []
+    pause_at_s = trio.current_time() + SLICE_S
     with suppress(*_ITEM_ERRORS):  # the caller's single call for that item raises it again
         while len(found) < count and (result := await step(len(found))) is not None:
             found.append(result)
-            await trio.lowlevel.checkpoint()
+            if trio.current_time() >= pause_at_s:
+                await trio.lowlevel.checkpoint()
+                pause_at_s = trio.current_time() + SLICE_S
     if not found:
         raise _needs_own_call()
     return found
@@ -136,12 +169,9 @@ def _needs_own_call() -> ConfigError:
     )
 
 
-async def _write(call: Call, namespace: str, drafts: Sequence[Draft]) -> WrittenIds:
+async def _write(
+    call: Call, targets: _Targets, draft_at: Callable[[int], Awaitable[Draft | None]]
+) -> Sequence[DeltaId]:
+    drafts = await _prefix(draft_at, len(targets.named))
     numbered = [replace(draft, item=position) for position, draft in enumerate(drafts)]
-    return {"ids": [id.hex() for id in await call.write(namespace, numbered)]}
-
-
-def _written_earlier(call: Call, count: int) -> WrittenIds:
-    """What an interrupted request with the same `Idempotency-Key` wrote is a prefix too."""
-    ids = takewhile(bool, map(call.earlier.id_of, range(count)))
-    return {"ids": [id.hex() for id in ids if id]}
+    return await call.write(targets.namespace, numbered)
