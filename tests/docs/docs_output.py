@@ -13,8 +13,7 @@ VARYING = re.compile(
     | \b\d{4}-\d\d-\d\dT[\d:.]+Z       # times
     | \b[\d.]+(?=\ (?:CPU\ )?m?s\b)    # durations
     | (?<=127\.0\.0\.1:)\d+            # ports
-    | (?<=bytes:\ )[\d,]+              # sizes of files, in both forms
-    | [\d,]+(?=\ bytes\b)
+    | [\d,.]+(?=\ (?:bytes|KiB)\b)     # sizes of files
     """,
     re.VERBOSE,
 )

@@ -4,7 +4,7 @@ Three processes run on loopback with real disks. A loopback round trip is neglig
 latency is what hive adds to one round trip.
 
 `local` and `quorum:2` writes alternate, through the control socket. The quorum write includes
-building its proof. It needs one round trip, but two passes through ingress and two syncs in
+building its proof. It needs one round trip, but two rounds of checks and two syncs in
 sequence: a delta that was sent before it was synced locally could fork its log after a crash.
 
 For the pause, all nodes write under a `regions:2` policy, each in its own region. The governance

@@ -1,7 +1,7 @@
 """Seals of many logs: the rotation of a real node, and the pauses that a receiver has.
 
 For the rotation, two node processes of two organisations hold logs that were written through the
-API. The receiver is one peer on an LMDB store, filled through ingress. It is sent the revocations
+API. The receiver is one peer on an LMDB store, filled by checked writes. It is sent the revocations
 of the logs' node, issuer and organisation, each of which omits another hundredth of the logs.
 
 A pause is the most CPU time that one event took. For a short run, use `log_count=4200` and
