@@ -17,6 +17,8 @@ _AT_FDCWD: Final = -100
 _STATX_BTIME: Final = 0x800
 _STATX: Final = struct.Struct("=I76xqI164x")
 """The mask and the birth time in Linux's `struct statx`, whose layout is the same everywhere."""
+DESCRIPTOR_RESERVE_COUNT: Final = 384
+"""File descriptors that the streams of peers leave for clients, files and outgoing connections."""
 
 
 def exists(path: Path) -> bool:

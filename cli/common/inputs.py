@@ -119,7 +119,7 @@ class Seed(_Checked):
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
         """Validates the address and returns it unchanged."""
-        from hive.transport.addresses import parse_seed
+        from hive.addresses import parse_seed
 
         try:
             parse_seed(value)
@@ -151,7 +151,7 @@ class Address(_Checked):
 
     def convert(self, value: str, param: Any, ctx: Any) -> str:
         """Validates the address and returns it unchanged."""
-        from hive.transport.addresses import parse_address
+        from hive.addresses import parse_address
 
         try:
             parse_address(value)

@@ -71,7 +71,7 @@ YES = click.option("--yes", is_flag=True, help="With --move: do not ask for conf
 
 def is_loopback(address: str) -> bool:
     """Whether a host, with or without a port, can be reached only from this machine."""
-    from hive.transport.addresses import is_numeric, parse_advertised
+    from hive.addresses import is_numeric, parse_advertised
 
     host, _ = parse_advertised(address)
     return ip_address(host).is_loopback if is_numeric(host) else host == "localhost"
@@ -79,7 +79,7 @@ def is_loopback(address: str) -> bool:
 
 def default_host(peers: Sequence[str]) -> str:
     """Where to listen unless the settings say so: every interface if a peer is remote."""
-    from hive.transport.addresses import is_numeric, parse_seed
+    from hive.addresses import is_numeric, parse_seed
 
     hosts = [parse_seed(peer)[0] for peer in peers]
     numeric = list(filter(is_numeric, hosts))
@@ -106,10 +106,10 @@ def check_listen(
     Call it before writing anything: a complete home would block the corrected command. Without
     --up it only warns, because the settings can still be edited before the node starts.
     """
+    from hive.addresses import is_numeric, parse_address, parse_seed
     from hive.node.config import proxy_before_home
     from hive.node.home import Home
     from hive.node.network.reachability import bind_failure, isolation
-    from hive.transport.addresses import is_numeric, parse_address, parse_seed
 
     if any(name in os.environ for name in _OVERRIDES):
         return  # the node will not use --listen as it stands
@@ -191,9 +191,9 @@ def finish(
     **more: Any,
 ) -> None:
     """Reports a new home, after starting its node if asked to."""
+    from hive.addresses import is_numeric, parse_advertised
     from hive.node import config
     from hive.node.home import Home
-    from hive.transport.addresses import is_numeric, parse_advertised
 
     path = Home(session.home).config_file
     if outbox:

@@ -11,7 +11,6 @@ from ..common.inputs import checked_prefix, checked_text
 from ..common.output import quoted
 from ..common.session import Session
 from ..common.times import moment
-from .kg import link_table
 from .options import (
     acting_agent,
     count_option,
@@ -96,7 +95,11 @@ def _find(session: Session, operation: str, text: str, options: dict[str, Any]) 
         found = client.call(operation, text=text, **options)
     session.warn(found)
     hits = found["hits"]
-    links = [f"Links:\n{link_table(found['links'])}"] if found.get("links") else []
+    links = []
+    if found.get("links"):
+        from .kg import link_table
+
+        links = [f"Links:\n{link_table(found['links'])}"]
     others = list(map(shown, found.get("crowded_out", ())))
     heading = ["Also from other organisations:"] if others else []
     session.emit(found, "\n\n".join([*map(shown, hits), *heading, *others, *links]))

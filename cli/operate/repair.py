@@ -138,11 +138,11 @@ def _repair_stopped(
     listen: str,
     discard: tuple[str, ...],
 ) -> dict[str, Any]:
+    from hive.addresses import parse_seed
     from hive.client.client import Client
     from hive.client.embedded import Embedded
     from hive.node.home import AGENT_PREFIX, Home
     from hive.node.identity.rebuild import Rebuilder
-    from hive.transport.addresses import parse_seed
 
     for peer in peers:
         parse_seed(peer)

@@ -7,6 +7,7 @@ import time
 from functools import cache
 from typing import Final
 
+from hive.addresses import format_address, parse_seed
 from hive.custody.passphrase import Passphrase
 from hive.errors import ConfigError, HiveError, TransportError
 from hive.federation.invites import OrgInvite, parse_invite
@@ -14,7 +15,6 @@ from hive.node import config
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.home import Home
 from hive.node.identity.provisioning import federation_of, given_settings, is_complete, provisioning
-from hive.transport.addresses import format_address, parse_seed
 from hive.trust.capability import ISSUE_AGENT
 
 from ..common.new_node import default_host, keyring_passphrase, warn_of_foreign_home

@@ -225,9 +225,9 @@ def join(
 
 def server_of(invite: str) -> str:
     """The `host:port` at which an invite expects a server; empty for any other invite."""
+    from hive.addresses import format_address
     from hive.federation.invites import ORG, OrgInvite, read_token
-    from hive.node.network.servers import server_in
-    from hive.transport.addresses import format_address
+    from hive.node.trust.servers import server_in
 
     kind, body = read_token(invite)
     server = server_in(OrgInvite.from_body_untrusted(body).assertions) if kind == ORG else None
@@ -236,9 +236,9 @@ def server_of(invite: str) -> str:
 
 def _own_machine_listen(text: str) -> str:
     """Where a standby or a person's further machine can reach its inviter; else empty."""
+    from hive.addresses import format_address
     from hive.federation.invites import STANDBY, WRITER, read_token
     from hive.node.issuer.own_machines import personal_namespace
-    from hive.transport.addresses import format_address
     from hive.trust.identity.invite import Invite
 
     kind, body = read_token(text)
@@ -251,7 +251,7 @@ def _own_machine_listen(text: str) -> str:
 
 def server_listen(server: str) -> str:
     """Every interface, because a rented machine's public address is often not on any."""
-    from hive.transport.addresses import format_address, parse_seed
+    from hive.addresses import format_address, parse_seed
 
     return format_address((default_host([server]), parse_seed(server)[1]))
 

@@ -13,6 +13,7 @@ from typing import Any, cast
 
 import trio
 
+from hive.addresses import format_address
 from hive.api.admin.moving import Survey
 from hive.client.client import connect
 from hive.custody.passphrase import Passphrase
@@ -26,7 +27,6 @@ from hive.node.config import NodeConfig
 from hive.node.home import first_settings, initialise
 from hive.node.hosts.aliases import alias_notice
 from hive.node.ownership import require_owner
-from hive.transport.addresses import format_address
 from hive.trust.capability import ALL_ACTIONS, covers_namespace
 
 from ..common.detached import stop_node

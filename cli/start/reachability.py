@@ -6,11 +6,11 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import Any
 
+from hive.addresses import format_address, parse_address, parse_seed
 from hive.errors import ConfigError
 from hive.node import config
 from hive.node.home import Home, first_settings
 from hive.node.network.reachability import bind_failure, isolation
-from hive.transport.addresses import format_address, parse_address, parse_seed
 
 from ..common.detached import stop_node
 from ..common.new_node import free_port, is_loopback

@@ -6,6 +6,7 @@ import sys
 
 import trio
 
+from hive.addresses import format_address
 from hive.custody.passphrase import Passphrase
 from hive.errors import HiveError
 from hive.federation.invites import parse_invite
@@ -13,7 +14,6 @@ from hive.memory.projects import is_unnamed_org
 from hive.node.home import Home
 from hive.node.layout import MOVE_FOLDER
 from hive.node.relay.routes import invite_routes
-from hive.transport.addresses import format_address
 
 from ..common.flags import warn_ignored
 from ..common.new_node import free_port, is_loopback, start_node

@@ -198,7 +198,7 @@ def _remove_own(pid_file: Path) -> None:
 
 
 def _described(node: Node, home: Path) -> dict[str, Any]:
-    from hive.transport.addresses import format_address
+    from hive.addresses import format_address
 
     return {
         "node": node.own.name,

@@ -97,7 +97,7 @@ class Api:
         self.node = node
         if not isinstance(node.api_state, SharedState):
             node.api_state = SharedState(node)
-            node.storage.questions.is_current = partial(currency.is_ready_for_reads, node)
+            node.storage.is_current = partial(currency.is_ready_for_reads, node)
             if node.address:
                 from hive.api.erasure.late_edits import LateEdits
                 from hive.api.late_writes import LateWrites
@@ -131,11 +131,12 @@ class Api:
     def _require_accepting(self) -> None:
         """Raises on a node that would not hear of a token's revocation."""
         self.node.identity.removal.require_member()
-        self.node.standbys.revocations.require_current()
+        self.node.require_current_revocations()
 
     async def _await_revocations(self) -> None:
         """A token, or this node itself, may have been revoked while the node was away."""
-        await self.node.standbys.settled()
+        if self.node.has_remote_services:
+            await self.node.standbys.settled()
         await self.node.identity.removal.settled()
 
     def _task_caller(self, token: str) -> Caller:

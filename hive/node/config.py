@@ -13,10 +13,11 @@ import tomllib
 from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final, TypeVar
 from urllib.parse import urlsplit
 
 from hive import system
+from hive.addresses import parse_address, parse_advertised, parse_seed
 from hive.custody import outside
 from hive.custody.keyfile import write_private
 from hive.errors import ConfigError
@@ -34,9 +35,10 @@ from hive.search.models import (
     WORDLLAMA,
     cache_directory,
 )
-from hive.transport.addresses import parse_address, parse_advertised, parse_seed
-from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
+
+if TYPE_CHECKING:
+    from hive.transport.tls.proxy import Proxy
 
 PRESETS: Final = ("lan", "internet")
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -286,7 +288,7 @@ class NodeConfig:
         for address in self.bootstrap:
             parse_seed(address)
         if self.proxy not in ("", FROM_ENVIRONMENT):
-            Proxy.parse(self.proxy)
+            proxy_from(self.proxy)
         self._check_http()
 
     def _check_embedder(self) -> None:
@@ -478,7 +480,11 @@ def proxy_from(setting: str, no_proxy: tuple[str, ...] = ()) -> Proxy | None:
         setting = os.environ.get("https_proxy") or os.environ.get("HTTPS_PROXY", "")
         direct = os.environ.get("no_proxy") or os.environ.get("NO_PROXY", "")
         no_proxy += tuple(direct.split(","))
-    return Proxy.parse(setting, no_proxy) if setting else None
+    if not setting:
+        return None
+    from hive.transport.tls.proxy import Proxy
+
+    return Proxy.parse(setting, no_proxy)
 
 
 def proxy_before_home(flag: str = "") -> Proxy | None:

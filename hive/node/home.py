@@ -19,6 +19,7 @@ from pathlib import Path
 from typing import Final
 
 from hive import system
+from hive.addresses import parse_address, parse_advertised
 from hive.custody.device import require_ready
 from hive.custody.file import FileKeyring, StoredKey, create_keyring, require_keyring
 from hive.custody.folder import is_keyring
@@ -37,11 +38,11 @@ from hive.node.ownership import require_owner
 from hive.node.placement import CELL, ZONE, require_place
 from hive.paths import read_path
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
+from hive.store.backups.marks import RESTORED
 from hive.store.lmdb.folder import left_stores, remove_store
 from hive.store.lmdb.read_only import ReadOnlyStore, is_read_only
 from hive.store.lmdb.store import DATA_FILE, LmdbStore, fitting_config
 from hive.store.lock import StoreInUse
-from hive.transport.addresses import parse_address, parse_advertised
 from hive.trust.capability import ASSERTION_COUNT_MAX, CAPABILITY_COUNT_MAX, NAME_BYTES_MAX
 from hive.trust.crypto.boxes import DatagramKey
 from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key
@@ -258,9 +259,8 @@ def require_vacant(path: Path, *, wants_upgrade: bool = False) -> None:
 
 def require_unused_store(home: Home) -> None:
     """Raises `StateError` if an unfinished home has a store that its set-up cannot have written."""
-    # Every command imports this module, and these imports load much of the protocol.
+    # Every command imports this module, and this import loads much of the protocol.
     from hive.protocol.policy.queued_writes import has_queued_writes
-    from hive.store.backups.backup import RESTORED
 
     if not (home.is_unfinished and system.exists(home.store / DATA_FILE)):
         return

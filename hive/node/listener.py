@@ -9,6 +9,7 @@ from typing import Final, Protocol
 
 import trio
 
+from hive.addresses import Address, subnet_of
 from hive.errors import HiveError
 from hive.node import clocks
 from hive.node.concurrency.waiting import Failures
@@ -24,27 +25,26 @@ from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
-from hive.node.network.first_catch_up import FirstCatchUp
 from hive.node.network.links import Link, Links, free_port_like
 from hive.node.network.peer_cache import OrgPeers, PeerCache, parsed
 from hive.node.network.presets import datagram_config, link_config, stream_config
-from hive.node.network.servers import Servers
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.orgs.server_dialler import ServerDialler
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
+from hive.node.runtime.first_catch_up import FirstCatchUp
 from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.standbys import channel
 from hive.node.standbys.agents.reports import AgentReports
 from hive.node.standbys.kinds.all import SharedKinds
 from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
+from hive.node.trust.servers import Servers
 from hive.node.workloads.messages import WorkloadRequest
 from hive.node.workloads.service import Workloads
 from hive.protocol.commands import Join, Leave
 from hive.protocol.consensus.service import TransferLeadership
-from hive.transport.addresses import Address, subnet_of
 from hive.transport.datagrams.events import IdentityRenewed, OwnIdentity
 from hive.transport.datagrams.interfaces import Interfaces
 from hive.transport.datagrams.machine import DatagramMachine
@@ -65,10 +65,7 @@ GOODBYE_S: Final = 1.5
 class NetworkServices(Protocol):
     """The listener and the known addresses, available as `node.networking`."""
 
-    addresses: AdvertisedAddresses
-    peer_cache: PeerCache
     servers: Servers
-    org_peers: OrgPeers
     first_catch_up: FirstCatchUp
 
     @property
@@ -76,6 +73,15 @@ class NetworkServices(Protocol):
 
     @property
     def server_dialler(self) -> ServerDialler: ...
+
+    @property
+    def addresses(self) -> AdvertisedAddresses: ...
+
+    @property
+    def peer_cache(self) -> PeerCache: ...
+
+    @property
+    def org_peers(self) -> OrgPeers: ...
 
 
 class Listening(Renewing, Copy, Protocol):
@@ -88,10 +94,18 @@ class Listening(Renewing, Copy, Protocol):
     network: Network
     records: Records
     renewer: Renewer
-    workloads: Workloads
-    kinds: SharedKinds
-    standbys: Standbys
-    agent_reports: AgentReports
+
+    @property
+    def workloads(self) -> Workloads: ...
+
+    @property
+    def kinds(self) -> SharedKinds: ...
+
+    @property
+    def standbys(self) -> Standbys: ...
+
+    @property
+    def agent_reports(self) -> AgentReports: ...
 
 
 class Listener:

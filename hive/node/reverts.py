@@ -13,7 +13,7 @@ The node keeps its identity, because `hive.protocol.recovery` heals its logs.
 
 from __future__ import annotations
 
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
@@ -24,10 +24,12 @@ from hive.node.facades.history import History
 from hive.node.hosts.projects import Projects
 from hive.node.identity.records import PROJECTS_REVERTED
 from hive.node.identity.restore import Copy, restore_marks
-from hive.node.standbys.service import Standbys
 from hive.node.trust import signing
 from hive.protocol.events import Admitted
 from hive.protocol.ports import PutMeta
+
+if TYPE_CHECKING:
+    from hive.node.standbys.service import Standbys
 
 RETRY_S: Final = 1
 
@@ -38,7 +40,9 @@ class Reverted(Copy, Protocol):
     history: History
     nursery: trio.Nursery
     projects: Projects
-    standbys: Standbys
+
+    @property
+    def standbys(self) -> Standbys: ...
 
 
 class RevertWatch:

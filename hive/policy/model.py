@@ -13,12 +13,11 @@ import re
 from collections.abc import Mapping
 from dataclasses import asdict, field
 from functools import cached_property
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from hive.errors import LineError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Kind
-from hive.policy.grants import Grant
 from hive.policy.regions import intersect
 from hive.trust.records import DAY_MS
 from hive.wire.ids import Inception
@@ -30,6 +29,9 @@ from hive.wire.version import (
     RECOVERY,
     SCREENING,
 )
+
+if TYPE_CHECKING:
+    from hive.policy.grants import Grant
 
 ACTION_NAMES: Final[dict[int, str]] = {
     Kind.MEMORY: "remember",

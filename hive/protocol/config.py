@@ -11,7 +11,6 @@ from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
-from hive.protocol.connections.link_requests import LinkRequest
 from hive.protocol.core import CustodyPort
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.erasure.receipts import Progress
@@ -34,6 +33,7 @@ from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import PeerId
 
 if TYPE_CHECKING:
+    from hive.protocol.connections.link_requests import LinkRequest
     from hive.protocol.discovery.kademlia import Discovery
     from hive.protocol.membership.view import View
 

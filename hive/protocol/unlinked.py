@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 from hive.protocol.core import Effects
 from hive.protocol.ingress.outcomes import DeltasAdmitted, GapFound
@@ -10,9 +11,11 @@ from hive.protocol.limits.load_meter import LoadMeter
 from hive.protocol.messages import Push
 from hive.protocol.pins import StreamPins
 from hive.protocol.ports import Forget
-from hive.protocol.reconciliation.events import Event
 from hive.wire.clock import Now
 from hive.wire.ids import Digest, PeerId
+
+if TYPE_CHECKING:
+    from hive.protocol.reconciliation.events import Event
 
 
 class NoComparisons:

@@ -9,9 +9,9 @@ from typing import Final, Protocol, runtime_checkable
 
 import trio
 
+from hive.addresses import Address
 from hive.errors import HiveError, MalformedFrame, ProtocolViolation, StateError, TransportError
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import Address
 from hive.transport.stream_config import StreamConfig
 from hive.wire.clock import SECOND_US
 from hive.wire.framing import FrameReader, frame

@@ -12,8 +12,8 @@ from typing import Final, TypeAlias
 
 import trio
 
+from hive.addresses import Address, format_address
 from hive.errors import HiveError, TransportError
-from hive.transport.addresses import Address, format_address
 from hive.transport.datagrams.packets import DATAGRAM_BYTES_MAX
 from hive.transport.frames import FrameStream, StreamPeer, seconds
 from hive.transport.ports import StreamHandler

@@ -7,8 +7,8 @@ from typing import Protocol, TypeAlias
 
 import trio
 
+from hive.addresses import Address
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import Address
 from hive.transport.frames import FrameStream
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.records import NodeRecord

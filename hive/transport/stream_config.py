@@ -6,6 +6,7 @@ from typing import Final, Self
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
+from hive.system import DESCRIPTOR_RESERVE_COUNT
 from hive.trust.records import SEAL_BYTES_MAX
 from hive.wire.clock import SECOND_US
 from hive.wire.framing import FRAME_BYTES_MAX, PREFIX_BYTES
@@ -41,7 +42,7 @@ class StreamConfig:
     """Streams accepted at once."""
     stream_per_subnet_count_max: int = 128
     """Streams accepted at once from one /24 or /48."""
-    descriptor_reserve_count: int = 384
+    descriptor_reserve_count: int = DESCRIPTOR_RESERVE_COUNT
     """File descriptors reserved for 256 user sessions, files and outgoing connections, up to half
     of the process limit. With fewer, a connection flood can stop the node."""
     anonymous_count_max: int = 16

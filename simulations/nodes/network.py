@@ -19,9 +19,9 @@ from typing import Any, Final, cast
 
 import trio
 
+from hive.addresses import Address, format_address
 from hive.errors import ConfigError, TransportError
 from hive.node.network.sockets import Sockets
-from hive.transport.addresses import Address, format_address
 from hive.transport.datagrams.udp import UdpConfig
 from hive.transport.frames import seconds
 from hive.transport.loopback import LoopbackCarrier, LoopbackNetwork

@@ -15,7 +15,8 @@ from typing import Any, Final, TypeVar
 
 from hive.errors import ConfigError, StoreError
 from hive.node.config import NodeConfig
-from hive.node.network.presets import datagram_config, peer_config
+from hive.node.network.presets import datagram_config
+from hive.node.peer_settings import peer_config
 from hive.protocol.consensus.service import SubmitCharter
 from hive.protocol.events import Endpoint
 from hive.protocol.peer import Peer

@@ -15,7 +15,7 @@ READERS = {
     "hive/node/issuer/service.py:_place": "needs cells",
     "hive/node/issuer/use_tags.py:_nodes_of": "needs invite tags",
     "hive/node/standbys/revocation_state.py:_joined_before_revert": "needs the dates of records",
-    "hive/node/orgs/last_contact.py:_estimate_ms": "asks what has reached this node",
+    "hive/node/identity/last_contact.py:_estimate_ms": "asks what has reached this node",
     "hive/api/admin/revocations.py:_previous": "needs trust chains",
     "hive/api/charters.py:find_voter": "needs keys, and checks the name against the roster",
     "hive/trust/identity/clones.py:clones_in": "needs clone tags",

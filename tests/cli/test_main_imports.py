@@ -1,4 +1,9 @@
-"""Modules that must not be imported at start-up."""
+"""What a command may import.
+
+The rule: without a running node, `recall`, `list` and `remember` import no network, consensus or
+server code. With a governance log they also load the code that reads its state, but never Raft.
+`PACKAGES` pins the rest, so that a new import is a decision.
+"""
 
 import json
 import subprocess
@@ -7,12 +12,32 @@ import sys
 import pytest
 
 import hive
+from hive.federation.governance_files import CharterFile
+from hive.node import clocks
+from hive.node.first_node import open_founder
+from tests.support.node.node_world import federation, found, run, until
 
-UNUSED = {
-    *("cedarpy", "httpx", "hypercorn", "mcp", "numba", "onnxruntime", "opendp", "pkcs11"),
-    *("psycopg", "pydantic", "rich", "starlette", "tokenizers", "wordllama"),
-    *("hive.api.admin.monitoring", "hive.importers", "hive.server", "hive.simulations"),
-}
+NETWORK = """
+    asyncio cryptography httpx kademlia hive.transport
+    hive.protocol.connections hive.protocol.directory hive.protocol.discovery
+    hive.protocol.dissemination hive.protocol.membership hive.protocol.membership_service
+    hive.protocol.neighbours hive.protocol.pool hive.protocol.reach hive.protocol.reconciliation
+    hive.protocol.replication
+    hive.node.assembly.remote hive.node.listener hive.node.network hive.node.orgs hive.node.pool
+    hive.node.relay hive.node.standbys hive.node.workloads hive.node.issuer.client
+    hive.node.retirement.service
+"""
+RAFT = "hive.protocol.consensus.raft hive.protocol.consensus.voter"
+LOG = """
+    hive.protocol.aggregates hive.protocol.consensus hive.protocol.coordination.service
+    hive.protocol.policy.service
+"""
+"""The governance log and its applications."""
+SERVERS = "fastapi hypercorn mcp starlette hive.server"
+UNUSED = """
+    cedarpy numba onnxruntime opendp pkcs11 psycopg pydantic rich tokenizers wordllama
+    hive.api.admin hive.importers hive.simulations
+"""
 COMMAND = """
 import json, sys
 
@@ -23,45 +48,25 @@ main(sys.argv[1:], standalone_mode=False)
 print(json.dumps([name for name in sys.modules if name not in before]))
 """
 LIBRARIES = """
-    _openssl _sodium attr attrs bcrypt cli click cryptography hive idna kademlia lmdb msgpack nacl
-    outcome sniffio sortedcontainers trio
+    _sodium attr attrs cli click hive idna lmdb msgpack nacl outcome sniffio sortedcontainers trio
 """
 SEARCH_LIBRARIES = "hnswlib numpy simsimd tantivy"
 PACKAGES = {
     "hive": """
         api cli client compat custody federation graph memory node policy protocol search store
-        transport trust wire
+        trust wire
     """,
     "hive.node": """
         approvals assembly concurrency coordination credentials erasure facades hosts identity
-        inventory issuer memories monitoring network orgs outbox pool presentation relay relocation
-        reporting retirement runtime standbys storage trust workloads
+        inventory issuer memories monitoring outbox presentation relocation reporting retirement
+        runtime storage trust
     """,
     "hive.protocol": """
-        aggregates attestation connections consensus coordination discovery dissemination
-        durability erasure gc ingress limits membership persistence policy pool reach
-        reconciliation recovery seals state
+        attestation coordination durability erasure gc ingress limits persistence policy recovery
+        roster seals settings state
     """,
 }
-"""The packages that a local command may import, by their parent."""
-NETWORK_MODULES = {
-    "hive.node.network": "first_catch_up local_addresses origins peer_cache presets servers",
-    "hive.node.pool": "stored",
-    "hive.node.retirement": "gate host",
-    "hive.protocol.discovery": "config contact events messages records",
-    "hive.protocol.dissemination": "config load messages",
-    "hive.protocol.membership": "config events messages place",
-    "hive.protocol.reconciliation": "config digests events messages slices",
-    "hive.transport": "addresses stream_config tls",
-    "hive.transport.tls": "proxy",
-    "kademlia": "node",
-}
-"""All that it may import of these packages: settings, record types and what local checks read."""
-NETWORK_MACHINES = {
-    *("asyncio", "hive.node.listener", "hive.protocol.directory", "hive.protocol.neighbours"),
-    *("hive.protocol.consensus.raft", "hive.protocol.consensus.voter"),
-    *("hive.protocol.membership_service", "hive.protocol.replication"),
-}
+"""The packages that a command imports on a home without a governance log, by their parent."""
 
 
 def test_the_http_server_starts_without_fastapi_and_the_mcp_sdk():
@@ -81,31 +86,88 @@ def children(parent, modules):
     return {name.rpartition(".")[2] for name in modules if name.rpartition(".")[0] == parent}
 
 
-@pytest.mark.parametrize(
-    "arguments", ["recall otters", "recall otters --namespace home", "list", "remember beavers"]
-)
-def test_a_command_without_a_node_imports_only_the_pinned_packages(
-    tmp_path, pytestconfig, arguments
-):
-    home = tmp_path / "home"
-    hive.initialise(home)
-    with hive.connect(home) as client:
-        client.remember("otters hold hands")
+def below(packages, modules):
+    prefixes = tuple(f"{name}." for name in packages.split())
+    return [name for name in modules if f"{name}.".startswith(prefixes)]
+
+
+def imported(pytestconfig, home, arguments):
+    """Runs a command on a home that has the memory about otters. Returns its modules."""
     command = [sys.executable, "-c", COMMAND, *arguments.split(), "--home", home]
     output = subprocess.check_output(command, cwd=pytestconfig.rootpath, text=True)
-    modules = json.loads(output.splitlines()[-1])
-    libraries = set(LIBRARIES.split())
     if arguments.startswith("remember"):
         with hive.connect(home) as client:
             assert "beavers" in str(client.recall("beavers"))
     else:
         assert "otters hold hands" in output
-        libraries.update(SEARCH_LIBRARIES.split())
+    return json.loads(output.splitlines()[-1])
 
-    assert not (UNUSED | NETWORK_MACHINES).intersection(modules)
+
+def assert_only_pinned(modules, arguments):
+    assert not below(f"{NETWORK} {LOG} {SERVERS} {UNUSED}", modules)
+    libraries = LIBRARIES if arguments.startswith("remember") else LIBRARIES + SEARCH_LIBRARIES
     packages = {name.rpartition(".")[0] for name in modules}
-    assert children("", packages) - {"", *sys.stdlib_module_names} <= libraries
+    assert children("", packages) - {"", *sys.stdlib_module_names} <= set(libraries.split())
     for parent, allowed in PACKAGES.items():
         assert children(parent, packages) <= set(allowed.split()), parent
-    for parent, allowed in NETWORK_MODULES.items():
-        assert children(parent, modules) <= set(allowed.split()), parent
+
+
+@pytest.mark.parametrize(
+    "arguments",
+    [
+        "recall otters",
+        "recall otters --namespace home",
+        "list",
+        "remember beavers",
+        "remember beavers --namespace commons --key dam",
+    ],
+)
+def test_a_command_without_a_node_imports_only_the_pinned_packages(
+    tmp_path, pytestconfig, arguments
+):
+    home = tmp_path / "home"
+    hive.initialise(home, upgraded="--namespace" not in arguments)
+    with hive.connect(home) as client:
+        client.remember("otters hold hands")
+    assert_only_pinned(imported(pytestconfig, home, arguments), arguments)
+
+
+def joined_home(folder, *, is_governed):
+    """The stopped home of a node that has replicated a partner's memory about otters."""
+    realm = found(folder, orgs=("acme", "bell"))
+    homes = [realm.member("acme"), realm.member("bell")]
+
+    async def main():
+        async with federation(*homes) as (acme, bell):
+            if is_governed:
+                drafted = await acme.call("governance_draft", action="enable", voters=["acme-1"])
+                file = CharterFile.read(drafted["charter"].encode())
+                for org in ("acme", "bell"):
+                    keyring = open_founder(realm.founder(org), None)
+                    file = file.signed_by(keyring, clocks.now_ms()) or file
+                await acme.call("governance_apply", charter=file.to_text().decode())
+                await until(lambda: len(bell.node.governance.members()) == 2, "the roster")
+            written = await acme.call("remember", text="otters hold hands", namespace="commons")
+            await until(lambda: bell.node.store.has(bytes.fromhex(written["id"])), "the memory")
+
+    run(main)
+    return homes[1].path
+
+
+MEMBER_COMMANDS = ("recall otters", "list", "remember beavers --namespace bell")
+
+
+@pytest.mark.integration
+def test_a_member_of_a_federation_imports_no_more(tmp_path, pytestconfig):
+    home = joined_home(tmp_path, is_governed=False)
+    for arguments in MEMBER_COMMANDS:
+        assert_only_pinned(imported(pytestconfig, home, arguments), arguments)
+
+
+@pytest.mark.integration
+def test_with_governance_a_command_reads_the_log_without_raft(tmp_path, pytestconfig):
+    home = joined_home(tmp_path, is_governed=True)
+    for arguments in MEMBER_COMMANDS:
+        modules = imported(pytestconfig, home, arguments)
+        assert "hive.protocol.consensus.ledger" in modules
+        assert not below(f"{NETWORK} {RAFT} {SERVERS} {UNUSED}", modules)

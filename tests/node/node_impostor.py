@@ -7,8 +7,8 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from hive.addresses import format_address
 from hive.node.issuer.messages import RenewalReply
-from hive.transport.addresses import format_address
 from hive.transport.frames import FrameStream
 from hive.trust.crypto.keys import Ed25519Key
 from tests.support.transport.stream_nodes import Issuer, Member, book_of, served, tls

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from dataclasses import dataclass, field
 
-from hive.transport.addresses import Address
+from hive.addresses import Address
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import (
     Arrived,

@@ -12,10 +12,11 @@ from hive.api.admin.postgres import follow_archived_log
 from hive.api.calls.arguments import Encoded
 from hive.api.calls.call import Call
 from hive.api.calls.operation import operation
+from hive.api.calls.past import ARCHIVE_HINT
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.charters import draft_charter, find_voter, org_names, unchosen_namesakes
-from hive.api.governance import ARCHIVE_HINT, POLL_S, decide, propose, read_index
+from hive.api.governance import POLL_S, decide, propose, read_index
 from hive.api.namesakes import also_fits
 from hive.errors import ConfigError, QuorumNotMet, StateError
 from hive.federation.governance_files import (

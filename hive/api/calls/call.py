@@ -49,7 +49,6 @@ from hive.memory.durability import LOCAL, require_class
 from hive.memory.projects import ANNOUNCEMENTS, Project
 from hive.node import clocks
 from hive.node.approvals.pending_writes import request_approval
-from hive.node.credentials.preparation import Preparation
 from hive.node.credentials.task_scope import TaskScope
 from hive.node.credentials.task_tokens import TaskTokens
 from hive.node.home import AGENT_PREFIX, ISSUER
@@ -78,6 +77,7 @@ from hive.wire.ids import DeltaId, Inception, RecordId
 
 if TYPE_CHECKING:
     from hive.node.config import NodeConfig
+    from hive.node.credentials.preparation import Preparation
     from hive.node.pool.table import Term
 
 PREFIX_MATCH_COUNT_MAX: Final = 256
@@ -173,7 +173,7 @@ class SharedState:
         if not caller.is_operator:
             node.identity.removal.require_member()
         if caller.token_hash or caller.rule or caller.task:
-            node.standbys.revocations.require_current()
+            node.require_current_revocations()
         if 0 < caller.expires_at_ms <= now_ms:
             raise Unauthenticated("the token has expired", hint="get a new one from its source")
         if caller.token_hash:

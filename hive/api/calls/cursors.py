@@ -20,7 +20,7 @@ from hive.memory.queries.filters import RecallFilter
 from hive.node import clocks
 from hive.node.home import NODE, software_key
 from hive.node.node import Node
-from hive.node.pool.stored import CURSOR_SECRET_META, FORMER_SECRET_META
+from hive.node.storage.pool_state import CURSOR_SECRET_META, FORMER_SECRET_META
 from hive.protocol.ports import PutMeta
 from hive.trust.crypto.secrets_at_rest import KEY_BYTES, NONCE_BYTES, open_secret, seal_secret
 from hive.wire.ids import PeerId, digest, peer_id

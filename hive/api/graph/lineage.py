@@ -19,8 +19,9 @@ from hive.api.calls.schema import Range
 from hive.api.graph.arguments import scope_of
 from hive.api.graph.evidence import are_private, evidence_need, stance, with_revocation
 from hive.api.graph.stances import find_anywhere
+from hive.api.reach.arguments import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.evidence import RemoteEvidence
-from hive.api.reach.gathering import TIMEOUT_S, Gathering, Reach, Timeout
+from hive.api.reach.gathering import Gathering
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.graph.evidence import EvidenceReader
 from hive.graph.index import GraphIndex

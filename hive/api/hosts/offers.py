@@ -7,8 +7,8 @@ from typing import NamedTuple
 from hive.federation.requests import Vote
 from hive.federation.rights import CoOwnership
 from hive.memory.namespaces import prefixes_of
-from hive.node.network.servers import server_in
 from hive.node.node import Node
+from hive.node.trust.servers import server_in
 
 
 class Offer(NamedTuple):

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
+from hive.addresses import format_address, parse_advertised
 from hive.api.hosts.stalls import org_names
 from hive.errors import ConfigError
-from hive.node.network.servers import SERVER_PORT
 from hive.node.node import Node
-from hive.transport.addresses import format_address, parse_advertised
+from hive.node.trust.servers import SERVER_PORT
 from hive.trust.capability import NAME_BYTES_MAX
 from hive.trust.roles import FRESHNESS_SIGNER, SERVER_PREFIX
 

@@ -18,7 +18,7 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Changes, Entry, Provenance, Warned
 from hive.api.calls.schema import Range
 from hive.api.graph.evidence import revocation_reason
-from hive.api.reach.gathering import Reach
+from hive.api.reach.arguments import Reach
 from hive.api.watches.entries import entry
 from hive.api.watches.feed import Feed, Position
 from hive.api.watches.feed_filter import FeedFilter

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 from itertools import filterfalse
-from typing import Annotated, Final, Literal
+from typing import Final
 
 import trio
 
@@ -12,7 +12,6 @@ from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.results import HolderReport, PrefixReport, ReachReport
-from hive.api.calls.schema import Range
 from hive.errors import ConfigError, MalformedFrame
 from hive.memory.deltas.delta import Delta
 from hive.node.presentation.labels import NodeLabels
@@ -23,17 +22,10 @@ from hive.protocol.reach.messages import ANSWERED, STATUS_OF, enclosing
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import Record
 
-TIMEOUT_S: Final = 5.0
 HELD_BACK: Final = (
     "This answer may be incomplete: the node had no room for some of a partner's writes. "
     "Ask on another node, or run `hive doctor` on this one."
 )
-
-Reach = Annotated[
-    Literal["local", "federation"],
-    "`federation` also sends the query to holders of namespaces that this node does not keep.",
-]
-Timeout = Annotated[float, Range(0, 25), "Seconds to wait for other nodes."]
 
 
 class Gathering:

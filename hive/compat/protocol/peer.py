@@ -14,7 +14,6 @@ from hive.protocol.attestation.fork_proofs import ForkProofs
 from hive.protocol.attestation.freshness_gossip import FreshnessGossip
 from hive.protocol.commands import Recall
 from hive.protocol.core import Core, Effects
-from hive.protocol.discovery.contact import Contact
 from hive.protocol.ingress.checks import Ingress, policy_allows
 from hive.protocol.ingress.verdicts import Judgement, Step, Verdict, View, Voided
 from hive.protocol.peer import Peer
@@ -24,6 +23,7 @@ from hive.wire.clock import MonotonicUs, Now, WallUs
 from hive.wire.ids import PeerId
 
 if TYPE_CHECKING:
+    from hive.protocol.discovery.contact import Contact
     from hive.protocol.discovery.kademlia import Discovery
 
 NO_TIME = Now(MonotonicUs(0), WallUs(0))

@@ -2,31 +2,23 @@
 
 from __future__ import annotations
 
-from functools import partial
-
 from hive.node.assembly.parts import NodeParts
+from hive.node.credentials.stored import REVERTED_META
 from hive.node.credentials.tokens import TokenTable
-from hive.node.home import NODE
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agent_table import AgentTable
 from hive.node.identity.agents import Agents
 from hive.node.identity.certificate import NodeCertificate
+from hive.node.identity.departure import DepartureWatch
 from hive.node.identity.devices import DeviceMonitor
+from hive.node.identity.last_contact import LastContact
 from hive.node.identity.removal import RemovalWatch
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.sessions import Sessions
-from hive.node.issuer.clone_watch import CloneWatch
-from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.service import IssuerService
-from hive.node.orgs.addresses import MemberAddresses
-from hive.node.orgs.departure import DepartureWatch
-from hive.node.orgs.exchange import RequestExchange
-from hive.node.orgs.last_contact import LastContact
-from hive.node.orgs.ledger import RequestLedger
-from hive.node.orgs.renewal import MembershipRenewal
-from hive.node.orgs.root_signer import RootSigner
-from hive.node.workloads.service import Workloads
+from hive.node.retirement.gate import WriteGate
+from hive.node.reverts import RevertWatch
 from hive.protocol.policy.vouching import Vouching
 from hive.trust.verification.archive import RecordArchive
 
@@ -45,6 +37,8 @@ def build_issuer(node: NodeParts) -> None:
         node.access.confirmation,
         node.peer.roster,
     )
+    invites = node.identity.issuer_service.invites
+    invites.has_ended = lambda secret: node.kinds.invites.has_ended(secret)
     node.identity.last_contact = LastContact(core)
     node.identity.renewal = RecordRenewal(core, node.signers, node.keyring)
     node.identity.renewal.finish_rotations()
@@ -69,75 +63,34 @@ def build_credentials(node: NodeParts) -> None:
     )
     node.agent_directory = AgentDirectory(RecordArchive(node.store), core.own.org, node.agents)
     node.tokens = TokenTable(node.home.path)
+    node.tokens.doubted_before_ms = int.from_bytes(node.store.meta(REVERTED_META) or b"")
     node.identity.certificate = NodeCertificate(
         node.home.leaf, core, node.identity.issuer_service, node.log
     )
 
 
 def build_monitors(node: NodeParts) -> None:
-    """Watches for cloned nodes and lost key devices. Needs the driver."""
-    node.identity.head_collector = HeadCollector(
-        node.driver, lambda: node.address is not None, node.networking.peer_cache
-    )
-    node.identity.clone_watch = CloneWatch(
-        node.facades,
-        node.identity.issuer_service,
-        node.admit,
-        node.log,
-        node.identity.head_collector,
-        node.agents.adopt_from_retired_sources,
-    )
+    """Watches for lost key devices, and for the end of this node or its organisation."""
     node.identity.devices = DeviceMonitor(
         node.signers, node.driver, node.log, node.renewer.renew_what_is_due
     )
 
-
-def build_membership(node: NodeParts) -> None:
-    """The organisation's requests, renewal and departure. Needs the router and the eraser."""
-    core = node.peer.core
-    ledger = RequestLedger(core, node.store, node.admit)
-    node.identity.org_requests = RequestExchange(
-        node.facades,
-        MemberAddresses(node.facades, node.store, node.networking.peer_cache),
-        ledger,
-        partial(node.keyring.signer, NODE),
-        lambda query, sender: node.identity.org_renewal.answer(query, sender),
-        node.log,
-        node.identity.router,
-    )
-    root_signer = RootSigner(ledger.founded, node.keyring, node.store, node.access.confirmation)
-    node.identity.org_renewal = MembershipRenewal(
-        node.facades, node.identity.org_requests, root_signer, node.log
-    )
     node.identity.removal = RemovalWatch(
         node.facades,
-        node.identity.org_requests,
+        lambda: node.identity.org_requests,
         lambda: node.networking.org_peers.addresses(node.tls_address),
         node.log,
     )
     node.identity.departure = DepartureWatch(
         node.facades.departure,
         node.store,
-        node.identity.org_requests,
-        node.storage.eraser.erase_soon,
+        lambda: node.identity.org_requests,
+        lambda: node.storage.eraser.erase_soon(),
         node.log,
     )
 
 
-def build_workloads(node: NodeParts) -> None:
-    node.workloads = Workloads(
-        send=node.identity.router.exchange,
-        home=node.home.path,
-        store=node.store,
-        keyring=node.keyring,
-        signers=node.signers,
-        own=node.own,
-        issuer=node.identity.issuer_service,
-        records=node.records,
-        agents=node.agents,
-        tokens=node.tokens,
-        admit=node.admit,
-        org_addresses=node.org_peer_addresses,
-        spawn=lambda *task: node.nursery.start_soon(*task),
-        log=node.log,
-    )
+def build_guards(node: NodeParts) -> None:
+    """What closes a retiring node to writes, and what notices a reverted disk."""
+    node.write_gate = WriteGate(node)
+    node.reverts = RevertWatch(node)

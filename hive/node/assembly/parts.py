@@ -1,18 +1,24 @@
 """The attributes of a node, and the methods that its services receive as callbacks.
 
-A service that only talks to other nodes is a cached property, which imports and builds it. So a
-command without a running node does not load it. No check of a local call belongs in such a service.
+A service that only talks to other nodes is a cached property, so a command without a running node
+does not load it. No check of a local call may depend on such a service having been built.
+
+Most of these *remote services* refer to each other. `build_remote` therefore sets them all at once,
+and each of their properties returns the attribute that has replaced it.
 """
 
 from __future__ import annotations
 
+from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING
 
 import trio
 
+from hive.addresses import format_address
 from hive.custody.file import FileKeyring
+from hive.errors import HiveError, ResourceError
 from hive.node.approvals.held_review import HeldReview
 from hive.node.concurrency.connections import ConnectionSlots, file_limit
 from hive.node.concurrency.turns import CallQueue
@@ -35,17 +41,12 @@ from hive.node.facades.writes import Writes
 from hive.node.home import Home
 from hive.node.hosts.deliveries import Deliveries
 from hive.node.hosts.projects import Projects
-from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
-from hive.node.issuer.seal_replication import secure_copy
 from hive.node.memories.lives import Lives
-from hive.node.network.first_catch_up import FirstCatchUp
-from hive.node.network.peer_cache import OrgPeers, PeerCache
-from hive.node.network.servers import Servers
 from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
 from hive.node.relocation.relocator import Relocator
@@ -54,44 +55,60 @@ from hive.node.reporting.metrics import Metrics
 from hive.node.retirement.gate import WriteGate
 from hive.node.reverts import RevertWatch
 from hive.node.runtime.driver import Driver
+from hive.node.runtime.first_catch_up import FirstCatchUp
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
-from hive.node.standbys.agents.reports import AgentReports
-from hive.node.standbys.kinds.all import SharedKinds
-from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
+from hive.node.trust.servers import Servers
 from hive.node.trust.signers import Signers
-from hive.node.workloads.service import Workloads
 from hive.protocol.commands import AdmitRecords, Declined, RecordsTaken
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
 from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.store.lmdb.store import LmdbStore
-from hive.transport.addresses import format_address
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import FederationId, Inception, RecordId
 
 if TYPE_CHECKING:
+    from hive.node.identity.addresses import AdvertisedAddresses
     from hive.node.listener import Listener, NetworkServices
+    from hive.node.network.peer_cache import OrgPeers, PeerCache
     from hive.node.orgs.server_dialler import ServerDialler
     from hive.node.pool.service import Pool
     from hive.node.retirement.holdings import HoldingsService
     from hive.node.retirement.service import RetirementService
+    from hive.node.runtime.queries.questions import Questions
+    from hive.node.standbys.agents.reports import AgentReports
+    from hive.node.standbys.kinds.all import SharedKinds
+    from hive.node.standbys.service import Standbys
+    from hive.node.workloads.service import Workloads
     from hive.search.index import SearchIndex
 
 
 class Networking:
     """Available as `node.networking`. `hive.node.assembly.networking` sets the attributes."""
 
-    addresses: AdvertisedAddresses
-    peer_cache: PeerCache
     servers: Servers
-    org_peers: OrgPeers
     first_catch_up: FirstCatchUp
 
     def __init__(self, node: NodeParts) -> None:
         self._node = node
+
+    @cached_property
+    def addresses(self) -> AdvertisedAddresses:
+        self._node.build_remote()
+        return self.addresses
+
+    @cached_property
+    def peer_cache(self) -> PeerCache:
+        self._node.build_remote()
+        return self.peer_cache
+
+    @cached_property
+    def org_peers(self) -> OrgPeers:
+        self._node.build_remote()
+        return self.org_peers
 
     @cached_property
     def listener(self) -> Listener:
@@ -109,7 +126,7 @@ class Networking:
         return ServerDialler(ledger, self.servers, self.listener.greet_known, node.log, proxy)
 
 
-class NodeParts:
+class NodeParts(ABC):
     """The base of `Node`. The steps in this package set the attributes that are declared here."""
 
     # The peer and its facades.
@@ -138,11 +155,7 @@ class NodeParts:
     sessions: Sessions
     agents: Agents
     agent_directory: AgentDirectory
-    agent_reports: AgentReports
     tokens: TokenTable
-    workloads: Workloads
-    standbys: Standbys
-    kinds: SharedKinds
     reverts: RevertWatch
     write_gate: WriteGate
 
@@ -175,8 +188,8 @@ class NodeParts:
         self.keyring = keyring
         self.store = store
         self.log = log
-        self.identity = IdentityServices()
-        self.storage = StorageServices()
+        self.identity = IdentityServices(self.build_remote)
+        self.storage = StorageServices(self._make_questions)
         self.networking: NetworkServices = Networking(self)
         self.metrics = Metrics()
         self.connections = ConnectionSlots(file_limit(), settings.connections_max)
@@ -192,6 +205,32 @@ class NodeParts:
         self.nursery: trio.Nursery
         self.pool: Pool | None = None
         """Only while a node with the setting `http_pool` is online."""
+        self.has_remote_services = False
+        """Until it is true, the node has no address, no link and no exchange with its standbys."""
+
+    @abstractmethod
+    def build_remote(self) -> None:
+        """Builds the remote services, unless they exist."""
+
+    @cached_property
+    def standbys(self) -> Standbys:
+        self.build_remote()
+        return self.standbys
+
+    @cached_property
+    def kinds(self) -> SharedKinds:
+        self.build_remote()
+        return self.kinds
+
+    @cached_property
+    def agent_reports(self) -> AgentReports:
+        self.build_remote()
+        return self.agent_reports
+
+    @cached_property
+    def workloads(self) -> Workloads:
+        self.build_remote()
+        return self.workloads
 
     @cached_property
     def holdings(self) -> HoldingsService:
@@ -205,6 +244,14 @@ class NodeParts:
 
         return RetirementService(self, self.write_gate)
 
+    def _make_questions(self) -> Questions:
+        from hive.node.runtime.queries.questions import Questions
+
+        storage = self.storage
+        questions = Questions(self.driver, self.graph, storage.vectoriser, storage.aggregator)
+        questions.is_current = lambda: storage.is_current()
+        return questions
+
     def request_stop(self) -> None:
         """Sets `stop`. A node of a pool first hands its work over."""
         if self.pool is None:
@@ -215,6 +262,15 @@ class NodeParts:
     async def _drain_and_stop(self, pool: Pool) -> None:
         await pool.drain()
         self.stop.set()
+
+    def revocation_obstacle(self) -> HiveError | None:
+        """See `RevocationState.obstacle`. Only a copy or a node with links can have one."""
+        return self.standbys.revocations.obstacle() if self.has_remote_services else None
+
+    def require_current_revocations(self) -> None:
+        """Raises a retryable error while this node must accept no token."""
+        if error := self.revocation_obstacle():
+            raise ResourceError(f"this node accepts no token: {error}", hint=error.hint)
 
     def own_writers(self) -> list[Inception]:
         """The nodes whose logs may hold a write that was made through this one. It comes last."""
@@ -231,12 +287,12 @@ class NodeParts:
     @property
     def address(self) -> tuple[str, int] | None:
         """The advertised UDP address; None while the node is offline."""
-        return self.networking.addresses.udp
+        return self.networking.addresses.udp if self.has_remote_services else None
 
     @property
     def tls_address(self) -> tuple[str, int] | None:
         """The advertised TLS address; None while the node is offline."""
-        return self.networking.addresses.tls
+        return self.networking.addresses.tls if self.has_remote_services else None
 
     def org_peer_addresses(self) -> list[str]:
         """Routes to the organisation's other nodes: current, saved, bootstrap and relayed."""
@@ -257,6 +313,8 @@ class NodeParts:
 
     async def secure_seal(self, revocation: RecordId) -> list[str]:
         """Waits until another node has the pages of a paged seal. Returns warnings."""
+        from hive.node.issuer.seal_replication import secure_copy
+
         if revocation not in self.trust.seal_pages.roots:
             return []
         own_org = self.networking.org_peers.addresses(self.tls_address)

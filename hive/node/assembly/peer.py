@@ -18,7 +18,7 @@ from hive.node.identity.records import (
     peer_record,
 )
 from hive.node.memories.admission import may_reissue
-from hive.node.network.presets import peer_config
+from hive.node.peer_settings import peer_config
 from hive.node.runtime.driver import Driver
 from hive.node.storage.row_epochs import RowEpochs
 from hive.node.storage.space import SpaceMeter
@@ -31,7 +31,7 @@ from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
 from hive.protocol.peer_records import Address
 from hive.protocol.refusals import BODY_MISMATCH
-from hive.store.backups.backup import RESTORED
+from hive.store.backups.marks import RESTORED
 from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord, RevocationRecord
 
 SEED_BYTES: Final = 32
@@ -125,18 +125,24 @@ def _on_news(node: NodeParts, news: events.News) -> None:
         case events.Admitted():
             node.reverts.notice(news)
         case events.TrustNews(label=label, outcome="admitted"):
-            node.identity.clone_watch.admitted(label)
-            if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
-                node.standbys.trust_changed()
-                if node.pool:
-                    node.pool.voting.trust_changed()
+            if node.has_remote_services:
+                _notify_remote_services(node, label)
             if label == RevocationRecord.LABEL:
                 node.identity.departure.revocation_admitted()
-            elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):
-                node.networking.listener.organisation_admitted()
         case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
             node.storage.scrubber.request(delta)
         case events.ReceiptNews(rows):
             node.driver.followers.confirm(rows)
         case _:
             pass
+
+
+def _notify_remote_services(node: NodeParts, label: str) -> None:
+    """Wakes the tasks that follow trust records. Each reads the trust state when it starts."""
+    node.identity.clone_watch.admitted(label)
+    if label in (NodeRecord.LABEL, RevocationRecord.LABEL):
+        node.standbys.trust_changed()
+        if node.pool:
+            node.pool.voting.trust_changed()
+    elif label in (OrgRecord.LABEL, IssuerRecord.LABEL):
+        node.networking.listener.organisation_admitted()

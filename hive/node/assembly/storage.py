@@ -27,7 +27,7 @@ from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer, is_made_from
 from hive.node.runtime.followers.vectoriser import Vectoriser
 from hive.node.runtime.maintenance.scrubber import Scrubber
-from hive.node.runtime.queries.questions import Questions
+from hive.node.runtime.queries.aggregator import Aggregator
 from hive.search.backend import SearchBackend
 from hive.search.models import make_reranker
 from hive.search.storage.shares import IndexShares
@@ -85,6 +85,7 @@ def build_life_cycle(node: NodeParts) -> None:
     node.outbox = Outbox(node, node.federation)
     node.held_review = HeldReview(node, node.outbox.follow_action)
     node.projects = Projects(node, lambda: node.networking.first_catch_up.is_new())
+    node.projects.on_change = lambda: node.kinds.projects.publish()
     node.deliveries = Deliveries(node, node.networking.servers)
     node.relocator = Relocator(node)
     node.outbox_sender = OutboxSender(node)
@@ -110,13 +111,11 @@ def build_maintenance(node: NodeParts) -> None:
 
 
 def build_followers(node: NodeParts) -> None:
-    """Builds the service for other nodes' queries, and registers the store's followers."""
-    node.storage.questions = Questions(node.driver, node.graph, node.storage.vectoriser)
-    node.storage.questions.aggregator.uncommitted_rows = node.key_order.uncommitted_rows
-    for follower in filter(
-        None,
-        (node.graph, node.key_order, node.storage.questions.aggregator, node.storage.postgres),
-    ):
+    """Registers the store's followers."""
+    aggregator = Aggregator(node.driver, lambda: node.storage.is_current())
+    aggregator.uncommitted_rows = node.key_order.uncommitted_rows
+    node.storage.aggregator = aggregator
+    for follower in filter(None, (node.graph, node.key_order, aggregator, node.storage.postgres)):
         node.driver.followers.add(follower)
 
 

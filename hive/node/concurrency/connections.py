@@ -26,7 +26,7 @@ from enum import Enum
 from typing import Final
 
 from hive.node.concurrency.turns import Overloaded
-from hive.transport.stream_config import StreamConfig
+from hive.system import DESCRIPTOR_RESERVE_COUNT
 
 FILE_COUNT_MAX: Final = 65_536
 """The most open files that the node plans with, because connections also take memory."""
@@ -91,7 +91,7 @@ class ConnectionSlots:
         """`count_max`, unless it is 0, lowers the limit that `file_count` open files allow."""
         # The transport refuses a peer whose descriptor falls into its reserve, which has the
         # highest numbers. So clients either leave room below the reserve, or move into it.
-        reserve = min(StreamConfig().descriptor_reserve_count, file_count // 2)
+        reserve = min(DESCRIPTOR_RESERVE_COUNT, file_count // 2)
         usable = file_count - reserve
         below_reserve = usable - min(RESERVED_COUNT_MAX, OWN_FILE_COUNT + usable // 4)
         in_reserve = int((1 - SPARE_SHARE) * reserve)

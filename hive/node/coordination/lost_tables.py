@@ -7,8 +7,7 @@ from typing import Final
 from hive.node import clocks
 from hive.node.coordination.outcomes import Outcome
 from hive.node.coordination.requests import Coordinating
-from hive.protocol.coordination.replica import SOLO
-from hive.protocol.coordination.table import Table, stored_pages, unpack
+from hive.protocol.coordination.table import SOLO, Table, stored_pages, unpack
 
 REPORTED_MS: Final = 86_400_000
 """The longest that a claim from the lost table could have lasted."""

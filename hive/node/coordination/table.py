@@ -34,8 +34,7 @@ from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.policy.table import Period
 from hive.protocol.coordination.messages import ANY_REVISION, TTL_MS_MAX, Change, Status, Verb
-from hive.protocol.coordination.orderer import ENDED_KEPT_MS, LOCK_US
-from hive.protocol.coordination.table import NO_VALUE, Entry
+from hive.protocol.coordination.table import ENDED_KEPT_MS, LOCK_US, NO_VALUE, Entry
 from hive.wire.clock import HLC_AHEAD_MS_MAX
 from hive.wire.ids import DeltaId, RecordId
 

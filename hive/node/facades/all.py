@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hive.node.facades.approvals import Approvals
 from hive.node.facades.departure import DepartureState
 from hive.node.facades.diagnostics import Diagnostics
-from hive.node.facades.driving import Driving
 from hive.node.facades.governance import Governance
 from hive.node.facades.history import History
 from hive.node.facades.network import Network
@@ -17,6 +18,9 @@ from hive.node.facades.seals import Seals
 from hive.node.facades.statistics import Statistics
 from hive.node.facades.storage import Storage
 from hive.node.facades.writes import Writes
+
+if TYPE_CHECKING:
+    from hive.node.facades.driving import Driving
 
 
 class Facades:

@@ -3,26 +3,28 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from hive.errors import StateError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.facades.driving import Driving
 from hive.node.presentation.labels import listed_names
-from hive.protocol.consensus.entries import Certified, Voter
-from hive.protocol.consensus.final_past.anchoring import Anchoring
-from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.quorum import Configuration
-from hive.protocol.consensus.reconfiguration import Target
-from hive.protocol.coordination.leases import Lease
 from hive.protocol.roster.members import Member
 from hive.protocol.state.past import Past
 from hive.trust.records import OrgRecord
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import NEW_FORMATS
+
+if TYPE_CHECKING:
+    from hive.node.facades.driving import Driving
+    from hive.protocol.consensus.entries import Certified, Voter
+    from hive.protocol.consensus.final_past.anchoring import Anchoring
+    from hive.protocol.consensus.log import GovernanceLog
+    from hive.protocol.consensus.quorum import Configuration
+    from hive.protocol.consensus.reconfiguration import Target
+    from hive.protocol.coordination.leases import Lease
 
 CLOSE_WAIT_S: Final = 1.0
 

@@ -5,8 +5,6 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from hive.node import clocks
-from hive.protocol.connections.handshake import KnownPeer
-from hive.protocol.consensus.entries import Voter
 from hive.protocol.core import Core
 from hive.protocol.peer import Peer
 from hive.protocol.state.freshness import NEVER_US
@@ -16,6 +14,8 @@ from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import Versions
 
 if TYPE_CHECKING:
+    from hive.protocol.connections.handshake import KnownPeer
+    from hive.protocol.consensus.entries import Voter
     from hive.protocol.membership.hierarchy import Hierarchy
 
 

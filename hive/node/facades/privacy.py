@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
-from hive.policy.grants import Grant, Loss
-from hive.protocol.aggregates.messages import Voucher
+from typing import TYPE_CHECKING
+
 from hive.protocol.peer import Peer
 from hive.wire.ids import Inception
+
+if TYPE_CHECKING:
+    from hive.policy.grants import Grant, Loss
+    from hive.protocol.aggregates.messages import Voucher
 
 
 class PrivacyBudgets:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.facades.driving import Driving
 from hive.protocol.machine import Ticked
 from hive.protocol.ports import DropBody
 from hive.wire.ids import DeltaId
+
+if TYPE_CHECKING:
+    from hive.node.facades.driving import Driving
 
 POLL_S: Final = 0.005
 

@@ -11,7 +11,7 @@ from hive.node.facades.all import Facades
 from hive.node.hosts.former_trees import former_trees
 from hive.node.hosts.project_table import ProjectEntry
 from hive.node.hosts.projects import Projects
-from hive.node.network.first_catch_up import FirstCatchUp
+from hive.node.runtime.first_catch_up import FirstCatchUp
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
 

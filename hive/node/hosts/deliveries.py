@@ -19,9 +19,9 @@ from hive.node.concurrency.committing import commit_in_order
 from hive.node.config import NodeConfig
 from hive.node.hosts.bindings import Binding
 from hive.node.hosts.repositories import digest_of
-from hive.node.network.servers import Servers
 from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
+from hive.node.trust.servers import Servers
 from hive.node.trust.signing import record_time_ms
 from hive.protocol.durability.commands import MeasureLag
 from hive.protocol.ports import PutMeta

@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final
 
 import trio
 
+from hive.addresses import format_address, is_numeric, parse_advertised
 from hive.custody.signer import Signer
 from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
@@ -32,7 +33,6 @@ from hive.node.reporting.logs import Log
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
 from hive.protocol.peer_records import ADDRESSES_MAX, Address
-from hive.transport.addresses import format_address, is_numeric, parse_advertised
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 

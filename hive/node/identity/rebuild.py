@@ -20,6 +20,7 @@ from typing import Final
 
 import trio
 
+from hive.addresses import format_address
 from hive.custody.file import FileKeyring
 from hive.errors import (
     ConfigError,
@@ -41,7 +42,8 @@ from hive.node.network.peer_cache import PeerCache
 from hive.node.reporting.logs import Log
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta, PutRecord
-from hive.store.backups.backup import RESTORED, blaming_backup, opened_backup
+from hive.store.backups.backup import blaming_backup, opened_backup
+from hive.store.backups.marks import RESTORED
 from hive.store.backups.salvage import salvage
 from hive.store.errors import fault_of
 from hive.store.lmdb.folder import replace_store, replacement_path
@@ -49,7 +51,6 @@ from hive.store.lmdb.integrity import require_sound_pages
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.store import DATA_FILE, LmdbStore
 from hive.store.lock import StoreLock
-from hive.transport.addresses import format_address
 from hive.trust.capability import covers_namespace
 from hive.trust.envelope import parse_untrusted
 from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord

@@ -13,22 +13,23 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
+from hive.addresses import format_address
 from hive.errors import HiveError, Refused, StateError
 from hive.node.concurrency.signal import Signal
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.all import Facades
-from hive.node.orgs.exchange import RequestExchange
-from hive.node.orgs.messages import RenewalQuery
 from hive.node.reporting.logs import Log
 from hive.protocol.refusals import REVOKED
-from hive.transport.addresses import format_address
 from hive.trust.identity.departures import removal_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import RETIRED
+
+if TYPE_CHECKING:
+    from hive.node.orgs.exchange import RequestExchange
 
 ASKED_COUNT: Final = 8
 """Addresses in one round. Later rounds ask the next ones."""
@@ -48,7 +49,7 @@ class RemovalWatch:
     def __init__(
         self,
         facades: Facades,
-        exchange: RequestExchange,
+        exchange: Callable[[], RequestExchange],
         org_addresses: Callable[[], Sequence[str]],
         log: Log,
     ) -> None:
@@ -129,7 +130,7 @@ class RemovalWatch:
     def _next_addresses(self) -> list[str]:
         # After a suspend, contacts count as live until their probes have failed.
         if self._facades.network.is_alone or trio.current_time() < self._settling_until_s:
-            known = list(dict.fromkeys((*self._org_addresses(), *self._exchange.addresses.all())))
+            known = list(dict.fromkeys((*self._org_addresses(), *self._exchange().addresses.all())))
         else:
             known = self._unreached_in_org()
         first = self._asked_count % max(1, len(known))
@@ -148,8 +149,10 @@ class RemovalWatch:
         return [address for address in unreached if address not in self._answered]
 
     async def _ask(self, address: str) -> None:
+        from hive.node.orgs.messages import RenewalQuery
+
         try:
-            peer, _ = await self._exchange.ask_renewal(address, RenewalQuery((), (), b""))
+            peer, _ = await self._exchange().ask_renewal(address, RenewalQuery((), (), b""))
         except HiveError as error:
             self._log.write("debug", "membership_unanswered", reason=str(error))
             if self.own:

@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
@@ -28,10 +28,8 @@ from hive.node.identity.records import (
     datagram_renewed,
 )
 from hive.node.identity.rotation import Rotating, end_former_generations, take_over_rotations
-from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import FIND_AGENT, RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.node.issuer.own_machines import gains_by_renewal
-from hive.node.network.peer_cache import PeerCache
 from hive.node.trust import signing
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
@@ -40,13 +38,17 @@ from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId
 
+if TYPE_CHECKING:
+    from hive.node.network.peer_cache import PeerCache
+
 UNANSWERED_US: Final = 45 * SECOND_US
 NEW_KEY_COUNT: Final = 2
 """The first new datagram key was already on the disk, so the peers may know that one too."""
 
 
 class _Networking(Protocol):
-    peer_cache: PeerCache
+    @property
+    def peer_cache(self) -> PeerCache: ...
 
 
 class Renewing(Rotating, Protocol):
@@ -170,6 +172,8 @@ class Renewer:
         self, letter: RenewalLetter, *, is_online: bool = True
     ) -> tuple[RenewalReply | None, list[HiveError]]:
         """The first reply that grants the request, if any, and the errors of the other issuers."""
+        from hive.node.issuer.client import ask_for_renewal
+
         node, service = self._node, self._node.identity.issuer_service
         refusals: list[HiveError] = []
         if service.may_renew(letter.kind):

@@ -10,7 +10,7 @@ from hive.node import clocks
 from hive.node.home import Home
 from hive.node.index_files import remove_index
 from hive.protocol.ports import PutMeta, PutRecord
-from hive.store.backups.backup import RESTORED
+from hive.store.backups.marks import RESTORED
 from hive.store.lmdb.folder import replace_store, replacement_path
 from hive.store.lmdb.store import LmdbStore
 from hive.store.memory_store import MemoryStore

@@ -20,7 +20,9 @@ from typing import Final
 from hive import files
 from hive.errors import HiveError, StateError
 from hive.node import config
+from hive.node.credentials.stored import RULES_META
 from hive.node.home import Home
+from hive.node.identity.last_contact import CONTACT_META
 from hive.node.identity.provisioning import complete_template, names_federation
 from hive.node.identity.records import REVOCATIONS_KEPT, is_copied
 from hive.node.index_files import remove_index
@@ -29,8 +31,6 @@ from hive.node.inventory.files import files_that_are, restore_missing_files
 from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import lost_in_restore
 from hive.node.inventory.text_places import carried_over
-from hive.node.orgs.last_contact import CONTACT_META
-from hive.node.workloads.rule_store import RULES_META
 from hive.protocol.ports import PutMeta
 from hive.protocol.state.confirmation import CONFIRMATION_META
 from hive.store.backups.backup import (

@@ -26,8 +26,8 @@ from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
-from hive.node.pool.stored import STATE_META, TABLE_FILE
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
+from hive.node.storage.pool_state import STATE_META, TABLE_FILE
 from hive.node.storage.services import StorageServices
 from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.policy.queued_writes import outbox_as_in

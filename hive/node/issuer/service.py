@@ -78,7 +78,6 @@ from hive.trust.identity.standbys import (
     is_under_current_issuer_key,
     without_standby_mark,
 )
-from hive.trust.identity.tls import issue_leaf
 from hive.trust.links import issuable_of, org_of, signer_id_of
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.verification.checks import Rank
@@ -105,8 +104,13 @@ _LEDGER: Final = Array(Octets(1, 65_536), ENTRY_COUNT_MAX)
 NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
 """Clears the invites of a cloned store, which cannot know which have been used since."""
 
-_device_leaf: Final = lru_cache(maxsize=256)(issue_leaf)
-"""Caches certificates that a device signed, so that replayed requests cannot keep it busy."""
+
+@lru_cache(maxsize=256)
+def _device_leaf(node: NodeRecord, issuer: IssuerRecord, key: DeviceSigner) -> bytes:
+    """Caches certificates that a device signed, so that replayed requests cannot keep it busy."""
+    from hive.trust.identity.tls import issue_leaf
+
+    return issue_leaf(node, issuer, key)
 
 
 def load_invites(reader: StoreReader, ledger: InviteLedger) -> None:
@@ -268,6 +272,8 @@ class IssuerService:
 
     def leaf_for(self, record: RecordId) -> bytes:
         """The TLS certificate for a node record that this issuer signed; empty for any other."""
+        from hive.trust.identity.tls import issue_leaf
+
         signed, found = self.trust.signed(record), self.issuer()
         if signed is None or found is None or not isinstance(signed.record, NodeRecord):
             return b""
@@ -277,8 +283,9 @@ class IssuerService:
         held = self._signers.find(issuer.record.key.digest)
         if held is None or not isinstance(held.signer, StoredKey):
             return b""
-        make = _device_leaf if isinstance(held.signer, DeviceSigner) else issue_leaf
-        return make(signed.record, issuer.record, held.signer)
+        if isinstance(held.signer, DeviceSigner):
+            return _device_leaf(signed.record, issuer.record, held.signer)
+        return issue_leaf(signed.record, issuer.record, held.signer)
 
     def signs_in_device(self, key: PublicKey) -> bool:
         """Whether this node holds the key in a device."""
@@ -393,6 +400,8 @@ class IssuerService:
         return is_for_standby and id not in self.standby_role.stored.invites
 
     def _enrol(self, judged: Honoured) -> tuple[EnrolmentReply, PutMeta, bytes]:
+        from hive.trust.identity.tls import issue_leaf
+
         issuer, held = self.require_issuer()
         request = judged.request
         made: Signed[NodeRecord] | Signed[AgentRecord]
@@ -615,6 +624,8 @@ class IssuerService:
         return answered
 
     def _renew(self, letter: RenewalLetter, is_remote: bool = False) -> tuple[RenewalReply, bytes]:
+        from hive.trust.identity.tls import issue_leaf
+
         if letter.kind == FIND_AGENT:
             return self._found(letter), b""
         if letter.kind == FIND_NODE:

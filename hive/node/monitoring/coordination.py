@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from hive.node.coordination.lost_tables import is_damaged, was_lost_recently
 from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
-from hive.protocol.coordination.replica import SOLO
+from hive.protocol.coordination.table import SOLO
 
 
 def findings(node: Node) -> list[Finding]:

@@ -6,6 +6,7 @@ from collections import Counter
 from ipaddress import ip_address
 from typing import Final
 
+from hive.addresses import is_numeric
 from hive.node import clocks
 from hive.node.network.fallback import UDP
 from hive.node.network.reachability import isolation
@@ -13,7 +14,6 @@ from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding, sentence
 from hive.node.reporting.logs import UPGRADE_HINT, described
-from hive.transport.addresses import is_numeric
 from hive.transport.datagrams.udp import UdpConfig
 from hive.wire.version import OWN
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import TYPE_CHECKING
 
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
-from hive.protocol.consensus.entries import Voter
-from hive.protocol.consensus.quorum import quorum_size
+
+if TYPE_CHECKING:
+    from hive.protocol.consensus.entries import Voter
 
 
 def status(node: Node) -> View:
@@ -83,6 +85,8 @@ def findings(node: Node) -> list[Finding]:
 
 def _voter_findings(node: Node, members: Sequence[Voter]) -> list[Finding]:
     """Names this organisation's voters if the governance log cannot do without one of them."""
+    from hive.protocol.consensus.quorum import quorum_size
+
     if len(members) < 3 or not node.governance.is_enabled:
         return []
     target = node.governance.status().target

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from hive.addresses import format_address
 from hive.node.monitoring import backlog, pool, progress, writes
 from hive.node.monitoring.federation import (
     membership,
@@ -14,7 +15,6 @@ from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
-from hive.transport.addresses import format_address
 from hive.trust.records import (
     NodeRecord,
 )

@@ -8,11 +8,11 @@ from functools import partial
 
 import trio
 
+from hive.addresses import Address, is_numeric
 from hive.errors import TransportError
 from hive.node import clocks
 from hive.protocol import events as ev
 from hive.protocol.machine import Ticked
-from hive.transport.addresses import Address, is_numeric
 from hive.transport.datagrams import events as wire
 from hive.transport.datagrams.interfaces import Interfaces
 from hive.transport.datagrams.machine import DatagramMachine

@@ -22,6 +22,7 @@ from typing import Final
 
 import trio
 
+from hive.addresses import Address, format_address
 from hive.errors import TransportError
 from hive.node import clocks
 from hive.node.network.datagrams import Datagrams
@@ -29,7 +30,6 @@ from hive.node.network.reachability import isolation, source_for
 from hive.node.reporting.logs import Log
 from hive.protocol import events as ev
 from hive.protocol.limits.bounded import BoundedMap
-from hive.transport.addresses import Address, format_address
 from hive.transport.datagrams import events as wire
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.machine import DatagramMachine

@@ -28,7 +28,7 @@ import trio
 
 from hive.errors import ConfigError, HiveError, RemoteError, ResourceError
 from hive.lazy_dataclass import dataclass
-from hive.node.network.origins import (
+from hive.node.concurrency.origins import (
     CONTROL,
     DIRECT,
     ends_reply,

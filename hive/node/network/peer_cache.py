@@ -18,6 +18,7 @@ from typing import Final
 
 import trio
 
+from hive.addresses import Address, format_address, is_numeric, parse_seed
 from hive.errors import ConfigError
 from hive.files import replace_file
 from hive.node.concurrency.waiting import Failures, delays_s
@@ -28,7 +29,6 @@ from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, Write
-from hive.transport.addresses import Address, format_address, is_numeric, parse_seed
 
 RESOLVE_TIMEOUT_S: Final = 5
 NAMES_INTERVAL_S: Final = 600

@@ -6,7 +6,7 @@ import socket
 from collections.abc import Sequence
 from ipaddress import ip_address
 
-from hive.transport.addresses import Address, is_numeric
+from hive.addresses import Address, is_numeric
 
 
 def bind_failure(address: Address) -> str:

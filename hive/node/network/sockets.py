@@ -6,8 +6,8 @@ from collections.abc import Callable
 from contextvars import ContextVar
 from typing import Final, NamedTuple, Protocol
 
+from hive.addresses import Address
 from hive.node.network.local_addresses import system_interfaces
-from hive.transport.addresses import Address
 from hive.transport.datagrams.udp import UdpCarrier
 from hive.transport.ports import DatagramCarrier
 from hive.transport.tls.streams import TlsStreams

@@ -28,11 +28,11 @@ from hive.node.first_node import settle_first_node
 from hive.node.home import AGENT_PREFIX, Home, Made, require_org
 from hive.node.issuer.enrolment import joining_keyring, joining_proxy
 from hive.node.issuer.inviter import ask_inviter
-from hive.node.network.servers import server_in
 from hive.node.orgs.messages import TO_INVITER, TO_JOINER, JoinMessage
 from hive.node.orgs.server_joining import await_inviter
 from hive.node.placement import require_place, require_region
 from hive.node.relay.routes import invite_routes
+from hive.node.trust.servers import server_in
 from hive.protocol.consensus.history.checkpoint import start_from
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import open_message, require_unexpired, seal_message

@@ -10,6 +10,7 @@ from typing import Final
 
 import trio
 
+from hive.addresses import format_address
 from hive.errors import HiveError
 from hive.federation.invites import OrgInvite
 from hive.federation.requests import APPROVED
@@ -17,13 +18,12 @@ from hive.node import clocks
 from hive.node.clocks import now_ms
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.issuer.messages import EnrolmentReply
-from hive.node.network.servers import Servers, server_in
 from hive.node.orgs.ledger import Entry, RequestLedger
 from hive.node.orgs.messages import JoinMessage
 from hive.node.orgs.server_joining import POLL
 from hive.node.relay.dialling import exchange
 from hive.node.reporting.logs import Log
-from hive.transport.addresses import format_address
+from hive.node.trust.servers import Servers, server_in
 from hive.transport.tls.proxy import Proxy
 from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.identity.invite import seal_message

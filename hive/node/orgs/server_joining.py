@@ -16,13 +16,13 @@ from typing import Final
 
 import trio
 
+from hive.addresses import Address, format_address
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
 from hive.node.issuer.messages import EnrolmentReply
 from hive.node.network.sockets import SOCKETS
 from hive.node.orgs.messages import TO_JOINER, JoinMessage
 from hive.node.relay.dialling import EmptyTrust
-from hive.transport.addresses import Address, format_address
 from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.contexts import TlsContexts

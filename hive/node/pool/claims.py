@@ -15,10 +15,19 @@ from hive.node.memories.admission import error_of
 from hive.node.pool.table import PoolTable, Term
 from hive.protocol.authoring import FENCED
 from hive.protocol.coordination.messages import OrderRequest, Status
-from hive.protocol.coordination.orderer import ENDED_KEPT_MS, Orderer
-from hive.protocol.coordination.replica import SOLO
+from hive.protocol.coordination.orderer import Orderer
 from hive.protocol.coordination.service import Order, Ordered
-from hive.protocol.coordination.table import NO_VALUE, Entry, Position, Table, pack, page_of, unpack
+from hive.protocol.coordination.table import (
+    ENDED_KEPT_MS,
+    NO_VALUE,
+    SOLO,
+    Entry,
+    Position,
+    Table,
+    pack,
+    page_of,
+    unpack,
+)
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader
 from hive.wire.ids import PeerId
 

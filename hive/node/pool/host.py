@@ -34,9 +34,11 @@ class PoolHost(Coordinating, Protocol):
     nursery: trio.Nursery
     records: Records
     settings: NodeConfig
-    standbys: Standbys
     stop: trio.Event
     storage: StorageServices
     tokens: TokenTable
 
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]: ...
+
+    @property
+    def standbys(self) -> Standbys: ...

@@ -17,10 +17,10 @@ from hive.node.pool.fetcher import Fetcher
 from hive.node.pool.host import PoolHost
 from hive.node.pool.source import Progress, Source
 from hive.node.pool.staging import Staging
-from hive.node.pool.stored import STATE_META
 from hive.node.pool.succession import CURSOR_SECRET
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import HEARTBEAT_S, Voting, now_us
+from hive.node.storage.pool_state import STATE_META
 from hive.protocol.authoring import FENCED, UNSTAGED
 from hive.protocol.commands import Answer, Author, Authored, Declined
 from hive.protocol.pool.election import DRIFT_US, Election

@@ -7,7 +7,7 @@ from bisect import bisect_right
 from operator import itemgetter
 from typing import Final
 
-from hive.node.pool.stored import MARKS_META
+from hive.node.storage.pool_state import MARKS_META
 from hive.protocol.pool.messages import RowPosition
 from hive.protocol.ports import PutMeta, StoreReader
 from hive.wire.ids import PeerId

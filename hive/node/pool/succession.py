@@ -8,8 +8,8 @@ from typing import Final, NamedTuple
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.pool import claims
 from hive.node.pool.host import PoolHost
-from hive.node.pool.stored import CURSOR_SECRET_META, FORMER_SECRET_META, STATE_META
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term, scrub_unused
+from hive.node.storage.pool_state import CURSOR_SECRET_META, FORMER_SECRET_META, STATE_META
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader
 from hive.wire.ids import DIGEST_BYTES, Inception
 

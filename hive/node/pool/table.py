@@ -18,7 +18,7 @@ import trio
 
 from hive.node import clocks
 from hive.node.concurrency.sqlite_file import SqliteFile
-from hive.node.pool.stored import TABLE_FILE
+from hive.node.storage.pool_state import TABLE_FILE
 from hive.protocol.pool.messages import BATCH_COUNT, StagedBatch, TableEntry
 from hive.protocol.ports import StoreReader
 from hive.wire.ids import DeltaId, Digest, PeerId

@@ -14,8 +14,8 @@ from hive.node.issuer.standby import STANDBY_META
 from hive.node.pool.channel import PAUSE_S_MAX, Channel
 from hive.node.pool.host import PoolHost
 from hive.node.pool.member_settings import MemberSettings
-from hive.node.pool.stored import STATE_META
 from hive.node.pool.traits import traits_of
+from hive.node.storage.pool_state import STATE_META
 from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.messages import RaftMessage
 from hive.protocol.pool.election import HEARTBEAT_US, PoolState

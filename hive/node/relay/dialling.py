@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
+from hive.addresses import parse_seed
 from hive.errors import HiveError, TransportError
 from hive.node.relay.messages import ForwardRefusal, ForwardRequest
 from hive.node.relay.routes import Route
-from hive.transport.addresses import parse_seed
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.wire.schema import label_of_untrusted

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from ipaddress import ip_address
 from typing import Final, NamedTuple, Protocol
 
+from hive.addresses import format_address, is_numeric, parse_seed, subnet_of
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.all import Facades
 from hive.node.network.peer_cache import PeerCache
@@ -17,7 +18,6 @@ from hive.node.relay.routes import InviteAddresses
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.ports import PutMeta, Write, noted
 from hive.store.lmdb.store import LmdbStore
-from hive.transport.addresses import format_address, is_numeric, parse_seed, subnet_of
 from hive.trust.identity.departures import departures
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
 from hive.wire.codec import Array, Fields, Octets, Text, decode_untrusted, encode

@@ -25,9 +25,9 @@ from hive.memory.projects import is_whole_org
 from hive.memory.sharing import Marked, Sharing, follow_markers, has_unmarked_start, unmarked_stops
 from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.project_table import ProjectEntry
-from hive.node.network.servers import server_in
 from hive.node.relocation.markers import can_write_markers, markers_of, write_marker
 from hive.node.relocation.writer import Relocating
+from hive.node.trust.servers import server_in
 from hive.trust.capability import RECALL, covers_namespace
 from hive.wire.ids import DeltaId, RecordId, digest
 

@@ -8,10 +8,10 @@ import sys
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Final, TextIO
 
+from hive.addresses import Address, format_address
 from hive.node import clocks
 from hive.protocol import events
 from hive.protocol.limits.bounded import BoundedMap
-from hive.transport.addresses import Address, format_address
 from hive.wire.clock import HOUR_US
 from hive.wire.version import Versions
 

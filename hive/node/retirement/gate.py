@@ -9,17 +9,19 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.concurrency.turns import Overloaded
 from hive.node.concurrency.waiting import until
-from hive.node.retirement.host import Host
 from hive.node.trust.signing import record_time_ms
 from hive.protocol.ports import DropMeta, PutMeta
 from hive.protocol.refusals import WRITER_NOT_VALID, Refusal
+
+if TYPE_CHECKING:
+    from hive.node.retirement.host import Host
 
 LEASE_META: Final = "draining-until"
 LEASE_MS: Final = 60_000

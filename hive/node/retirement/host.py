@@ -40,7 +40,6 @@ class Host(Coordinating, Protocol):
     home: Home
     identity: IdentityServices
     keyring: FileKeyring
-    kinds: SharedKinds
     network: Network
     nursery: trio.Nursery
     outbox: Outbox
@@ -50,7 +49,6 @@ class Host(Coordinating, Protocol):
     roster: NodeRoster
     settings: NodeConfig
     signers: Signers
-    standbys: Standbys
     tokens: TokenTable
     writes: Writes
 
@@ -60,3 +58,9 @@ class Host(Coordinating, Protocol):
     async def admit(self, envelopes: Sequence[bytes]) -> tuple[str, ...]: ...
 
     async def secure_seal(self, revocation: RecordId) -> list[str]: ...
+
+    @property
+    def kinds(self) -> SharedKinds: ...
+
+    @property
+    def standbys(self) -> Standbys: ...

@@ -35,7 +35,7 @@ from typing import Final, NamedTuple, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
-from hive.node.network.origins import (
+from hive.node.concurrency.origins import (
     CONTROL,
     DIRECT,
     ends_reply,

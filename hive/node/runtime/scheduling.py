@@ -17,7 +17,7 @@ from hive.node.runtime.group_commit import HOLD_US_MAX
 from hive.wire.clock import MILLISECOND_US
 
 Flow: TypeAlias = tuple[bytes, bytes]
-"""The sender's organisation and the origin of its frames (`hive.node.network.origins`)."""
+"""The sender's organisation and the origin of its frames (`hive.node.concurrency.origins`)."""
 
 _ANONYMOUS: Final[Flow] = (b"", b"")
 SHARERS_MAX: Final = 4

@@ -9,10 +9,10 @@ joined since the revert does not count, because it may know only what this node 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
 
 from hive.errors import HiveError, ResourceError
 from hive.node.concurrency.committing import commit_in_order
+from hive.node.credentials.stored import REVERTED_META
 from hive.node.credentials.tokens import TokenTable
 from hive.node.facades.all import Facades
 from hive.node.standbys.digests import DigestExchange
@@ -22,9 +22,6 @@ from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.standbys import is_full_standby, is_marked
 from hive.trust.records import NodeRecord
 from hive.trust.verification.chain import Chain
-
-REVERTED_META: Final = "reverted"
-"""The time in ms before which credentials are in doubt, in 8 bytes; 0 if none is."""
 
 
 class RevocationState:
@@ -49,7 +46,6 @@ class RevocationState:
         self._store = store
         self._has_credentials = has_credentials
         self._awaits_identity = awaits_identity
-        tokens.doubted_before_ms = int.from_bytes(store.meta(REVERTED_META) or b"")
         digests.on_informed = self._informed
 
     # After a revert.
@@ -124,8 +120,3 @@ class RevocationState:
             hint=f"upgrade {names} to hive 0.11 or later, or run `hive invite {own.name} "
             "--standby` there and `hive join INVITE` here",
         )
-
-    def require_current(self) -> None:
-        """Raises a retryable error while this node must accept no token."""
-        if error := self.obstacle():
-            raise ResourceError(f"this node accepts no token: {error}", hint=error.hint)

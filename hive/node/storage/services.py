@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import cached_property
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -11,6 +13,7 @@ if TYPE_CHECKING:
     from hive.node.runtime.followers.vectoriser import Vectoriser
     from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
     from hive.node.runtime.maintenance.scrubber import Scrubber
+    from hive.node.runtime.queries.aggregator import Aggregator
     from hive.node.runtime.queries.questions import Questions
     from hive.node.storage.row_epochs import RowEpochs
     from hive.node.storage.space import SpaceMeter
@@ -28,5 +31,14 @@ class StorageServices:
     embedding: Embedding
     vectoriser: Vectoriser
     recaller: Recaller
-    questions: Questions
+    aggregator: Aggregator
     postgres: PostgresFollower | None
+
+    def __init__(self, make_questions: Callable[[], Questions]) -> None:
+        self._make_questions = make_questions
+        self.is_current: Callable[[], bool] = lambda: True
+        """An answer to another node cannot carry a warning, so it is declined while this fails."""
+
+    @cached_property
+    def questions(self) -> Questions:
+        return self._make_questions()

@@ -30,6 +30,7 @@ from hive.errors import (
 )
 from hive.node import clocks
 from hive.node.concurrency.signal import Signal
+from hive.node.credentials.stored import RULES_META
 from hive.node.credentials.tokens import TokenTable
 from hive.node.issuer.service import IssuerService
 from hive.node.trust import signing
@@ -53,7 +54,6 @@ from hive.trust.records import AgentRecord, IssuerRecord
 from hive.trust.revocation import ROTATED
 from hive.wire.ids import Inception, RecordId, digest
 
-RULES_META: Final = "workload-rules"
 RETRY_S: Final = 1
 
 Rules = tuple[Rule, ...]

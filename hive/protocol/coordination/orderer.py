@@ -19,6 +19,8 @@ from hive.protocol.coordination.messages import (
     Verb,
 )
 from hive.protocol.coordination.table import (
+    ENDED_KEPT_MS,
+    LOCK_US,
     NO_VALUE,
     PAGE_ENTRY_COUNT_MAX,
     Entry,
@@ -31,12 +33,9 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
 from hive.wire.ids import PeerId
 
-LOCK_US: Final = 5 * SECOND_US
 LOCK_US_PER_KEY: Final = 2 * MILLISECOND_US
 LOCK_GRACE_US: Final = SECOND_US // 4
 """A new orderer grants no lock for this long, so that its predecessor's writers can finish."""
-ENDED_KEPT_MS: Final = 60_000
-"""Longer than a request is repeated."""
 OPEN_KEY_COUNT_MAX: Final = 65_536
 """The keys of waiting requests, and the locked keys."""
 REPLY_COUNT_MAX: Final = 1_024

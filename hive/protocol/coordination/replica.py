@@ -43,7 +43,7 @@ from hive.protocol.coordination.messages import (
     handover_request,
 )
 from hive.protocol.coordination.orderer import LOCK_GRACE_US, Batch, Orderer
-from hive.protocol.coordination.table import PAGE_COUNT, Position, Table
+from hive.protocol.coordination.table import PAGE_COUNT, SOLO, Position, Table
 from hive.protocol.coordination.transfer import Transfer
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap
@@ -53,8 +53,6 @@ from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import PeerId
 from hive.wire.schema import Record
 
-SOLO: Final = ""
-"""The prefix of the table for claims in namespaces that no other node holds. It needs no lease."""
 HEARTBEAT_US: Final = SECOND_US
 SILENCE_US: Final = 3 * SECOND_US
 """A backup campaigns after this long without a frame from the orderer, plus up to a second."""

@@ -28,8 +28,8 @@ from hive.protocol.coordination.messages import (
     Verb,
     handover_request,
 )
-from hive.protocol.coordination.replica import SOLO, Replica
-from hive.protocol.coordination.table import Entry, Table, pack, unpack
+from hive.protocol.coordination.replica import Replica
+from hive.protocol.coordination.table import SOLO, Entry, Table, pack, unpack
 from hive.protocol.core import Effects
 from hive.protocol.events import Reply, RequestId, Store
 from hive.protocol.limits.backoff import Delays, Retry, RoundTrip

@@ -12,8 +12,14 @@ from typing import Final, NamedTuple
 
 from hive.protocol.ports import DropMeta, PutMeta, StoreReader
 from hive.protocol.state.table_storage import table_name
+from hive.wire.clock import SECOND_US
 from hive.wire.ids import DIGEST_BYTES
 
+SOLO: Final = ""
+"""The prefix of the table for claims in namespaces that no other node holds. It needs no lease."""
+LOCK_US: Final = 5 * SECOND_US
+ENDED_KEPT_MS: Final = 60_000
+"""Longer than a request is repeated."""
 KEY_BYTES: Final = 16
 NO_VALUE: Final = bytes(DIGEST_BYTES)
 PAGE_COUNT: Final = 1_024

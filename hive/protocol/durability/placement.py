@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from hive.memory.durability import LMDB, LOCAL, Copy
 from hive.policy.regions import admits
-from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap, SharedMap
 from hive.protocol.roster.members import ListedNodes, Member
@@ -16,6 +15,9 @@ from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Inception, PeerId, RecordId, peer_id
 from hive.wire.version import EXTENSIONS
+
+if TYPE_CHECKING:
+    from hive.protocol.connections.handshake import KnownPeer
 
 CACHE_US: Final = SECOND_US
 DECLINED_US: Final = 10 * SECOND_US

@@ -22,6 +22,7 @@ from hypercorn.trio.worker_context import WorkerContext
 from hypercorn.typing import ConnectionState
 from starlette.types import ASGIApp
 
+from hive.addresses import format_address, parse_address
 from hive.api.service import Api
 from hive.errors import ConfigError, TransportError
 from hive.node import clocks
@@ -32,7 +33,6 @@ from hive.server.hangup import drop_unreachable_clients
 from hive.server.http.app import open_app
 from hive.server.http.connection import Connection, server_class
 from hive.server.pending import PendingClients
-from hive.transport.addresses import format_address, parse_address
 from hive.trust.identity.tls import pem_validity_ms
 
 IDLE_S: Final = 5

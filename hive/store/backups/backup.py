@@ -44,6 +44,7 @@ from hive.protocol.state.marks import invalidate_marks
 from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.backups.encrypted_backup import ENCRYPTED_FILE, encrypt, is_encrypted
+from hive.store.backups.marks import RESTORED
 from hive.store.backups.withholding import withhold
 from hive.store.errors import DAMAGED_HINT, DiskFull, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
@@ -64,9 +65,6 @@ from hive.store.lmdb.store import (
 from hive.store.lock import LOCK_FILE, StoreLock
 from hive.wire.codec import Fields, Integer, encode
 from hive.wire.ids import DeltaId, Digest
-
-RESTORED: Final = "restored"
-"""Name of the meta value that a restored store carries; see `restored_mark`."""
 
 _MARK: Final = Fields((Integer(), Integer()))
 _WRITES_AT_ONCE: Final = 1_000

@@ -26,7 +26,7 @@ from hive import files, system
 from hive.errors import ConfigError, HiveError, StateError, StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
-from hive.protocol.ports import Write, delta_count
+from hive.protocol.ports import Write, delta_count, is_refused_when_full
 from hive.store.errors import fault_of, full
 from hive.store.lmdb import id_index, saved_digests
 from hive.store.lmdb.compaction import copy_entries
@@ -40,7 +40,7 @@ from hive.store.lmdb.schema import TABLE_COUNT_MAX, Tables, open_tables
 from hive.store.lmdb.transaction import CHAINS_KEPT, Heads, WriteTransaction
 from hive.store.lmdb.writer import Writer
 from hive.store.lock import StoreLock
-from hive.store.memory_store import Done, is_refused_when_full
+from hive.store.memory_store import Done
 
 NEEDS_FULL_FLUSH: Final = sys.platform == "darwin"
 """There LMDB flushes a commit's data with `F_FULLFSYNC`, but writes its meta page only with

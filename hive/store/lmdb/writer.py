@@ -12,9 +12,9 @@ from queue import Empty, SimpleQueue
 from typing import Final, NamedTuple
 
 from hive.errors import HiveError, StateError, StoreError
-from hive.protocol.ports import Write
+from hive.protocol.ports import Write, is_refused_when_full
 from hive.store.errors import StoreFull
-from hive.store.memory_store import Done, is_refused_when_full
+from hive.store.memory_store import Done
 
 BUSY_HINT: Final = "the disk cannot keep up with the writes; send fewer at a time"
 

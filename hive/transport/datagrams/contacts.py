@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import field
 
+from hive.addresses import Address
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import Address
 from hive.transport.datagrams.packets import TAG_BYTES
 from hive.transport.datagrams.replay import ReplayWindow
 from hive.trust.crypto.boxes import DatagramKey, directed_key, shared_key

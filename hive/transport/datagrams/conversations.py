@@ -6,8 +6,8 @@ from collections.abc import Iterator
 from enum import Enum, auto
 from typing import Final
 
+from hive.addresses import Address, crowder_among, oldest_of_most, subnet_of
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import Address, crowder_among, oldest_of_most, subnet_of
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.contacts import KeyPair
 from hive.transport.datagrams.events import ContactAdmitted, OwnIdentity

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from hive.transport.addresses import Address, address_bytes
+from hive.addresses import Address, address_bytes
 from hive.trust.crypto.boxes import AUTHENTICATOR_BYTES, authenticate, is_authentic
 from hive.wire.randomness import Stream
 

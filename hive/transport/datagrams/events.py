@@ -8,9 +8,9 @@ from __future__ import annotations
 from enum import StrEnum
 from typing import NamedTuple, TypeAlias
 
+from hive.addresses import Address
 from hive.lazy_dataclass import dataclass
 from hive.protocol.machine import Ticked
-from hive.transport.addresses import Address
 from hive.trust.crypto.boxes import DatagramKey
 from hive.wire.ids import Inception, PeerId
 from hive.wire.version import OWN, Versions

@@ -24,8 +24,8 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from hive.addresses import Address, subnet_of
 from hive.errors import MalformedFrame
-from hive.transport.addresses import Address, subnet_of
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.buckets import BucketTable
 from hive.transport.datagrams.config import DatagramConfig

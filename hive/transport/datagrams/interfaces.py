@@ -11,7 +11,7 @@ import socket
 from collections.abc import Sequence
 from typing import Final
 
-from hive.transport.addresses import Address
+from hive.addresses import Address
 from hive.transport.datagrams.source_addresses import SourceAddresses
 from hive.transport.datagrams.udp import UdpCarrier
 from hive.transport.ports import DatagramCarrier

@@ -30,10 +30,10 @@ from __future__ import annotations
 from collections import Counter
 from typing import assert_never
 
+from hive.addresses import Address, subnet_of
 from hive.errors import MalformedFrame
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.machine import Ticked
-from hive.transport.addresses import Address, subnet_of
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.buckets import BucketTable
 from hive.transport.datagrams.config import DatagramConfig

@@ -15,9 +15,9 @@ import sys
 from collections import deque
 from typing import Final, TypeAlias
 
+from hive.addresses import Address
 from hive.lazy_dataclass import dataclass
 from hive.protocol.limits.bounded import BoundedMap
-from hive.transport.addresses import Address
 
 Source: TypeAlias = tuple[int, int, bytes]
 """A control message for `sendmsg`."""

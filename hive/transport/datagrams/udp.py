@@ -17,9 +17,9 @@ from typing import TypeAlias
 
 import trio
 
+from hive.addresses import Address, format_address
 from hive.errors import ConfigError, TransportError
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import Address, format_address
 from hive.transport.datagrams.packets import DATAGRAM_BYTES_MAX
 from hive.transport.datagrams.source_addresses import Source, track
 

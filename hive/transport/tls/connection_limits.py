@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import trio
 
-from hive.transport.addresses import Address, crowder_among, subnet_of
+from hive.addresses import Address, crowder_among, subnet_of
 from hive.transport.stream_config import StreamConfig
 
 

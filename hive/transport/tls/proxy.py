@@ -20,9 +20,9 @@ from urllib.parse import unquote_to_bytes, urlsplit
 
 import trio
 
+from hive.addresses import Address, format_address, is_numeric, parse_seed
 from hive.errors import ConfigError, TransportError
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import Address, format_address, is_numeric, parse_seed
 
 RESPONSE_BYTES_MAX: Final = 16_384
 _STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] ([0-9]{3})[ \r]")

@@ -29,9 +29,9 @@ from typing import Final
 
 import trio
 
+from hive.addresses import Address, format_address, subnet_of
 from hive.errors import ConfigError, HiveError, MalformedFrame, RemoteError, TransportError
 from hive.protocol.limits.token_bucket import TokenBuckets
-from hive.transport.addresses import Address, format_address, subnet_of
 from hive.transport.datagrams.packets import DATAGRAM_BYTES_MAX
 from hive.transport.frames import FrameStream, StreamPeer, seconds
 from hive.transport.ports import NodeBook, StreamHandler

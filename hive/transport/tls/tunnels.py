@@ -23,9 +23,9 @@ from typing import Final
 
 import trio
 
+from hive.addresses import PORT_MAX, Address
 from hive.errors import MalformedFrame, ProtocolViolation, RemoteError, TransportError
 from hive.lazy_dataclass import dataclass
-from hive.transport.addresses import PORT_MAX, Address
 from hive.transport.frames import FrameStream
 from hive.transport.tls.connection_limits import Places
 from hive.wire.ids import PeerId

@@ -12,10 +12,6 @@ from functools import lru_cache
 from typing import Annotated, Final, Protocol
 
 import nacl.bindings as sodium
-from cryptography.exceptions import InvalidSignature
-from cryptography.hazmat.primitives import hashes
-from cryptography.hazmat.primitives.asymmetric import ec, utils
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 from nacl.exceptions import BadSignatureError
 
 from hive.lazy_dataclass import dataclass
@@ -61,11 +57,12 @@ def is_sound(key: PublicKey) -> bool:
     """Whether the key is a canonical curve point in the main subgroup. Takes about 60 µs."""
     if key.algorithm == ED25519:
         return len(key.octets) == 32 and bool(sodium.crypto_core_ed25519_is_valid_point(key.octets))
+    from hive.trust.crypto import p256
+
     try:
-        point = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), key.octets)
+        return p256.compress(key.octets) == key.octets
     except ValueError:
         return False
-    return len(key.octets) == 33 and _compressed(point) == key.octets
 
 
 def verify(key: PublicKey, label: str, subject: Digest, signature: bytes) -> bool:
@@ -92,25 +89,20 @@ def _verify_ed25519(signed: bytes, public_key: bytes) -> bool:
 
 
 def _verify_p256(public_key: bytes, message: bytes, signature: bytes) -> bool:
+    from hive.trust.crypto import p256
+
     r, s = int.from_bytes(signature[:32], "big"), int.from_bytes(signature[32:], "big")
     if not (0 < r < _P256_ORDER and 0 < s <= _P256_ORDER // 2):
         return False
-    try:
-        point = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), public_key)
-        point.verify(utils.encode_dss_signature(r, s), message, ec.ECDSA(hashes.SHA256()))
-    except (InvalidSignature, ValueError):
-        return False
-    return True
-
-
-def _compressed(key: ec.EllipticCurvePublicKey) -> bytes:
-    return key.public_bytes(Encoding.X962, PublicFormat.CompressedPoint)
+    return p256.verify(public_key, message, r, s)
 
 
 def from_point(algorithm: int, point: bytes) -> PublicKey:
     """The key of a point that a device returned; `ValueError` unless it passes the point check."""
     if algorithm == P256:
-        point = _compressed(ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), point))
+        from hive.trust.crypto import p256
+
+        point = p256.compress(point)
     if not is_sound(key := PublicKey(algorithm, point)):
         raise ValueError("invalid public key")
     return key
@@ -118,12 +110,9 @@ def from_point(algorithm: int, point: bytes) -> PublicKey:
 
 def point_of_pem(pem: str) -> bytes:
     """The point of a PEM elliptic-curve public key; raises `ValueError`."""
-    from cryptography.hazmat.primitives.serialization import load_pem_public_key
+    from hive.trust.crypto import p256
 
-    key = load_pem_public_key(pem.encode())
-    if not isinstance(key, ec.EllipticCurvePublicKey):
-        raise ValueError("not an elliptic-curve key")
-    return _compressed(key)
+    return p256.point_of_pem(pem)
 
 
 def low_s(signature: bytes) -> bytes:
@@ -171,10 +160,12 @@ class P256Key:
     __slots__ = ("_private", "public", "seed")
 
     def __init__(self, seed: bytes) -> None:
+        from hive.trust.crypto import p256
+
         scalar = int.from_bytes(hashlib.sha512(b"hive/p256" + seed).digest(), "big")
-        self._private = ec.derive_private_key(scalar % (_P256_ORDER - 1) + 1, ec.SECP256R1())
+        self._private = p256.PrivateKey(scalar % (_P256_ORDER - 1) + 1)
         self.seed = seed
-        self.public = PublicKey(P256, _compressed(self._private.public_key()))
+        self.public = PublicKey(P256, self._private.point)
 
     def sign(self, label: str, subject: Digest) -> bytes:
         """64 bytes r‖s with low S; not deterministic."""
@@ -182,5 +173,5 @@ class P256Key:
 
     def sign_bytes(self, message: bytes) -> bytes:
         """A raw signature; for X.509, not for records."""
-        r, s = utils.decode_dss_signature(self._private.sign(message, ec.ECDSA(hashes.SHA256())))
+        r, s = self._private.sign(message)
         return low_s(r.to_bytes(32, "big") + s.to_bytes(32, "big"))

@@ -344,7 +344,7 @@ def _key_usage(*, is_issuer: bool) -> x509.KeyUsage:
 def _private(key: SoftwareKey) -> _PrivateKey:
     if isinstance(key, Ed25519Key):
         return ed25519.Ed25519PrivateKey.from_private_bytes(key.seed)
-    return key._private
+    return key._private.key
 
 
 def _signing(key: SoftwareKey) -> tuple[_PrivateKey, hashes.SHA256 | None]:

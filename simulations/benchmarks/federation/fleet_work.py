@@ -12,6 +12,7 @@ from typing import Final
 import numpy as np
 import trio
 
+from hive.addresses import parse_address
 from hive.errors import ConfigError, StateError
 from hive.node.concurrency.connections import file_limit, raise_file_limit
 from hive.node.concurrency.waiting import until
@@ -19,7 +20,6 @@ from hive.node.home import Home
 from hive.testbed.federation import Federation
 from hive.testbed.member import Member
 from hive.testbed.task_sharing import orderer
-from hive.transport.addresses import parse_address
 
 from ..fixtures import agent_load as load
 from ..fixtures.agent_load import BATCH_COUNT, PATIENCE_S, Agent, say

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 from typing import Final, Protocol, TypeAlias
 
+from hive.addresses import Address
 from hive.node.network.datagrams import Datagrams
 from hive.protocol import events as ev
-from hive.transport.addresses import Address
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import OwnIdentity
 from hive.transport.datagrams.machine import DatagramMachine

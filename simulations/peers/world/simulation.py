@@ -15,7 +15,7 @@ from functools import partial
 from typing import Final, Protocol
 
 from hive.errors import StoreError
-from hive.node.network.origins import origin_of
+from hive.node.concurrency.origins import origin_of
 from hive.node.runtime.inbox import TICK_WAIT_US_MAX, Inbox
 from hive.policy.durability import ReplicatedDurability
 from hive.policy.epochs import OneEpoch

@@ -5,7 +5,7 @@ import subprocess
 
 from cli.mcp.briefing import HEADING, NOTICE_PREFIX
 from hive.memory import sharing
-from hive.node.network.first_catch_up import FirstCatchUp
+from hive.node.runtime.first_catch_up import FirstCatchUp
 
 
 def hook_lines(project, **event):

@@ -5,9 +5,9 @@ from pathlib import Path
 
 import pytest
 
+from hive.addresses import parse_advertised
 from hive.custody.folder import UNLOCK_FILE
 from hive.node.home import Home
-from hive.transport.addresses import parse_advertised
 from tests.cli.start.helpers import BAD_EVERYWHERE, FOUNDER
 from tests.support.cli.shell import Laptop
 from tests.support.node.node_world import address, found

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
+from hive.addresses import format_address
 from hive.node.identity.records import agent_renewal
 from hive.node.issuer.client import ask_for_renewal
-from hive.transport.addresses import format_address
 from hive.trust.crypto.keys import Ed25519Key
 from hive.trust.envelope import parse_untrusted, sign_record
 from tests.node.network.helpers import laptop

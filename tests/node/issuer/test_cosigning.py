@@ -5,11 +5,11 @@ from pathlib import Path
 
 import pytest
 
+from hive.addresses import format_address
 from hive.node import clocks
 from hive.node.identity.rotation import member
 from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.messages import RenewalReply
-from hive.transport.addresses import format_address
 from hive.trust.envelope import parse_untrusted, sign_record
 from hive.trust.identity.rotation import end_of_former
 from hive.trust.records import RevocationRecord, SealEntry

@@ -2,13 +2,13 @@
 
 import pytest
 
+from hive.addresses import format_address
 from hive.errors import NotPermitted
 from hive.node.home import Home
 from hive.node.identity.records import node_renewal
 from hive.node.issuer.client import exchange
 from hive.node.issuer.messages import RenewalReply
 from hive.protocol.policy.vouching import vouched_epoch
-from hive.transport.addresses import format_address
 from tests.node.issuer.test_issuer import enrol
 from tests.support.cli.shell import done
 from tests.support.node.node_world import HOUR_MS, address, living, run, settled

@@ -7,11 +7,11 @@ from pathlib import Path
 import pytest
 import trio
 
+from hive.addresses import Address
 from hive.node import clocks
 from hive.node.home import Home
 from hive.protocol import events as ev
 from hive.protocol.state.digests import replica_digest
-from hive.transport.addresses import Address
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.events import Arrived, Outgoing, Transmit
 from hive.transport.datagrams.udp import UdpCarrier

@@ -13,6 +13,7 @@ import pytest
 import trio
 import trio.testing
 
+from hive.addresses import parse_seed
 from hive.errors import ConfigError
 from hive.node import listener
 from hive.node.home import Home
@@ -23,7 +24,6 @@ from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.discovery.records import open_untrusted
 from hive.protocol.events import Endpoint
 from hive.protocol.peer_records import PeerRecord
-from hive.transport.addresses import parse_seed
 from hive.wire.ids import Inception, PeerId
 from tests.support.node.node_world import Living, Skew, living, run, settled, until
 from tests.support.node.node_world import found as founded

@@ -4,7 +4,7 @@ import pytest
 
 from hive.node import config
 from hive.node.config import NodeConfig
-from hive.node.network.presets import peer_config
+from hive.node.peer_settings import peer_config
 
 
 @pytest.mark.parametrize("network", config.PRESETS)

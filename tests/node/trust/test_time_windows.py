@@ -5,7 +5,7 @@ from functools import partial
 import pytest
 
 from hive.errors import HiveError, NotFound
-from hive.node.orgs.last_contact import CONTACT_META
+from hive.node.identity.last_contact import CONTACT_META
 from hive.protocol.ports import PutMeta
 from simulations.nodes import homes
 

@@ -13,7 +13,7 @@ import pytest
 
 from hive.memory.deltas.delta import Delta, parse_delta_untrusted
 from hive.memory.deltas.log import Head, head_after
-from hive.node.network.origins import overtaken_count
+from hive.node.concurrency.origins import overtaken_count
 from hive.protocol.machine import Received, Send
 from hive.protocol.messages import Deltas, Push
 from hive.protocol.reconcile_events import Replied

@@ -17,7 +17,7 @@ from hive.api.registry import operations
 from hive.api.service import Api
 from hive.errors import NotYetReplicated
 from hive.node.pool.request_keys import RELEASED_FILE
-from hive.node.pool.stored import TABLE_FILE
+from hive.node.storage.pool_state import TABLE_FILE
 from tests.support.node.server_world import bearer, serving
 
 

@@ -29,7 +29,8 @@ from hive.protocol.ports import (
 )
 from hive.protocol.state.rule_table import REGIONS_META
 from hive.store.backups import backup
-from hive.store.backups.backup import RESTORED, back_up, compact, restore, verify_backup
+from hive.store.backups.backup import back_up, compact, restore, verify_backup
+from hive.store.backups.marks import RESTORED
 from hive.store.lmdb import store as lmdb_store
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig

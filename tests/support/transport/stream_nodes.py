@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 import trio
 
-from hive.transport.addresses import Address
+from hive.addresses import Address
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.loopback import LoopbackNetwork, LoopbackStreams
 from hive.transport.ports import KnownNode, StreamCarrier

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from hive.transport.addresses import Address
+from hive.addresses import Address
 from hive.transport.datagrams.events import Arrived, Transmit
 from tests.transport.datagram_world import Host, World
 

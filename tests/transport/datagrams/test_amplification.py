@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 import pytest
 
-from hive.transport.addresses import Address
+from hive.addresses import Address
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.cookies import COOKIE_BYTES
 from hive.transport.datagrams.events import Arrived, Outgoing, Transmit

@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hive.addresses import Address
 from hive.protocol.machine import Ticked
-from hive.transport.addresses import Address
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import (

@@ -7,8 +7,8 @@ import pytest
 import trio
 import trio.testing
 
+from hive.addresses import Address
 from hive.node.network.datagrams import Datagrams
-from hive.transport.addresses import Address
 from hive.transport.datagrams import packets
 from hive.transport.datagrams.events import Dialled
 from hive.transport.datagrams.interfaces import Interfaces

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+from hive.addresses import Address
 from hive.protocol.machine import Ticked
-from hive.transport.addresses import Address
 from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.datagrams.events import (
     Arrived,

@@ -10,8 +10,8 @@ import pytest
 import trio
 import trio.testing
 
+from hive.addresses import Address
 from hive.errors import TransportError
-from hive.transport.addresses import Address
 from hive.transport.datagrams.packets import DATAGRAM_BYTES_MAX
 from hive.transport.datagrams.udp import AddressAbsent, Loss, UdpCarrier, UdpConfig
 from hive.transport.loopback import LoopbackCarrier, LoopbackNetwork

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hive.federation.file import holds_root
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
-from hive.protocol.consensus.entries import Voter
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import NodeRecord
+
+if TYPE_CHECKING:
+    from hive.protocol.consensus.entries import Voter
 
 
 def lease_remedy(node: Node, namespace: str, default: str) -> str:

@@ -10,7 +10,7 @@ from hive.wire.ids import peer_id
 
 
 def outage_findings(node: Node) -> list[Finding]:
-    error = node.standbys.revocations.obstacle()
+    error = node.revocation_obstacle()
     if error is None or node.identity.removal.own:
         return []
     found = Code.TOKEN_REVOCATIONS_BLOCKED.finding(

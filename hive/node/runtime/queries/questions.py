@@ -49,11 +49,15 @@ class Questions:
     """Evaluates other nodes' questions. `evaluators` has a function for each kind."""
 
     def __init__(
-        self, driver: Driver, graph: GraphIndexer, vectoriser: Vectoriser | None = None
+        self,
+        driver: Driver,
+        graph: GraphIndexer,
+        vectoriser: Vectoriser | None = None,
+        aggregator: Aggregator | None = None,
     ) -> None:
         self._vectoriser = vectoriser
         self._driver, self._graph, self._facades = driver, graph, driver.facades
-        self.aggregator = Aggregator(driver, lambda: self.is_current())
+        self.aggregator = aggregator or Aggregator(driver, lambda: self.is_current())
         self.is_current: Callable[[], bool] = lambda: True
         """An answer to another node cannot carry a warning, so it is declined while this fails."""
         self._limiters: dict[bytes, trio.CapacityLimiter] = {}

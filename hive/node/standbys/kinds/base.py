@@ -36,10 +36,12 @@ class SharingNode(Protocol):
     own: OwnNode
     projects: Projects
     settings: NodeConfig
-    standbys: Standbys
     store: LmdbStore
     tokens: TokenTable
     trust: TrustState
+
+    @property
+    def standbys(self) -> Standbys: ...
 
 
 def canonical_json(value: object) -> bytes:

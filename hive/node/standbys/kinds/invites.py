@@ -40,7 +40,7 @@ class Invites(SnapshotKind):
         super().__init__(node)
         self._ledger = ledger
         self._makers = InviteMakers(node)
-        ledger.has_ended = self._makers.has_ended
+        self.has_ended = self._makers.has_ended
         self._maker_by_id: dict[str, str] = noted(node.store, MAKERS_META, json.loads) or {}
 
     async def refusal_for(self, untrusted_request: bytes) -> EnrolmentReply | None:

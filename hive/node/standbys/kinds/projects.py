@@ -38,7 +38,6 @@ class ProjectChoices(SnapshotKind):
 
     def __init__(self, node: SharingNode) -> None:
         super().__init__(node)
-        node.projects.on_change = self.publish
         self._holder_count = 0
 
     @contextmanager

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
+from hive.node.credentials.stored import RULES_META
 from hive.node.standbys.kind import Row, SavedNode
 from hive.node.standbys.kinds.base import SharingNode, SnapshotKind
 from hive.node.workloads.messages import RuleSet
-from hive.node.workloads.rule_store import RULES_META, RuleStore
+from hive.node.workloads.rule_store import RuleStore
 from hive.node.workloads.rules import with_removals
 from hive.protocol.ports import noted
 from hive.trust.crypto.keys import SEED_BYTES

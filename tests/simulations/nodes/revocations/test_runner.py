@@ -38,7 +38,7 @@ MUTANTS = {
     ),
     "counts the window from its own records": (
         ["acme-1 expel-offline"],
-        "hive.node.orgs.last_contact.LastContact.has_window_ended",
+        "hive.node.identity.last_contact.LastContact.has_window_ended",
         False,
         "P4",
     ),

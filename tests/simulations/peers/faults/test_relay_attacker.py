@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import pytest
 
+from hive.addresses import Address
 from hive.protocol import events as ev
-from hive.transport.addresses import Address
 from hive.transport.datagrams.packets import SEALED
 from hive.wire.clock import SECOND_US
 from simulations.peers.world.events import Datagram

@@ -10,20 +10,22 @@ For that it asks the other organisations' nodes, at least once a minute.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
 from hive.errors import HiveError
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.departure import DepartureState
-from hive.node.orgs.exchange import RequestExchange
 from hive.node.reporting.logs import Log
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.departures import Departure
 from hive.wire.clock import SECOND_US
+
+if TYPE_CHECKING:
+    from hive.node.orgs.exchange import RequestExchange
 
 ANNOUNCED_META: Final = "departure-announced"
 ASKED_COUNT: Final = 4
@@ -38,7 +40,7 @@ class DepartureWatch:
         self,
         state: DepartureState,
         store: LmdbStore,
-        exchange: RequestExchange,
+        exchange: Callable[[], RequestExchange],
         erase_files: Callable[[], None],
         log: Log,
     ) -> None:
@@ -95,13 +97,13 @@ class DepartureWatch:
 
         async def tell(address: str) -> None:
             try:
-                if await self._exchange.knows_departure(address, own):
+                if await self._exchange().knows_departure(address, own):
                     nursery.cancel_scope.cancel()
             except HiveError as error:
                 self._log.write("debug", "membership_unanswered", reason=str(error))
 
         async with trio.open_nursery() as nursery:
-            for address in self._exchange.addresses.next(ASKED_COUNT):
+            for address in self._exchange().addresses.next(ASKED_COUNT):
                 nursery.start_soon(tell, address)
         if nursery.cancel_scope.cancel_called:
             await commit_in_order(self._store, [PutMeta(ANNOUNCED_META, b"1")])

@@ -2,8 +2,8 @@ from __future__ import annotations
 
 import pytest
 
+from hive.addresses import format_address, parse_address, parse_advertised, subnet_of
 from hive.errors import ConfigError
-from hive.transport.addresses import format_address, parse_address, parse_advertised, subnet_of
 
 
 @pytest.mark.parametrize("text", ["192.0.2.1:7000", "[2001:db8::1]:7000", "127.0.0.1:0"])

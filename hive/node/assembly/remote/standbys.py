@@ -8,8 +8,6 @@ from functools import partial
 from hive.node import clocks
 from hive.node.assembly.parts import NodeParts
 from hive.node.identity.records import REVOCATIONS_KEPT
-from hive.node.retirement.gate import WriteGate
-from hive.node.reverts import RevertWatch
 from hive.node.standbys.agents.identities import SharedAgents, SharedRecords
 from hive.node.standbys.agents.keys import SharedKeyFiles, SharedSeeds
 from hive.node.standbys.agents.reports import AgentReports
@@ -45,12 +43,6 @@ def build_exchange(node: NodeParts) -> None:
     )
     node.standbys.add(SharedMembers(node.trust, node.own.org))
     _share_agents(node)
-    node.write_gate = WriteGate(node)
-
-
-def build_retirement(node: NodeParts) -> None:
-    """These services answer other nodes, so they must exist before the ports open."""
-    _ = node.holdings, node.retirement
 
 
 def _has_credentials(node: NodeParts) -> bool:
@@ -107,4 +99,3 @@ def build_kinds(node: NodeParts) -> None:
         node.identity.org_requests.ledger,
         node.workloads.rules,
     )
-    node.reverts = RevertWatch(node)

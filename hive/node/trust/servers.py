@@ -8,9 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from hive.addresses import Address, parse_advertised
 from hive.errors import ConfigError
 from hive.federation.file import current_orgs
-from hive.transport.addresses import Address, parse_advertised
 from hive.trust.roles import server_address
 from hive.trust.verification.state import TrustState
 

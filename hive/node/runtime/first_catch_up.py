@@ -22,7 +22,7 @@ from hive.node.reporting.logs import Log
 from hive.protocol.ports import PutMeta
 from hive.protocol.roster.members import Member
 from hive.protocol.state.first_catch_up import AFTER_RESTORE, DONE, FIRST_CATCH_UP_META, PENDING
-from hive.store.backups.backup import RESTORED
+from hive.store.backups.marks import RESTORED
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.identity.clones import clones_in, sources_of
 from hive.wire.clock import SECOND_US

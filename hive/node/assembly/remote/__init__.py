@@ -1,0 +1,1 @@
+"""Builds the services that only talk to other nodes; see `hive.node.assembly.parts`."""
