@@ -303,7 +303,9 @@ def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
         done("remember otter")
         done("down")
         assert "wrong PIN" in hive("up --detach", "wrong").stderr
-        assert "hive keys unlock" in typed("doctor").stdout
+        diagnosis = typed("doctor").stdout
+        assert "custody_locked" in diagnosis
+        assert "hive keys unlock" in diagnosis
         assert hive("keys unlock", PIN).returncode == 0
         done("remember beaver")
     finally:

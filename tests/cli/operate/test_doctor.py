@@ -9,6 +9,27 @@ def test_doctor_explains_and_exits_3_when_writes_are_refused(laptop: Laptop) -> 
     assert found["refuses_writes"] is False
 
 
+def test_doctor_puts_a_risk_to_data_before_lost_service_and_information(laptop: Laptop) -> None:
+    laptop.ask("agent", "issue", "scribe")
+    laptop.ask("revoke", "scribe", "--yes")
+    laptop.ask("revoke", "me", "--yes")
+    laptop.ask("backup", str(laptop.home.parent / "backup"))
+    laptop.ask("restore", str(laptop.home.parent / "backup"))
+    done = laptop.type("doctor")
+    assert done.exit_code == 3
+    assert "action now; this node refuses writes." in done.stderr
+    order = (
+        "Needs action now: data or secrets are at risk",
+        "[replaced_stores]",
+        "Needs action now: something does not work",
+        "the agent me",
+        "For information",
+        "the agent scribe",
+    )
+    positions = [done.stdout.index(text) for text in order]
+    assert positions == sorted(positions)
+
+
 def test_missing_settings_are_reported_until_restored(laptop: Laptop) -> None:
     file = laptop.home / "config.toml"
     kept = file.read_text(encoding="utf-8")
