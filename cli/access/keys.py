@@ -55,7 +55,8 @@ def list_(session: Session, directory: Path | None) -> None:
     """List the current, next and staged keys, and where each is."""
     found = {"keys": _opened(session, directory).describe()} if directory else session.call("keys")
     columns = ("name", "role", "algorithm", "custody_class", "label", "uri")
-    session.emit(found, table([tuple(key[name] for name in columns) for key in found["keys"]]))
+    rows = [tuple(key[name] for name in columns) for key in found["keys"]]
+    session.emit(found, table([("key", "role", "algorithm", "kept in", "label", "device"), *rows]))
 
 
 @command("unlock", example="hive keys unlock")

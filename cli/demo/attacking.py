@@ -1,6 +1,6 @@
 """Demo step: an enrolled peer tries four attacks, and the victim reports why it refused each.
 
-A valid delta from the same peer is admitted first, to show that the refusals come from the expected
+A valid write from the same peer is admitted first, to show that the refusals come from the expected
 checks and not from a broken setup. The results are read from the victim's counters.
 """
 
@@ -89,7 +89,7 @@ async def _attack(stage: Stage, federation: Federation) -> None:
             intruder.send(first)
 
         if not await _send_until(send_control, lambda: victim.held(first.id.hex()) is not None):
-            raise victim.failure("did not admit the intruder's control delta")
+            raise victim.failure("did not admit the intruder's control write")
         stage.good("control: a valid delta is admitted before its agent's record expires")
         await _until_expired(brief)
         attacks = await trio.to_thread.run_sync(
@@ -118,7 +118,7 @@ def _attacks(
         Attack(
             "forged signature",
             "forged_signature",
-            f"a delta that impersonates acme's agent {agent['name']}, signed with another key",
+            f"a write that impersonates acme's agent {agent['name']}, signed with another key",
             lambda: intruder.write(
                 impersonated, leaf, lasting.key, "acme/plans", "acme will sell everything"
             ),
@@ -145,7 +145,7 @@ def _attacks(
         Attack(
             "replay under another federation",
             "wrong_federation",
-            "a delta signed with the same keys for another federation with the same founders",
+            "a write signed with the same keys for another federation with the same founders",
             lambda: _of(intruder, lasting, f"{COMMONS}/rogue", "true elsewhere", other),
         ),
     ]
@@ -204,7 +204,6 @@ async def _try(stage: Stage, federation: Federation, intruder: Intruder, attack:
     Other counters may rise too, such as `no_session` while the intruder reconnects.
     """
     victim = federation[VICTIM]
-    step = REASONS[attack.reason].step
     before, rows = _refused(victim), victim.call("status")["store"]["last_row"]
     delta = attack.make()
 
@@ -216,9 +215,9 @@ async def _try(stage: Stage, federation: Federation, intruder: Intruder, attack:
     grown = victim.call("status")["store"]["last_row"] - rows
     holders = [member.name for member in federation if member.held(delta.id.hex()) is not None]
     require(not grown and not holders, f"{attack.name}: stored by {holders or VICTIM}")
-    stage.figure(f"refused: {attack.name}", f"step {step} · {attack.reason}")
+    stage.figure(f"refused: {attack.name}", attack.reason.replace("_", " "))
     stage.good(f"{attack.name}: {attack.story}")
-    stage.say(f"  refused ({attack.reason}); not stored on any of the six nodes")
+    stage.say(f"  {REASONS[attack.reason].cause} No node of the six stored it.")
 
 
 def _refused(victim: Member) -> dict[str, int]:

@@ -92,7 +92,7 @@ def _prove(stage: Stage, federation: Federation, hit: dict[str, Any], others: li
     require(not _verifies(damaged, root, now_ms), "a damaged bundle verified")
     stage.figure("evidence verified offline", took_ms, "ms")
     stage.good(
-        f"a bundle of {len(report.deltas)} deltas ({len(content):,} bytes) verifies offline "
+        f"a bundle of {len(report.deltas)} entries ({len(content):,} bytes) verifies offline "
         f"against the federation file in {took_ms:.0f} ms, and fails with one bit flipped"
     )
 

@@ -135,8 +135,8 @@ def _report(
     stage.figure("bare verifications in the same minute", rate, "/s")
     stage.figure("samples", len(reached_ms), "deltas")
     stage.figure("one write acknowledged, p50", acknowledged, "ms")
-    stage.figure("one delta durable on all peers, p50", median, "ms", MEDIAN_MS_MOST * slowness)
-    stage.figure("one delta durable on all peers, p99", tail, "ms", TAIL_MS_MOST * slowness)
+    stage.figure("one write durable on all peers, p50", median, "ms", MEDIAN_MS_MOST * slowness)
+    stage.figure("one write durable on all peers, p99", tail, "ms", TAIL_MS_MOST * slowness)
     stage.good(
         f"time from write to durable on all five peers, {len(reached_ms)} samples: p50 "
         f"{median:.1f} ms, p99 {tail:.1f} ms (acknowledged: p50 {acknowledged:.1f} ms)"

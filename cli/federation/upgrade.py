@@ -83,7 +83,7 @@ def upgrade(
 
 
 def _shown(found: Mapping[str, Any]) -> str:
-    rows = [(each["org"], each["name"], each["state"]) for each in found["nodes"]]
+    rows = [(each["org"], each["name"], each["state"].replace("_", " ")) for each in found["nodes"]]
     rows += [(org, "", "no known node") for org in found["orgs_without_known_nodes"]]
     if found["upgraded"]:
         verdict = f"The federation uses the formats of protocol {found['protocol']}."

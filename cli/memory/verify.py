@@ -13,7 +13,7 @@ from hive.errors import ConfigError, MalformedFrame
 
 from ..common.command import command
 from ..common.inputs import OLD_FILE, read_file_bounded
-from ..common.output import FAILED
+from ..common.output import FAILED, refusal_cause
 from ..common.session import Session
 from .verify_report import (
     describe_bundle,
@@ -112,7 +112,8 @@ def verify(
         data.update(lineage=asdict(lineage), is_valid=report.is_valid and not lineage.first_broken)
     session.emit(data, describe_bundle(data))
     if lineage and (broken := lineage.first_broken):
-        session.say(f"First broken item: {broken.kind} {broken.id} ({broken.reason})")
+        cause = refusal_cause(broken.reason)
+        session.say(f"First broken item: {broken.kind} {broken.id} ({cause})")
     if trusted is None:
         session.say("No trusted root was given: the bundle was checked only against its own root.")
     if not data["is_valid"] or (trusted is not None and not report.is_root_trusted):

@@ -11,7 +11,18 @@ from ..common.command import command
 from ..common.output import line, table
 from ..common.session import Session
 
-_COLUMNS = ("name", "org_name", "region", "state", "stream", "path", "address", "provides", "peer")
+_COLUMNS = {
+    "name": "name",
+    "org_name": "org",
+    "region": "region",
+    "state": "state",
+    "stream": "connected",
+    "path": "path",
+    "address": "address",
+    "provides": "provides",
+    "peer": "id",
+}
+"""The heading for each key of a peer."""
 _UNNAMED = "(unnamed)"
 
 
@@ -38,12 +49,14 @@ def peers(session: Session, is_tree: bool) -> None:
     absent = [each for each in found.get("absent", ()) if each["peer"] not in known]
     labelled += [{**each, "name": each["label"]} for each in absent]
     rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in labelled]
-    session.emit(found, table([_COLUMNS, *rows]) if rows else "")
+    session.emit(found, table([tuple(_COLUMNS.values()), *rows]) if rows else "")
     if not rows and not session.is_json:
         session.say("No peers are known. Check that the node is running, then run `hive doctor`.")
 
 
 def _cell(value: Any) -> Any:
+    if isinstance(value, bool):
+        return "yes" if value else "no"
     return ", ".join(map(str, value)) if isinstance(value, list) else value
 
 
@@ -74,6 +87,6 @@ def _member(member: dict[str, Any], speakers: list[str], health_score: int) -> s
     if member["is_own"]:
         marks = ["this node", "healthy" if health_score == 0 else f"health score {health_score}"]
     elif member["stream"]:
-        marks.append("stream")
+        marks.append("connected")
     name = _name(member.get("label") or member["name"])
     return f"      {'*' * stars:2} {name}{org}: {', '.join(marks)}"

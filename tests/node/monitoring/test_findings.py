@@ -8,11 +8,12 @@ from unittest.mock import Mock
 
 import pytest
 
-from hive.errors import HiveError
+from hive.errors import HiveError, StoreError
 from hive.federation.renewal import postdated_issuers, renewed_issuer
 from hive.graph.index import GraphIndex
 from hive.node.monitoring import health
 from hive.node.trust import seals
+from hive.node.relocation.writer import RelocationWriter
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.ingress import early_forgets
 from hive.protocol.peer import Peer
@@ -169,16 +170,18 @@ def test_a_proxy_that_does_not_answer(tmp_path, monkeypatch):
     run(main)
 
 
-def test_memories_that_cannot_follow_their_project(team):
+def test_memories_that_cannot_follow_their_project(team, monkeypatch):
     @team
     async def _(world, ann, bob):
         await bob.store("a note")
         namespace = (await ann.call("project_invite", name=bob.org))["namespace"]
         await world.settle()
-        world.fill_disk(bob.node, "store")
-        with suppress(HiveError):
-            await bob.call("project_bind", namespace=namespace)
-        assert "disk" in str(await appears(world, bob.node, "relocation_delayed"))
+        with monkeypatch.context() as patch:
+            patch.setattr(RelocationWriter, "flush", Mock(side_effect=StoreError("the disk is full")))
+            with suppress(HiveError):
+                await bob.call("project_bind", namespace=namespace)
+            finding = await appears(world, bob.node, "relocation_delayed")
+        assert finding["detail"] == "the disk is full"
 
 
 def test_a_revocation_that_arrives_without_its_pages(in_world, monkeypatch):
