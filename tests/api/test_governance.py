@@ -83,4 +83,7 @@ def test_a_federation_from_an_earlier_release_enables_governance_and_restarts_ea
         )
         assert commits("corp")["generation"] == 2
         done("governance log -o audit.log --home corp")
-    assert "yes" in done("governance verify audit.log --federation federation.root").stdout
+    assert (
+        "The log verifies"
+        in done("governance verify audit.log --federation federation.root").stdout
+    )

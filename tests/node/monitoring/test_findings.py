@@ -12,8 +12,8 @@ from hive.errors import HiveError, StoreError
 from hive.federation.renewal import postdated_issuers, renewed_issuer
 from hive.graph.index import GraphIndex
 from hive.node.monitoring import health
-from hive.node.trust import seals
 from hive.node.relocation.writer import RelocationWriter
+from hive.node.trust import seals
 from hive.protocol.commands import AdmitRecords
 from hive.protocol.ingress import early_forgets
 from hive.protocol.peer import Peer
@@ -177,7 +177,9 @@ def test_memories_that_cannot_follow_their_project(team, monkeypatch):
         namespace = (await ann.call("project_invite", name=bob.org))["namespace"]
         await world.settle()
         with monkeypatch.context() as patch:
-            patch.setattr(RelocationWriter, "flush", Mock(side_effect=StoreError("the disk is full")))
+            patch.setattr(
+                RelocationWriter, "flush", Mock(side_effect=StoreError("the disk is full"))
+            )
             with suppress(HiveError):
                 await bob.call("project_bind", namespace=namespace)
             finding = await appears(world, bob.node, "relocation_delayed")
