@@ -454,7 +454,7 @@ STORE_FAILED = _reason(
 REASONS: Final = {reason.code: reason for reason in _all}
 
 _WITH_STEP: Final = re.compile(r"refused at step \d+: (\w+)")
-_CODE: Final = re.compile(r" \(([a-z]+(?:_[a-z]+)+)\)| \(([a-z]+)\)$")
+_CODE: Final = re.compile(r" \(([a-z]+(?:_[a-z]+)+)\)| \(([a-z]+)\)(?=[;.]|$)")
 
 
 def without_codes(message: str) -> str:

@@ -67,7 +67,7 @@ def test_a_batch_that_is_refused_halfway_lists_what_was_stored():
             submit(writes, done)
 
         node.store.submit = lose_the_lease
-        with pytest.raises(Refused, match=r" 64 earlier writes.*no_lease") as raised:
+        with pytest.raises(Refused, match=r"no_lease.* 64 earlier writes") as raised:
             await laptop("remember_many", items=[{"text": f"n{n}"} for n in range(99)], queue=False)
         stored = {each["id"] for each in (await laptop("list", count=100))["memories"]}
         assert set(from_plain(to_plain(raised.value)).ids) == stored
