@@ -122,9 +122,13 @@ class Adoption:
         }
 
     def finish_batches(self, source: Source) -> None:
-        """Finds out what a killed import wrote."""
+        """Finds out what a killed import wrote.
+
+        A batch that may await approval stays unfinished, because its rows can still be written.
+        """
         if not (batches := self._history.unfinished(source.id)):
             return
+        has_proposals = self._has_proposals  # before the store is read, where an approval ends up
         records = {record.last.record: record for record in self._history.records(source.id)}
         if source.kind.has_links:
             claimed = self._claimed(has_links=True)
@@ -140,10 +144,21 @@ class Adoption:
                 or written.pop((event.content, ""), None)
                 for event in batch.events
             ]
-            self._history.finish(batch.id, ids)
             self.has_unwritten_rows |= None in ids
+            if has_proposals and not any(ids):
+                continue
+            self._history.finish(batch.id, ids)
             for event, id in zip(batch.events, ids, strict=True):
                 self._claim(source, event, id)
+
+    @cached_property
+    def _has_proposals(self) -> bool:
+        """Whether new memories or links await approval in the import's namespace."""
+        return any(
+            action["namespace"] in self._target.namespaces
+            and action["kind"] in ("remember", "link")
+            for action in self._client.call("policy_pending")["actions"]
+        )
 
     @cached_property
     def _unclaimed_texts(self) -> dict[tuple[str, str], str]:
