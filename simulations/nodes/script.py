@@ -164,7 +164,7 @@ GENERAL_VERBS: Final = (
 VERBS: Final[Mapping[str, tuple[str, str]]] = {
     **SHARING_VERBS,
     **DEPLOYMENT_VERBS,
-    "sync": ("in", "scope about change"),
+    "sync": ("in", "scope about change amid"),
     "remember": ("in", f"scope about tag ttl via size {_CALL}"),
     "put": ("in key", f"scope about tag ttl if via size {_CALL}"),
     "update": ("of", f"about ttl {_CALL}"),

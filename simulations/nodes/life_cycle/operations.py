@@ -43,8 +43,6 @@ LEFT_OUT: Final[Mapping[str, str]] = {
     "dashboard_close": "it closes a real socket",
     "dashboard_namespaces": "it has only counts",
     "dashboard_summary": "it has only counts",
-    "import_invalidations": "it writes the drafts of `kg_invalidate`, and `sync` imports no links",
-    "import_updates": "it writes the drafts of `update`, and `sync` changes one row at a time",
     "namesakes": "it lists members, not memories",
     "org_forget": "in the scenario, the partners keep what a former member has shared",
     "project_reconnect": "it only contacts a member, and no address changes in the scenario",

@@ -2,24 +2,34 @@
 
 Its rows are memories like any other, so later steps update, dispute and erase them. A sync must
 not bring back an erased row, and must leave the other memories of its namespace alone.
+
+A sync batches its edits only if it has several. So the table also has *stock* rows, and a second
+file has links. With `change=edit`, `change=drop` and the last sync of a run, two stock rows change,
+two end, and two links end. Most of those syncs are killed just before or after a batch, and then
+run again. With `amid`, the node has that fault during the first batch, and a later sync finishes.
 """
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import dataclass, field
+from itertools import count
 from pathlib import Path
+from typing import Any, Final
 
 import trio
 
 from hive.client.client import Client
 from hive.errors import HiveError
 from hive.importers.files import read_all
+from hive.importers.links import LinkFile
 from hive.importers.marks import Marks, marks_file
-from hive.importers.model import named_location
+from hive.importers.model import Document, named_location
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
 
 from ..copies import Copies
+from ..deployments.faults import striking
 from ..deployments.setup import APP_AGENT
 from ..reference.model import Model
 from ..script import Step
@@ -28,18 +38,84 @@ from ..world_link import WorldLink
 from .clients import Clients
 from .reads import Reader
 
+BATCH_OPERATIONS: Final = ("import_updates", "import_invalidations")
+FIRST_STOCK_NUMBER: Final = 100_000
+"""Stock rows and links take their ids and texts from here on, beyond the number of any step."""
+KILL_POINT_COUNT: Final = 8
+"""A sync has three batches, so six points before or after one. The other two draws kill nothing."""
+
 
 @dataclass(slots=True)
 class _Source:
     history: Copies
     rows: dict[int, str] = field(default_factory=dict)
     """The texts in the file, by id."""
+    stock: dict[int, str] = field(default_factory=dict)
+    """Its further rows."""
+    links: dict[int, str] = field(default_factory=dict)
+    """The subjects in the file of links."""
     ids: dict[str, int] = field(default_factory=dict)
-    """The id of every text that the file has had."""
+    """The id of every text that the files have had."""
     has_lost_history: bool = False
     """A sync has run without a part of the history, because of a lost or reverted disk."""
     reverted: set[str] = field(default_factory=set)
     """The nodes that have lost their disks since the nodes last settled."""
+
+    @property
+    def texts(self) -> list[str]:
+        return [*self.rows.values(), *self.stock.values(), *self.links.values()]
+
+
+class _Killed(BaseException):
+    """Ends the importer as SIGKILL would: no handler of errors sees it."""
+
+
+class _KilledLink(WorldLink):
+    """Kills the importer at a point: 0 is before its first batch, 1 before the reply, and so on."""
+
+    def __init__(self, session: Session, node: str, point: int) -> None:
+        super().__init__(session, node)
+        self._points_left = point
+
+    def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        self._pass_point(verb)
+        result = super().call(verb, arguments)
+        self._pass_point(verb)
+        return result
+
+    def _pass_point(self, verb: str) -> None:
+        self._points_left -= verb in BATCH_OPERATIONS
+        if self._points_left < 0:
+            raise _Killed
+
+
+class _StruckLink(WorldLink):
+    """Gives the node the step's fault during the first batch."""
+
+    def __init__(self, session: Session, node: str, step: Step) -> None:
+        super().__init__(session, node)
+        self._fault = striking(session, node, step.options["amid"], step.number % 4)
+        self._has_struck = False
+
+    def call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
+        if self._has_struck or verb not in BATCH_OPERATIONS:
+            return super().call(verb, arguments)
+        self._has_struck = True
+        self._report.operations.add(verb)
+        result = trio.from_thread.run(self._call_amid_fault, verb, arguments)
+        if isinstance(result, HiveError):
+            raise result
+        return result
+
+    async def _call_amid_fault(
+        self, verb: str, arguments: Mapping[str, Any]
+    ) -> dict[str, Any] | HiveError:
+        """Returns an error, because raising it would cancel the node's restart."""
+        async with self._fault:
+            try:
+                return await self._machine.call(verb, None, arguments)
+            except HiveError as error:
+                return error
 
 
 class Sources:
@@ -49,6 +125,8 @@ class Sources:
         self._observer = session.observer
         self._sources: dict[str, _Source] = {}
         """By namespace."""
+        self._numbers = count(FIRST_STOCK_NUMBER)
+        self._kills = session.world.stream("killed syncs")
 
     def _importers(self, namespace: str) -> list[str]:
         """Only the issuers share an import history."""
@@ -80,7 +158,9 @@ class Sources:
             del source.rows[min(source.rows)]
         source.rows[id] = step.text
         source.ids[step.text] = id
-        outcome = await self._sync(node, step.namespace)
+        if change in ("edit", "drop") or not source.stock:
+            self._turn_over(source)
+        outcome = await self._sync(node, step.namespace, step)
         for write in self._observer.writes.values():
             if write.text == step.text:
                 session.ids.setdefault(step.number, write.id)
@@ -90,17 +170,28 @@ class Sources:
 
     async def sync_all(self) -> None:
         """The nightly import. Call it on settled nodes."""
-        for namespace in self._sources:
+        for namespace, source in self._sources.items():
+            self._turn_over(source, adds=False)
             await self._sync(self._importers(namespace)[-1], namespace)
 
-    async def _sync(self, node: str, namespace: str) -> str:
+    def _turn_over(self, source: _Source, *, adds: bool = True) -> None:
+        """Ends two of the four stock rows and changes the others. Ends two of the three links."""
+        for rows, size in ((source.stock, 4), (source.links, 3)):
+            for id in sorted(rows)[:2]:
+                del rows[id]
+            changed = list(rows) if rows is source.stock else []
+            added = [next(self._numbers) for _ in range(size - len(rows) if adds else 0)]
+            for id in (*changed, *added):
+                rows[id] = Step(next(self._numbers), "", "sync").text
+                source.ids[rows[id]] = id
+
+    async def _sync(self, node: str, namespace: str, step: Step | None = None) -> str:
         session = self._session
         source = self._sources[namespace]
         before = self._observer.model(node)
         policy = session.policies.of(namespace)
         is_allowed = policy is not None and not (policy.approval or policy.denies_supersede)
         is_allowed &= not before.is_retired(namespace)
-        must_succeed = session.is_calm and is_allowed
         source.has_lost_history |= source.history.has_losses or (
             node in source.reverted and not source.history.reaches_all(node)
         )
@@ -109,12 +200,14 @@ class Sources:
         source.history.note_change(session.report.call_count, node)
         known = set(self._observer.writes)
         try:
-            await trio.to_thread.run_sync(self._import, node, namespace)
+            await self._import_with_faults(node, namespace, step)
         except HiveError:
-            if must_succeed:
+            if session.is_calm and is_allowed:
                 raise
-            session.undecided.update(source.rows.values())
+            session.undecided.update(source.texts)
             return "unavailable"
+        if session.is_calm:  # `note_change` counts on this, and a restart can delay it
+            await session.world.node(node).standbys.flush()
         session.touch((write for write in before.readable if write.is_under(namespace)), "sync")
         self._check(node, source, before, known)
         if is_exact:
@@ -122,24 +215,48 @@ class Sources:
         await Reader(session, node).check_listing()
         return "done"
 
-    def _import(self, node: str, namespace: str) -> None:
+    async def _import_with_faults(self, node: str, namespace: str, step: Step | None) -> None:
+        session = self._session
+        link: WorldLink = _KilledLink(session, node, self._kills.below(KILL_POINT_COUNT))
+        if step and "amid" in step.options:
+            link = _StruckLink(session, node, step)
+        try:
+            await trio.to_thread.run_sync(self._import_files, link, node, namespace)
+        except _Killed:
+            session.report.counts["syncs killed"] += 1
+            link = WorldLink(session, node)
+            await trio.to_thread.run_sync(self._import_files, link, node, namespace)
+
+    def _import_files(self, link: WorldLink, node: str, namespace: str) -> None:
+        """`hive import` of the table, and `hive kg import` of the links."""
         home = self._session.world.machines[node].home.path
+        source = self._sources[namespace]
         file = home.with_name("customers.csv")
-        rows = self._sources[namespace].rows
+        rows = source.rows | source.stock
         file.write_text("id,text\n" + "".join(f"{id},{text}\n" for id, text in rows.items()))
-        (document,), _ = read_all({file: file.name})
-        document.path = Path("/exports", file.name)  # a replay needs the same digest of the path
-        location = named_location("crm")
+        (table,), _ = read_all({file: file.name})
+        table.path = Path("/exports", file.name)  # a replay needs the same digest of the path
+        self._import(link, home, namespace, table, "crm")
+
+        lines = ["subject,relation,object", *(f"{x},likes,note" for x in source.links.values())]
+        reader = LinkFile("likes.csv", "\n".join(lines).encode())
+        links = reader.document(Path("/exports/likes.csv"), "likes.csv")
+        self._import(link, home, namespace, links, "likes")
+
+    def _import(
+        self, link: WorldLink, home: Path, namespace: str, document: Document, name: str
+    ) -> None:
+        location = named_location(name)
         document.named_location = location
         with Marks(marks_file(home)) as marks:
             Importer(
-                Client(WorldLink(self._session, node)),
+                Client(link),
                 marks,
                 [document],
                 namespace=namespace,
                 agent=APP_AGENT,
                 sync=True,
-                scope=Scope(location, [location]),
+                scope=Scope(location, [location], has_only_links=bool(document.links)),
             ).run()
 
     def _check(self, node: str, source: _Source, before: Model, known: set[str]) -> None:
@@ -159,7 +276,7 @@ class Sources:
         expect("P17", node, "other memories that a sync changed", strangers, [])
 
     def _check_rows(self, node: str, source: _Source) -> None:
-        """The rows that nobody else has changed are current exactly as the file has them."""
+        """The rows that nobody else has changed are current exactly as the files have them."""
         writes = self._observer.writes
         author = self._observer.author(node, APP_AGENT)
         named = (id for write in writes.values() if write.author != author for id in write.targets)
@@ -167,6 +284,7 @@ class Sources:
         untouched = {text for text, id in source.ids.items() if id not in changed}
         model = self._observer.model(node)
         current = [write.text for write in model.listed() if model.state(write) == "current"]
+        current += [link.text for link in model.links()]
         found = sorted(text for text in current if text in untouched)
-        expected = sorted(untouched.intersection(source.rows.values()))
+        expected = sorted(untouched.intersection(source.texts))
         self._session.expect("P8", node, "rows after a sync", found, expected)

@@ -1,0 +1,74 @@
+"""The step `sync` runs the batched edits, also with kills, and the model finds faults in them."""
+
+import pytest
+
+from hive.api.memories import import_edits
+from hive.importers.rows.adoption import Adoption
+from hive.memory.deltas.delta import Kind
+from simulations.nodes.life_cycle.sources import BATCH_OPERATIONS
+from simulations.nodes.runner import run_script
+from simulations.nodes.script import parse_script
+
+pytestmark = pytest.mark.integration
+
+SEED = 1
+SCRIPT = """
+    0 acme-1 deploy shape=standby
+    1 acme-1 sync in=commons/notes
+    2 acme-1 sync in=commons/notes change=edit
+    3 acme-2 sync in=commons/notes change=drop
+    4 acme-1 sync in=commons/notes change=edit amid=crash
+    5 acme-1 settle
+    6 acme-1 sync in=commons/notes
+    9 acme-2 sync in=commons/notes change=drop amid=crash"""
+
+
+def run(script=SCRIPT):
+    return run_script(SEED, parse_script(script.strip().splitlines()))
+
+
+def test_the_next_sync_finishes_after_a_killed_import_or_a_crashed_node():
+    report = run()
+    assert report.violations == []
+    assert report.operations >= set(BATCH_OPERATIONS)
+    assert report.counts["syncs killed"]
+    assert report.counts["steps unavailable"]
+
+
+def test_rows_that_are_approved_after_their_file_has_changed_are_updated_or_ended():
+    script = """
+        0 acme-1 deploy shape=standby
+        1 acme-1 policy in=acme/shared approval=write
+        2 acme-1 sync in=acme/shared
+        3 acme-1 sync in=acme/shared change=drop
+        4 acme-1 approve
+        5 acme-1 policy in=acme/shared
+        6 acme-1 settle"""
+    assert run(script).violations == []
+
+
+@pytest.mark.parametrize("kind", [Kind.SUPERSEDE, Kind.INVALIDATE], ids=lambda kind: kind.name)
+def test_a_batch_that_acknowledges_an_unwritten_edit_is_found(monkeypatch, kind):
+    write = import_edits._write
+
+    async def skip_last(call, namespace, drafts):
+        if drafts[0].kind != kind:
+            return await write(call, namespace, drafts)
+        ids = (await write(call, namespace, drafts[:-1]))["ids"]
+        return {"ids": [*ids, ids[-1]]}
+
+    monkeypatch.setattr(import_edits, "_write", skip_last)
+    (violation,) = run().violations
+    assert violation.text.startswith("rows after a sync")
+
+
+def test_a_sync_that_takes_a_killed_batch_for_written_is_found(monkeypatch):
+    def trust_batches(adoption, source):
+        history = adoption._history
+        last_ids = {record.last.record: record.last.id for record in history.records(source.id)}
+        for batch in history.unfinished(source.id):
+            history.finish(batch.id, [last_ids.get(event.record) for event in batch.events])
+
+    monkeypatch.setattr(Adoption, "finish_batches", trust_batches)
+    (violation,) = run().violations
+    assert violation.text.startswith("rows after a sync")
