@@ -17,6 +17,7 @@ from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.ranking import Candidate
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, item_of
+from hive.node.facades.all import Facades
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
 from hive.node.presentation.views import View
@@ -35,6 +36,7 @@ RANKED_COUNT_MAX: Final = 1_000
 
 
 class Queueing(Reading, Protocol):
+    facades: Facades
     outbox: Outbox
 
 
@@ -57,7 +59,12 @@ class OutboxReader(MemoryReader):
         self._is_left_behind = is_left_behind
         self._outbox, self.outdated = node.outbox, node.outbox.changed
         entries = node.outbox.entries.values()
-        self.writes = {x.id: x for x in entries if not x.is_forget and is_visible(x)}
+        is_retired = node.facades.access.policies.is_retired  # before the outbox has erased them
+        self.writes = {
+            queued.id: queued
+            for queued in entries
+            if not (queued.is_forget or is_retired(queued.write.namespace)) and is_visible(queued)
+        }
         self.forgets = {
             target: each
             for each in entries
