@@ -5,6 +5,7 @@ from unittest.mock import AsyncMock
 import pytest
 
 from hive.node.outbox.queue import Outbox
+from hive.node.outbox.sender import OutboxSender
 from simulations.nodes.retirements.templates import set_policy
 
 pytestmark = pytest.mark.integration
@@ -14,6 +15,7 @@ NAMESPACE = "acme/old"
 
 def test_a_queued_write_in_a_retired_namespace_is_not_listed(in_world, monkeypatch):
     monkeypatch.setattr(Outbox, "_retire", AsyncMock())
+    monkeypatch.setattr(OutboxSender, "send_due", AsyncMock())  # a refusal would hide it too
 
     async def scenario(world):
         async def texts():
