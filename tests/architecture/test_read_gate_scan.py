@@ -16,7 +16,7 @@ DECODERS = {
         *("body_of", "content_in", "text_of", "content_digests", "log_view", "held_view"),
     },
     "hive.memory.deltas.bodies": {"parse_body_untrusted"},
-    "hive.graph.deltas": {"intact_body"},
+    "hive.graph.storage.deltas": {"intact_body"},
     "hive.memory.proofs.bundle": {"write_bundle"},
 }
 VIEWS = "|".join(DECODERS["hive.node.presentation.views"])

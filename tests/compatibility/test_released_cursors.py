@@ -1,7 +1,7 @@
 """Cursors are bound to the same texts as in release 0.5, which took them from Python's names."""
 
 from hive.graph.model import Scope
-from hive.graph.paging import Query, cursor_name
+from hive.graph.query.paging import Query, cursor_name
 
 
 def test_a_graph_query_has_its_released_name():

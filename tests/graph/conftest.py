@@ -2,7 +2,7 @@ from contextlib import closing
 
 import pytest
 
-from hive.graph.index import GraphIndex
+from hive.graph.storage.index import GraphIndex
 
 
 @pytest.fixture

@@ -3,15 +3,16 @@
 from dataclasses import replace
 from functools import partial
 
-from hive.graph import results, summaries
-from hive.graph.disagreements import Disagreements
 from hive.graph.model import Scope
-from hive.graph.paging import Pager, Query
+from hive.graph.query import results
+from hive.graph.query.disagreements import Disagreements
+from hive.graph.query.paging import Pager, Query
+from hive.graph.summaries import first_page
 from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody
 from tests.graph.graph_oracle import ZERO, statement
 
 COMMONS = Scope((("commons", 0),))
-OVERVIEW = Query(results.of_relation, seeks=True, summarise=summaries.overview)
+OVERVIEW = Query(results.of_relation, seeks=True, summarise=first_page.overview)
 
 
 def fact(text, org="acme", at_ms=1, namespace="commons", during=(0, 0)):
@@ -28,17 +29,17 @@ def alias(name, other, org):
 
 def around(name, depth=1, direction="both"):
     arguments = (name, depth, direction)
-    summarise = partial(summaries.around, *arguments)
+    summarise = partial(first_page.around, *arguments)
     return Query(results.neighbourhood, arguments, names=(name,), summarise=summarise)
 
 
 def disagreements(name=None):
     search = Disagreements(1_000)
-    return Query(search.run, (name,), summarise=partial(summaries.of_disagreements, search, name))
+    return Query(search.run, (name,), summarise=partial(first_page.of_disagreements, search, name))
 
 
 def contradictions(name=None):
-    summarise = partial(summaries.of_contradictions, name, False)
+    summarise = partial(first_page.of_contradictions, name, False)
     return Query(results.contradictions, (name, False), summarise=summarise)
 
 

@@ -3,7 +3,8 @@ from dataclasses import replace
 
 import pytest
 
-from hive.graph import counts, sample, view
+from hive.graph.query import view
+from hive.graph.summaries import counts, sample
 from hive.wire.randomness import Stream
 from tests.graph.graph_oracle import NAMES, Oracle, feed, history, pick
 from tests.graph.helpers import (

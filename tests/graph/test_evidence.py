@@ -4,9 +4,9 @@ from contextlib import closing
 
 import pytest
 
-from hive.graph.evidence import EvidenceReader
+from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.model import Origin, Scope
-from hive.graph.partial import PartialGraph
+from hive.graph.query.partial import PartialGraph
 from hive.graph.recall.lookups import LinkFilter, Lookups
 from hive.graph.recall.question import Question
 from hive.graph.recall.selection import choose_links

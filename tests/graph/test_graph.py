@@ -6,10 +6,10 @@ from dataclasses import replace
 import pytest
 
 from hive.errors import ConfigError, StateError
-from hive.graph import partial, results
-from hive.graph.index import GraphIndex
 from hive.graph.model import Scope, format_time
-from hive.graph.paging import Pager, Query
+from hive.graph.query import partial, results
+from hive.graph.query.paging import Pager, Query
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody
 from hive.wire.randomness import Stream
 from tests.graph.graph_oracle import NAMES, NAMESPACES, ZERO, Oracle, feed, history, pick, statement

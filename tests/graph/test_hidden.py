@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.graph.hidden import HiddenIds
+from hive.graph.storage.hidden import HiddenIds
 
 pytestmark = pytest.mark.integration
 

@@ -5,8 +5,8 @@ from dataclasses import replace
 
 import pytest
 
-from hive.graph.index import BULK_BATCH_COUNT, GraphIndex
-from hive.graph.view import View
+from hive.graph.query.view import View
+from hive.graph.storage.index import BULK_BATCH_COUNT, GraphIndex
 from hive.graph.words import key_of
 from tests.graph.graph_oracle import feed
 from tests.graph.helpers import COMMONS, fact

@@ -2,8 +2,10 @@
 
 import pytest
 
-from hive.graph import results, sample, view, words
-from hive.graph.paging import Pager, Query
+from hive.graph import words
+from hive.graph.query import results, view
+from hive.graph.query.paging import Pager, Query
+from hive.graph.summaries import sample
 from tests.graph.graph_oracle import feed
 from tests.graph.helpers import COMMONS, OVERVIEW, alias, around, ask, columns, ended, fact
 

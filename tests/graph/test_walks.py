@@ -2,10 +2,10 @@
 
 import pytest
 
-from hive.graph import results
-from hive.graph.paging import Pager, Query
-from hive.graph.queries import Graph
-from hive.graph.view import View
+from hive.graph.query import results
+from hive.graph.query.paging import Pager, Query
+from hive.graph.query.view import View
+from hive.graph.query.walks import Graph
 from tests.graph.graph_oracle import feed
 from tests.graph.helpers import (
     COMMONS,

@@ -5,9 +5,9 @@ from itertools import chain
 
 import pytest
 
-from hive.graph.deltas import FetchedDeltas
-from hive.graph.index import GraphIndex
-from hive.graph.lives import ALL, LifeReader
+from hive.graph.life_cycle.lives import ALL, LifeReader
+from hive.graph.storage.deltas import FetchedDeltas
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import Content, body_for
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.expiry import expiry_marker

@@ -32,8 +32,8 @@ from hive.api.calls.operation import Operation
 from hive.api.durability import acknowledged_ids
 from hive.api.graph.arguments import scope_of
 from hive.errors import HiveError, LocalError, Refused, ResourceError
-from hive.graph.index import GraphIndex
-from hive.graph.view import View
+from hive.graph.query.view import View
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.audit import Read
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks

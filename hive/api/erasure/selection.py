@@ -32,9 +32,9 @@ from hive.api.graph.arguments import scope_of
 from hive.api.memories.versions import version_ids
 from hive.api.relocated import all_copies
 from hive.errors import StateError
-from hive.graph.entities import Entities
-from hive.graph.index import GraphIndex
-from hive.graph.view import View, WorkLimitReached
+from hive.graph.query.entities import Entities
+from hive.graph.query.view import View, WorkLimitReached
+from hive.graph.storage.index import GraphIndex
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import EntityBody, LinkBody, LinkBodyV2
 from hive.memory.deltas.delta import PERMANENT_KINDS, Delta, Kind

@@ -26,7 +26,7 @@ from hive.api.erasure.selection import MATCH_COUNT_MAX
 from hive.api.memories.import_lookups import project_counterparts
 from hive.api.memories.versions import version_ids
 from hive.errors import StoreError
-from hive.graph.removals import invalidated_like, removed_versions
+from hive.graph.life_cycle.removals import invalidated_like, removed_versions
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State

@@ -17,9 +17,9 @@ from hive.api.graph.links import BatchWritten
 from hive.api.graph.queries import Follow, Suggestion, past_scope, suggested
 from hive.errors import ConfigError, StateError
 from hive.graph.model import Scope, checked_name
-from hive.graph.paging import suggestions
-from hive.graph.queries import Graph
-from hive.graph.view import View, WorkLimitReached
+from hive.graph.query.paging import suggestions
+from hive.graph.query.view import View, WorkLimitReached
+from hive.graph.query.walks import Graph
 from hive.memory.deltas.authoring import NO_ITEM, Draft
 from hive.memory.deltas.bodies import ALIAS_COUNT_MAX, EntityBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind

@@ -23,10 +23,10 @@ from hive.api.reach.arguments import TIMEOUT_S, Reach, Timeout
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
 from hive.errors import ConfigError, DeltaTooLarge
-from hive.graph.evidence import EvidenceReader
-from hive.graph.index import GraphIndex
-from hive.graph.lineage import Lineage, Relative
-from hive.graph.tracing import Traced, resting_on, trace
+from hive.graph.evidence.lineage import Lineage, Relative
+from hive.graph.evidence.reader import EvidenceReader
+from hive.graph.evidence.tracing import Traced, resting_on, trace
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import InvalidateBody, searchable_text
 from hive.memory.deltas.log import Held
 from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX

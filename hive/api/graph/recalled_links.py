@@ -6,15 +6,15 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from hive.api.calls.results import MoreLinks
-from hive.graph.evidence import EvidenceReader, LinkEvidence
-from hive.graph.index import Lane
+from hive.graph.evidence.reader import EvidenceReader, LinkEvidence
 from hive.graph.marks import Mark, in_turns
 from hive.graph.model import Link
+from hive.graph.query.results import link_view
 from hive.graph.recall.lookups import LinkFilter, Lookups, fact_key
 from hive.graph.recall.question import Question
 from hive.graph.recall.selection import choose_links
-from hive.graph.results import link_view
 from hive.graph.shapes import LinkView, Statement
+from hive.graph.storage.index import Lane
 from hive.protocol.commands import Recall
 from hive.search.embedders.single_words import WORD_MODEL
 from hive.trust.capability import covers_namespace

@@ -15,8 +15,8 @@ from hive.api.lookup import current_in, life_of
 from hive.api.reach.arguments import TIMEOUT_S, Reach, Timeout
 from hive.api.relocated import find_relocated, to_change, unless_paused
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
-from hive.graph.evidence import EvidenceReader
-from hive.graph.evidence_lookups import ERASED, SOURCE
+from hive.graph.evidence.lookups import ERASED, SOURCE
+from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.marks import CONFIRMS, CONTRADICTS
 from hive.graph.model import checked_fact, checked_name
 from hive.graph.words import ID

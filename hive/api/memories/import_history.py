@@ -19,8 +19,8 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
 from hive.errors import ConfigError, NotPermitted
-from hive.graph.index import GraphIndex
-from hive.graph.lives import LifeReader
+from hive.graph.life_cycle.lives import LifeReader
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights

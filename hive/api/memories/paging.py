@@ -24,9 +24,9 @@ from typing import Final, NamedTuple
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.api.coordination.listings import confirmed_ids
-from hive.graph.index import GraphIndex
-from hive.graph.late_versions import ChangedMemory, changed_memories
-from hive.graph.lives import LifeReader
+from hive.graph.life_cycle.late_versions import ChangedMemory, changed_memories
+from hive.graph.life_cycle.lives import LifeReader
+from hive.graph.storage.index import GraphIndex
 from hive.memory.life_cycle import Version, version_of
 from hive.memory.parts import is_adapter_namespace
 from hive.memory.queries.filters import UNBOUNDED, RecallFilter, Snapshot

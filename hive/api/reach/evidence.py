@@ -17,10 +17,10 @@ from hive.api.calls.pacing import paced_map
 from hive.api.coordination.listings import judge_fetched
 from hive.api.reach.gathering import Gathering
 from hive.api.reach.graph import ROUND_TIME_SHARE, STATEMENT_COUNT_MAX
-from hive.graph.evidence import EvidenceReader
-from hive.graph.evidence_lookups import ABOUT, ANSWERED, BRIEF, CHILDREN, SOURCE
+from hive.graph.evidence.lookups import ABOUT, ANSWERED, BRIEF, CHILDREN, SOURCE
+from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.model import Scope
-from hive.graph.partial import Lookup, PartialGraph
+from hive.graph.query.partial import Lookup, PartialGraph
 from hive.memory.deltas.delta import Delta
 from hive.memory.life_cycle import Life
 from hive.node.runtime.followers.graph_indexer import delta_origin

@@ -18,11 +18,11 @@ from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import ReachReport
 from hive.api.reach.gathering import Gathering
 from hive.errors import StateError
-from hive.graph.counts import as_lower_bounds
 from hive.graph.model import Scope
-from hive.graph.paging import Page, Query
-from hive.graph.partial import Lookup, PartialGraph
+from hive.graph.query.paging import Page, Query
+from hive.graph.query.partial import Lookup, PartialGraph
 from hive.graph.shapes import Summary
+from hive.graph.summaries.counts import as_lower_bounds
 from hive.memory.deltas.delta import Delta
 from hive.node.runtime.followers.graph_indexer import delta_origin
 from hive.protocol.reach.kinds import LOOKUP_COUNT_MAX, GraphQuestion, pack_time

@@ -27,8 +27,8 @@ from hive.api.graph.arguments import scope_of
 from hive.api.reach.evidence import RemoteEvidence
 from hive.api.reach.gathering import Gathering
 from hive.api.watches.events import Event, EventReader
-from hive.graph.evidence import EvidenceReader
-from hive.graph.evidence_lookups import WORDS
+from hive.graph.evidence.lookups import WORDS
+from hive.graph.evidence.reader import EvidenceReader
 from hive.memory.deltas.bodies import NAME_TEXT_BYTES_MAX
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State

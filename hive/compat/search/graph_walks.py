@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, NamedTuple
 from hive.graph.model import Direction, Edge, Hop, Link
 
 if TYPE_CHECKING:
-    from hive.graph.queries import Graph
-    from hive.graph.view import End, View
+    from hive.graph.query.view import End, View
+    from hive.graph.query.walks import Graph
 
 
 class Contradiction(NamedTuple):

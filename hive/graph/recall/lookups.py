@@ -13,11 +13,11 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
-from hive.graph.entities import Entities
-from hive.graph.index import Lane
 from hive.graph.marks import MarkKind
 from hive.graph.model import OPEN_END, Link
-from hive.graph.view import End, View, WorkLimitReached, skip_scan
+from hive.graph.query.entities import Entities
+from hive.graph.query.view import End, View, WorkLimitReached, skip_scan
+from hive.graph.storage.index import Lane
 from hive.graph.words import folded, name_terms, plain_spelling
 
 SCAN_COUNT_MAX: Final = 512

@@ -24,11 +24,11 @@ from itertools import chain, islice
 from math import fsum, inf, sqrt
 from typing import Final, NamedTuple
 
-from hive.graph.index import Lane
 from hive.graph.marks import stance_of
 from hive.graph.model import Link
 from hive.graph.recall.lookups import FactKey, Group, Lookups, fact_key
 from hive.graph.recall.question import Clarity, Mention, Question, RelationMatch, Unexplained
+from hive.graph.storage.index import Lane
 from hive.graph.words import key_of
 
 LENGTH_MAX: Final = 3

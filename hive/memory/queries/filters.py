@@ -73,7 +73,7 @@ class RecallFilter:
     snapshot: Snapshot | None = None
     """Set by a listing, to treat the deltas outside it as never written."""
     corrections: Corrections = NO_CORRECTIONS
-    """Set by the node for its own index; see `hive.graph.corrections`."""
+    """Set by the node for its own index; see `hive.graph.life_cycle.corrections`."""
 
 
 NO_FILTER: Final = RecallFilter()

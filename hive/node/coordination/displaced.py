@@ -17,7 +17,7 @@ from typing import Final
 
 import trio
 
-from hive.graph.index import GraphIndex
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.expiry import replaced_by

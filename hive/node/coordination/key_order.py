@@ -21,7 +21,7 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, QuorumNotMet, StateError, StoreError
-from hive.graph.index import GraphIndex
+from hive.graph.storage.index import GraphIndex
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import key_digest, without_displaced

@@ -21,7 +21,7 @@ from typing import Final, NamedTuple
 
 import trio
 
-from hive.graph.index import GraphIndex
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Version, key_digest, uncommitted_among

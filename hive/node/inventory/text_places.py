@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final, Protocol
 import trio
 
 from hive.errors import HiveError
-from hive.graph.lives import ALL, LifeReader
+from hive.graph.life_cycle.lives import ALL, LifeReader
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import origins_of
 from hive.node import clocks

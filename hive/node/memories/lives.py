@@ -6,8 +6,8 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import TypeVar
 
-from hive.graph.index import GraphIndex
-from hive.graph.lives import ALL, LifeReader
+from hive.graph.life_cycle.lives import ALL, LifeReader
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest

@@ -10,7 +10,7 @@ from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property, partial
 
-from hive.graph.lives import ALL, LifeReader
+from hive.graph.life_cycle.lives import ALL, LifeReader
 from hive.memory.deltas.bodies import InvalidateBody
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.version_hints import FIRST_BYTES

@@ -9,7 +9,7 @@ from typing import Any, Final, Protocol, TypeVar
 
 import trio
 
-from hive.graph.lives import page_of
+from hive.graph.life_cycle.lives import page_of
 from hive.memory.deltas.bodies import Content, ForgetBody
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life, key_digest, validity_at

@@ -186,7 +186,7 @@ def _unpacked(packed: _Packed) -> Condition:
 @record("graph", 1, bytes_max=PAYLOAD_BYTES_MAX)
 @dataclass(frozen=True, slots=True, kw_only=True)
 class GraphQuestion(Record):
-    """Asks for the graph statements needed to answer `lookups`; see `hive.graph.partial`."""
+    """Asks for the graph statements needed to answer `lookups`; see `hive.graph.query.partial`."""
 
     lookups: Annotated[
         tuple[tuple[str, str], ...],

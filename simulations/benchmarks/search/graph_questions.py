@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.graph.index import GraphIndex
 from hive.graph.model import Fact, Link, Origin, Scope, parse_time
+from hive.graph.query.view import View
 from hive.graph.recall.lookups import LinkFilter, Lookups
 from hive.graph.recall.question import Question
 from hive.graph.recall.selection import choose_links
-from hive.graph.view import View
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.search.embedders.single_words import WORD_MODEL

@@ -8,7 +8,7 @@ import pytest
 import trio
 
 from hive.errors import ConfigError, NotFound, NotPermitted, StoreError
-from hive.graph.evidence import MARKS_PER_ORG
+from hive.graph.evidence.reader import MARKS_PER_ORG
 from tests.support.node.node_world import found, living, run, settled, until
 
 pytestmark = pytest.mark.virtual_time

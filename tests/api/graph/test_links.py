@@ -10,9 +10,9 @@ import trio
 from hive.api.calls.call import Caller, find_agent
 from hive.api.service import Api
 from hive.errors import NotFound, NotPermitted
-from hive.graph import results
 from hive.graph.model import Scope
-from hive.graph.paging import Query
+from hive.graph.query import results
+from hive.graph.query.paging import Query
 from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import InvalidateBody, LinkBody
 from hive.memory.deltas.delta import Kind

@@ -7,8 +7,8 @@ import pytest
 import trio
 
 from hive import NotFound, StateError
-from hive.graph.index import GraphIndex
 from hive.graph.model import format_time
+from hive.graph.storage.index import GraphIndex
 from hive.importers.formats.records import record_of
 from hive.protocol.recovery.catch_up import CatchUp
 

@@ -4,13 +4,13 @@ from contextlib import closing
 
 import pytest
 
-from hive.graph.index import GraphIndex
 from hive.graph.model import Scope
+from hive.graph.query.view import View
 from hive.graph.recall import lookups
 from hive.graph.recall.lookups import LinkFilter, Lookups
 from hive.graph.recall.question import Question
 from hive.graph.recall.selection import choose_links
-from hive.graph.view import View
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody
 from hive.search.embedders.single_words import WORD_MODEL
 from hive.wire.randomness import Stream

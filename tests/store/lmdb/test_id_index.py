@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 
 from hive.errors import StateError
-from hive.graph.index import VERSION, VERSION_WITH_GAPS, GraphIndex
+from hive.graph.storage.index import VERSION, VERSION_WITH_GAPS, GraphIndex
 from hive.memory.deltas.log import Held, State, head_after
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import LINE_BYTES, Forget, PutForget, PutRun, Truncate
@@ -124,7 +124,7 @@ def test_the_graph_writes_only_its_newest_partition_of_blinded_ids(tmp_path, mon
             return written_bytes() - before
 
     whole = cost("whole")
-    monkeypatch.setattr("hive.graph.index.PARTITION_ROW_COUNT", 256)
+    monkeypatch.setattr("hive.graph.storage.index.PARTITION_ROW_COUNT", 256)
     assert 2 * cost("partitioned") < whole
     for name in ("whole", "partitioned"):
         with closing(GraphIndex(tmp_path / name)) as index:
@@ -132,7 +132,7 @@ def test_the_graph_writes_only_its_newest_partition_of_blinded_ids(tmp_path, mon
 
 
 def test_earlier_releases_do_not_accept_a_partitioned_graph(monkeypatch, deltas):
-    monkeypatch.setattr("hive.graph.index.PARTITION_ROW_COUNT", 2)
+    monkeypatch.setattr("hive.graph.storage.index.PARTITION_ROW_COUNT", 2)
     with closing(GraphIndex(None)) as index:
         for row, is_ahead in [(1, False), (2, False), (3, True), (3, False)]:
             index.add([(Held(row, deltas[row], State.LIVE), None)], is_ahead=is_ahead)

@@ -12,7 +12,7 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, MalformedFrame
-from hive.graph.evidence_lookups import (
+from hive.graph.evidence.lookups import (
     ANSWERED,
     ERASED,
     is_about_evidence,
@@ -21,7 +21,7 @@ from hive.graph.evidence_lookups import (
     versions_behind_marks,
 )
 from hive.graph.model import Scope
-from hive.graph.partial import statements
+from hive.graph.query.partial import statements
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
 from hive.node import clocks

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from hive.errors import StoreError
-from hive.graph.index import GraphIndex
+from hive.graph.storage.index import GraphIndex
 from hive.node.runtime.followers import graph_indexer
 from tests.support.node.node_world import bytes_under, found, living, run, until
 

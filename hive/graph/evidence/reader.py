@@ -24,12 +24,12 @@ from dataclasses import field
 from itertools import chain
 from typing import Final, NamedTuple
 
-from hive.graph.deltas import intact_body, is_from_move
-from hive.graph.index import GraphIndex
-from hive.graph.lineage import Lineage
+from hive.graph.evidence.lineage import Lineage
 from hive.graph.marks import Mark, MarkKind, in_turns
 from hive.graph.model import Scope
-from hive.graph.view import VERSION_COUNT_MAX, View
+from hive.graph.query.view import VERSION_COUNT_MAX, View
+from hive.graph.storage.deltas import intact_body, is_from_move
+from hive.graph.storage.index import GraphIndex
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.bodies import Content, ForgetBody, content_of
 from hive.memory.deltas.delta import Kind

@@ -10,7 +10,7 @@ import json
 import sqlite3
 from collections.abc import Collection
 
-from hive.graph.versions import VersionTable
+from hive.graph.storage.versions import VersionTable
 from hive.memory.life_cycle import edits_of_forgotten
 
 

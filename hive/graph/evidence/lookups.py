@@ -9,14 +9,14 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
-from hive.graph.evidence import EvidenceReader
-from hive.graph.index import GraphIndex
+from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.model import Link, Scope
-from hive.graph.partial import Lookup
+from hive.graph.query.partial import Lookup
+from hive.graph.query.view import VERSION_COUNT_MAX, View
 from hive.graph.recall.lookups import LinkFilter, Lookups
 from hive.graph.recall.question import Lexicon, Question
 from hive.graph.recall.selection import LINK_COUNT, choose_links
-from hive.graph.view import VERSION_COUNT_MAX, View
+from hive.graph.storage.index import GraphIndex
 from hive.graph.words import ID
 from hive.wire.ids import DeltaId
 

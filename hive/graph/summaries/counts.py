@@ -16,10 +16,10 @@ from typing import Any, Final, Generic, TypeVar
 
 from hive.graph.marks import in_turns, stance_of
 from hive.graph.model import Direction, Edge, Link, Origin
-from hive.graph.queries import NEAR_ENDS, Graph, LinkLookup
-from hive.graph.sample import Batch, LinkRow, Quota, Sample
+from hive.graph.query.view import View, WorkLimitReached
+from hive.graph.query.walks import NEAR_ENDS, Graph, LinkLookup
 from hive.graph.shapes import EntityCount, RelationCount, Summary
-from hive.graph.view import View, WorkLimitReached
+from hive.graph.summaries.sample import Batch, LinkRow, Quota, Sample
 from hive.graph.words import ID, plain_spelling, relation_spelling
 
 K = TypeVar("K", bound=Hashable)

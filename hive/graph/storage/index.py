@@ -28,8 +28,6 @@ from typing import Final, NamedTuple
 from weakref import WeakSet
 
 from hive.files import followed, sync_directory, sync_file
-from hive.graph.deltas import Deltas, FetchedDeltas, intact_body
-from hive.graph.hidden import HiddenIds
 from hive.graph.marks import (
     LANES_PER_ORG,
     Marking,
@@ -40,9 +38,11 @@ from hive.graph.marks import (
     stance_of,
 )
 from hive.graph.model import OPEN_END, Fact, Origin, fact_of
-from hive.graph.sql import ROWS_PER_STATEMENT, insert_rows, placeholders, select_in
-from hive.graph.versions import SCHEMA as VERSIONS_SCHEMA
-from hive.graph.versions import VersionTable
+from hive.graph.storage.deltas import Deltas, FetchedDeltas, intact_body
+from hive.graph.storage.hidden import HiddenIds
+from hive.graph.storage.sql import ROWS_PER_STATEMENT, insert_rows, placeholders, select_in
+from hive.graph.storage.versions import SCHEMA as VERSIONS_SCHEMA
+from hive.graph.storage.versions import VersionTable
 from hive.graph.words import ID, clear_caches, key_of, name_terms, plain_spelling, split_name
 from hive.memory.deltas.authority import org_in
 from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody, LinkBodyV2, content_of

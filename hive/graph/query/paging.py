@@ -19,11 +19,11 @@ from itertools import chain, islice
 from typing import Any, Final, Generic, NamedTuple, TypeVar
 
 from hive.errors import ConfigError, StateError
-from hive.graph.index import GraphIndex
 from hive.graph.model import Edge, Hop, Link, Scope
-from hive.graph.queries import Graph, Variant
+from hive.graph.query.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
+from hive.graph.query.walks import Graph, Variant
 from hive.graph.shapes import Summary
-from hive.graph.view import STEP_COUNT_MAX, Sharing, View, WorkLimitReached
+from hive.graph.storage.index import GraphIndex
 
 T = TypeVar("T")
 
@@ -65,7 +65,7 @@ class Page(NamedTuple, Generic[T]):
 
 
 class Query(NamedTuple, Generic[T]):
-    """A function of `hive.graph.results` with its arguments after the graph.
+    """A function of `hive.graph.query.results` with its arguments after the graph.
 
     If it `seeks`, it takes the key to continue after as a last argument. Its pages suggest
     variants of `names`.
@@ -78,7 +78,7 @@ class Query(NamedTuple, Generic[T]):
     label: str = ""
     """Its name in cursors, which must never change. The default is the function's name."""
     summarise: Callable[[Graph, Page[T]], Summary] | None = None
-    """A function of `hive.graph.summaries`, for the first page."""
+    """A function of `hive.graph.summaries.first_page`, for the first page."""
     inner_names: Callable[[T], Iterable[str]] | None = None
     """The names in an item from which the query continues."""
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from hive.graph.index import GraphIndex
-from hive.graph.sql import ROWS_PER_STATEMENT
+from hive.graph.storage.index import GraphIndex
+from hive.graph.storage.sql import ROWS_PER_STATEMENT
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import (
     Invalidation,

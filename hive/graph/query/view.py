@@ -18,10 +18,10 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
-from hive.graph.index import GraphIndex
-from hive.graph.lives import LifeReader
+from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Edge, Hop, Intervals, Link, Origin, Scope
+from hive.graph.storage.index import GraphIndex
 from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version

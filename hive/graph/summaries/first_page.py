@@ -10,17 +10,17 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any, Final
 
-from hive.graph import counts
-from hive.graph.counts import Tally
-from hive.graph.disagreements import Disagreements, hidden_by_spelling
 from hive.graph.marks import in_turns
 from hive.graph.model import Direction
-from hive.graph.paging import Page
-from hive.graph.queries import Graph
-from hive.graph.results import link_item
-from hive.graph.sample import Quota, Sample
+from hive.graph.query.disagreements import Disagreements, hidden_by_spelling
+from hive.graph.query.paging import Page
+from hive.graph.query.results import link_item
+from hive.graph.query.view import WorkLimitReached
+from hive.graph.query.walks import Graph
 from hive.graph.shapes import LinkView, RelationCount, Summary
-from hive.graph.view import WorkLimitReached
+from hive.graph.summaries import counts
+from hive.graph.summaries.counts import Tally
+from hive.graph.summaries.sample import Quota, Sample
 from hive.graph.words import likeness, plain_spelling, relation_words
 
 LEAD_QUOTA: Final = Quota(1_000, 20_000)

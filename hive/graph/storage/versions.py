@@ -14,9 +14,9 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from itertools import chain
 from typing import Any, Final, NamedTuple
 
-from hive.graph.deltas import Deltas, intact_body, is_intact
 from hive.graph.marks import MarkKind
-from hive.graph.sql import insert_rows, select_in
+from hive.graph.storage.deltas import Deltas, intact_body, is_intact
+from hive.graph.storage.sql import insert_rows, select_in
 from hive.memory.deltas.bodies import ForgetBody, content_of, may_have_key
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State

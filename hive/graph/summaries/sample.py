@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from hive.graph.model import Scope
-from hive.graph.view import AFTER_POSITION, FAR_END, PAUSE_STEP_COUNT, End, View
+from hive.graph.query.view import AFTER_POSITION, FAR_END, PAUSE_STEP_COUNT, End, View
 
 OTHER_TIMES_COUNT_MAX: Final = 1_000
 PROBED_MULTIPLE: Final = 4

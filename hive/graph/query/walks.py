@@ -19,10 +19,10 @@ from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from itertools import chain, groupby
 from typing import Any, Final, NamedTuple, TypeVar
 
-from hive.graph.entities import Entities
 from hive.graph.marks import CONTRADICTS, MarkKind, in_turns, stance_of
 from hive.graph.model import Direction, Edge, Hop, Intervals
-from hive.graph.view import SPELLINGS_PER_ORG, End, NameUse, View
+from hive.graph.query.entities import Entities
+from hive.graph.query.view import SPELLINGS_PER_ORG, End, NameUse, View
 from hive.graph.words import corrected_terms, key_of, likeness, spelling, split_name
 
 T = TypeVar("T")

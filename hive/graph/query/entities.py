@@ -12,7 +12,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.graph.view import View
+from hive.graph.query.view import View
 
 
 class Entities:

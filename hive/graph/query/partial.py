@@ -13,11 +13,11 @@ from functools import partial
 from typing import Any, TypeVar
 
 from hive.errors import StateError
-from hive.graph.deltas import Deltas, FetchedDeltas
-from hive.graph.index import GraphIndex
 from hive.graph.model import Edge, Origin, Scope
-from hive.graph.paging import Page, Pager, Query
-from hive.graph.view import End, NameUse, Naming, View, WorkLimitReached
+from hive.graph.query.paging import Page, Pager, Query
+from hive.graph.query.view import End, NameUse, Naming, View, WorkLimitReached
+from hive.graph.storage.deltas import Deltas, FetchedDeltas
+from hive.graph.storage.index import GraphIndex
 from hive.graph.words import ID, folded, key_of, plain_spelling
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held, State
@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 Lookup = tuple[str, str]
 """`subject`, `object`, `name`, `spelling` or `versions` with a name; `all`; or a kind of
-`hive.graph.evidence_lookups`.
+`hive.graph.evidence.lookups`.
 
 A node before protocol 7 reads a kind that it does not know as `object`.
 """

@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import chain, zip_longest
 from typing import Final, Literal, NamedTuple
 
-from hive.graph.deltas import Deltas, StoredDeltas
-from hive.graph.index import GraphIndex
+from hive.graph.storage.deltas import Deltas, StoredDeltas
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.log import Held
 from hive.memory.reissue import cited_parents, origins_of
 from hive.protocol.ports import StoreReader

@@ -11,9 +11,9 @@ from collections.abc import Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
-from hive.graph.deltas import intact_body
-from hive.graph.index import GraphIndex
-from hive.graph.lives import LifeReader
+from hive.graph.life_cycle.lives import LifeReader
+from hive.graph.storage.deltas import intact_body
+from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import content_of
 from hive.memory.life_cycle import BodyState, Version, key_digest
 from hive.memory.queries.filters import UNBOUNDED, Snapshot

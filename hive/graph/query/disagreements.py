@@ -19,14 +19,14 @@ from functools import lru_cache
 from itertools import chain, combinations
 from typing import Final
 
-from hive.graph.evidence import MARKS_PER_ORG, current_stances, reference_ms
+from hive.graph.evidence.reader import MARKS_PER_ORG, current_stances, reference_ms
 from hive.graph.marks import MarkKind, stance_of
 from hive.graph.model import Direction, Edge, Origin
-from hive.graph.paging import Undecoded
-from hive.graph.queries import Graph
-from hive.graph.results import undecoded
+from hive.graph.query.paging import Undecoded
+from hive.graph.query.results import undecoded
+from hive.graph.query.view import View, WorkLimitReached
+from hive.graph.query.walks import Graph
 from hive.graph.shapes import LinkView
-from hive.graph.view import View, WorkLimitReached
 from hive.graph.words import plain_spelling, relation_spelling, spelling
 
 STARTS_PER_ORG: Final = 32

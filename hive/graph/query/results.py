@@ -9,8 +9,8 @@ from functools import partial
 from typing import Final, TypedDict
 
 from hive.graph.model import Direction, Edge, Hop, Link, format_time
-from hive.graph.paging import Item, Undecoded
-from hive.graph.queries import Graph
+from hive.graph.query.paging import Item, Undecoded
+from hive.graph.query.walks import Graph
 from hive.graph.shapes import LinkView as LinkView
 
 CONTRADICTION_LINK_COUNT_MAX: Final = 100

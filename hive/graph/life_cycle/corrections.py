@@ -11,8 +11,8 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import replace
 
-from hive.graph.index import GraphIndex
-from hive.graph.lives import ALL, LifeReader
+from hive.graph.life_cycle.lives import ALL, LifeReader
+from hive.graph.storage.index import GraphIndex
 from hive.memory.queries.filters import NO_CORRECTIONS, Corrections, RecallFilter
 
 

@@ -6,10 +6,10 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
-from hive.graph.deltas import intact_body
-from hive.graph.evidence import EvidenceReader, Flaw, Standing
-from hive.graph.lineage import Relative
+from hive.graph.evidence.lineage import Relative
+from hive.graph.evidence.reader import EvidenceReader, Flaw, Standing
 from hive.graph.model import fact_of, format_time
+from hive.graph.storage.deltas import intact_body
 from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, content_of
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.deltas.log import Held

@@ -6,8 +6,8 @@ import json
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from hive.graph.index import GraphIndex
-from hive.graph.versions import VersionTable
+from hive.graph.storage.index import GraphIndex
+from hive.graph.storage.versions import VersionTable
 from hive.memory.life_cycle import BodyState
 from hive.wire.ids import DeltaId
 

@@ -1,0 +1,1 @@
+"""What deltas say about each other: disputes, citations and lineage."""

@@ -1,0 +1,1 @@
+"""Reads the versions of memories from the index, for `hive.memory.life_cycle`."""

@@ -1,0 +1,1 @@
+"""Graph queries: the scope that one sees, its walk, and its pages of results."""

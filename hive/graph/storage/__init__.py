@@ -1,0 +1,1 @@
+"""The SQLite index, and the deltas from which it is built."""

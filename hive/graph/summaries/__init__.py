@@ -1,0 +1,1 @@
+"""The counts and leads on the first page of a query."""
