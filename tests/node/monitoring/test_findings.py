@@ -10,7 +10,7 @@ import pytest
 
 from hive.errors import HiveError, StoreError
 from hive.federation.renewal import postdated_issuers, renewed_issuer
-from hive.graph.index import GraphIndex
+from hive.graph.storage.index import GraphIndex
 from hive.node.monitoring import health
 from hive.node.relocation.writer import RelocationWriter
 from hive.node.trust import seals
