@@ -35,7 +35,7 @@ LOG = """
 """The governance log and its applications."""
 SERVERS = "fastapi hypercorn mcp starlette hive.server"
 UNUSED = """
-    cedarpy numba onnxruntime opendp pkcs11 psycopg pydantic rich tokenizers wordllama
+    cedarpy hnswlib numba onnxruntime opendp pkcs11 psycopg pydantic rich tokenizers wordllama
     hive.api.admin hive.importers hive.simulations
 """
 COMMAND = """
@@ -50,7 +50,7 @@ print(json.dumps([name for name in sys.modules if name not in before]))
 LIBRARIES = """
     _sodium attr attrs cli click hive idna lmdb msgpack nacl outcome sniffio sortedcontainers trio
 """
-SEARCH_LIBRARIES = "hnswlib numpy simsimd tantivy"
+SEARCH_LIBRARIES = "numpy simsimd tantivy"
 PACKAGES = {
     "hive": """
         api cli client compat custody federation graph memory node policy protocol search store

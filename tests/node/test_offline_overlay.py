@@ -1,15 +1,25 @@
-"""A node that is not online builds its network components only when something asks for them."""
+"""An offline node builds its network and governance parts only when something asks for them."""
 
 import pytest
 import trio
 
 from hive import initialise
+from hive.api.service import Api
+from hive.errors import Refused, ResourceError
 from hive.federation.governance_files import CharterFile
 from hive.node import clocks
+from hive.node.credentials.stored import REVERTED_META
 from hive.node.first_node import open_founder
 from hive.node.home import Home
 from hive.protocol.commands import Done, Subscribe
+from hive.protocol.consensus.ledger import first_position
+from hive.protocol.consensus.service import Governance
+from hive.protocol.policy.known_policies import KnownPolicies
+from hive.protocol.ports import PutMeta
 from hive.protocol.replication import Replication
+from hive.protocol.state.formats import protocol_without_log
+from hive.store.memory_store import MemoryStore
+from hive.wire.version import NEW_FORMATS, OWN
 from tests.support.node.node_world import federation, found, living, run, until
 
 pytestmark = pytest.mark.virtual_time
@@ -66,5 +76,56 @@ def test_a_member_of_a_governed_federation_writes_and_reads_without_an_overlay(t
             await trio.sleep(5)  # the peer asks for a link to the voter meanwhile
             assert [hit["id"] for hit in (await bell.call("recall", text="pump"))["hits"]] == [id]
             assert Replication not in component_types(bell.node)
+
+    run(main)
+
+
+def test_a_log_that_is_enabled_offline_is_read_by_the_next_command(home):
+    async def main():
+        async with living(home, is_online=False) as one:
+            assert Governance not in component_types(one.node)
+            assert one.node.governance.is_upgraded
+            await one.call("policy_propose", source='namespace = "home/legal"', approve=True)
+            index = one.node.governance.status().index
+        async with living(home, is_online=False) as one:
+            assert Governance in component_types(one.node)
+            assert one.node.governance.status().index >= index > 0
+
+    run(main)
+
+
+def test_only_the_exact_position_of_an_empty_log_counts_as_no_log():
+    store = MemoryStore()
+    assert protocol_without_log(store) == OWN.floor
+    empty = first_position(NEW_FORMATS)
+    store.apply([empty])
+    assert protocol_without_log(store) == NEW_FORMATS
+    for other in (first_position(OWN.newest + 1).value, empty.value[:-1], b""):
+        store.apply([PutMeta(empty.name, other)])
+        assert protocol_without_log(store) is None
+
+
+def test_a_write_that_may_have_missed_a_policy_is_refused_without_a_stored_log(home, monkeypatch):
+    monkeypatch.setattr(KnownPolicies, "is_behind", lambda self, now: True)
+
+    async def main():
+        async with living(home, is_online=False) as one:
+            with trio.fail_after(120), pytest.raises(Refused):
+                await one.call("remember", text="the pump leaks", namespace="commons")
+
+    run(main)
+
+
+def test_a_doubted_token_is_refused_without_the_remote_services(home):
+    async def main():
+        async with living(home, is_online=False) as one:
+            token = (await one.call("token_create", agent="me"))["token"]
+            Api(one.node).authenticate(token)
+            await trio.sleep(1)
+            one.node.store.apply([PutMeta(REVERTED_META, clocks.now_ms().to_bytes(8))])
+        async with living(home, is_online=False) as one:
+            with pytest.raises(ResourceError, match="revert"):
+                Api(one.node).authenticate(token)
+            assert not one.node.has_remote_services
 
     run(main)

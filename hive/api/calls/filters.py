@@ -17,7 +17,6 @@ from hive.memory.queries.filters import NO_FILTER, RecallFilter
 from hive.memory.queries.where import compile_where
 from hive.node import clocks
 from hive.node.presentation import views
-from hive.search.text.dates import named_period
 from hive.trust.records import OrgRecord
 from hive.wire.ids import Inception
 
@@ -68,6 +67,8 @@ def parse_filter(call: Call, given: HistoryFilters, *, is_read: bool = False) ->
 
 
 def _period(text: str) -> tuple[int, int] | None:
+    from hive.search.text.dates import named_period
+
     return named_period(text, clocks.read().wall_us // 1_000)
 
 

@@ -10,7 +10,6 @@ from __future__ import annotations
 import errno
 from pathlib import Path
 
-import hnswlib
 import numpy as np
 from numpy.typing import NDArray
 
@@ -60,6 +59,8 @@ class HnswGraph:
     def __init__(self, dimensions: int, config: VectorsConfig) -> None:
         self._config = config
         self._dimensions = dimensions
+        import hnswlib  # only large namespaces get a graph
+
         self._index = hnswlib.Index(space="ip", dim=dimensions)
 
     @property

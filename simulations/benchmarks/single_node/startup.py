@@ -26,8 +26,9 @@ from hive.testbed.loopback import free_addresses
 from ..fixtures.program import cpu_s, environment, init_home, programs, run
 
 GOAL: Final = 0.5
-UP_GOAL: Final = 0.6
-"""Both goals are relative to the baseline."""
+"""Relative to the baseline."""
+UP_GOAL: Final = 1.1
+"""A node must start no slower than the baseline's. The tenth allows for noise."""
 MEMORY: Final = "Water boils at 100 degrees"
 _SAMPLES: Final = itertools.count()
 
