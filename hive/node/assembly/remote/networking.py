@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from functools import partial
-from typing import Final
+from typing import Final, cast
 
-from hive.node.assembly.parts import NodeParts
+from hive.node.assembly.parts import Networking, NodeParts
 from hive.node.home import NODE
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.issuer import messages as issuer
@@ -33,15 +33,17 @@ RELAYED_LABELS: Final = (
 
 
 def build_known_addresses(node: NodeParts) -> None:
-    node.networking.peer_cache = PeerCache(
+    networking = cast("Networking", node.networking)
+    networking.peer_cache = PeerCache(
         node.home, node.settings.bootstrap, node.log, node.networking.servers.addresses
     )
-    node.networking.org_peers = OrgPeers(node.peer, node.store, node.networking.peer_cache)
+    networking.org_peers = OrgPeers(node.peer, node.store, node.networking.peer_cache)
 
 
 def build_routing(node: NodeParts) -> None:
     """The advertised addresses, and the relaying of requests. Needs the driver."""
-    node.networking.addresses = AdvertisedAddresses(
+    networking = cast("Networking", node.networking)
+    networking.addresses = AdvertisedAddresses(
         node.settings,
         node.own,
         partial(node.keyring.signer, NODE),
