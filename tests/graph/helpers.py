@@ -3,9 +3,9 @@
 from dataclasses import replace
 from functools import partial
 
+from hive.graph.evidence.disagreements import Disagreements
 from hive.graph.model import Scope
 from hive.graph.query import results
-from hive.graph.query.disagreements import Disagreements
 from hive.graph.query.paging import Pager, Query
 from hive.graph.summaries import first_page
 from hive.memory.deltas.bodies import EntityBody, InvalidateBody, LinkBody

@@ -11,7 +11,7 @@ So the ids always belong to a prefix of the items, also in an error after a part
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from functools import partial
@@ -37,7 +37,7 @@ from hive.memory.life_cycle import Life
 from hive.node.concurrency.pacing import SLICE_S
 from hive.policy.decisions import ALLOW
 from hive.trust.capability import INVALIDATE, SUPERSEDE
-from hive.wire.ids import DeltaId, RecordId
+from hive.wire.ids import RecordId
 
 T = TypeVar("T")
 
@@ -90,18 +90,16 @@ async def _edit_first(
     call: Call,
     kind: Kind,
     items: Sequence[Item],
-    edit: Callable[[Call, _Targets, Sequence[Item]], Awaitable[Sequence[DeltaId]]],
+    edit: Callable[[Call, _Targets, Sequence[Item]], Awaitable[WrittenIds]],
 ) -> WrittenIds:
     """What an interrupted request with the same `Idempotency-Key` wrote is a prefix too."""
-    ids: Iterable[DeltaId | None]
     if call.earlier or not items:
         ids = takewhile(bool, map(call.earlier.id_of, range(len(items))))
-    else:
-        ids = await edit(call, await _targets(call, kind, [item["id"] for item in items]), items)
-    return {"ids": [id.hex() for id in ids if id]}
+        return {"ids": [id.hex() for id in ids if id]}
+    return await edit(call, await _targets(call, kind, [item["id"] for item in items]), items)
 
 
-async def _update(call: Call, targets: _Targets, items: Sequence[UpdateItem]) -> Sequence[DeltaId]:
+async def _update(call: Call, targets: _Targets, items: Sequence[UpdateItem]) -> WrittenIds:
     namespace, org, named = targets
     replaced: set[bytes] = set()
 
@@ -116,18 +114,18 @@ async def _update(call: Call, targets: _Targets, items: Sequence[UpdateItem]) ->
     async with call.shared.editing:
         await call.node.driver.wait_for_writes()
         lives = await call.node.lives.of_all(namespace, org, named)
-        return await _write(call, targets, partial(draft_at, lives))
+        return await _write(call, namespace, await _prefix(partial(draft_at, lives), len(named)))
 
 
 async def _invalidate(
     call: Call, targets: _Targets, items: Sequence[InvalidationItem]
-) -> Sequence[DeltaId]:
+) -> WrittenIds:
     async def draft_at(position: int) -> Draft:
         item = items[position]
         ending = item.get("valid_until"), item.get("reason", "")
         return await invalidation_draft(call, item["id"], targets.named[position], *ending)
 
-    return await _write(call, targets, draft_at)
+    return await _write(call, targets.namespace, await _prefix(draft_at, len(targets.named)))
 
 
 async def _targets(call: Call, kind: Kind, ids: Sequence[str]) -> _Targets:
@@ -169,9 +167,6 @@ def _needs_own_call() -> ConfigError:
     )
 
 
-async def _write(
-    call: Call, targets: _Targets, draft_at: Callable[[int], Awaitable[Draft | None]]
-) -> Sequence[DeltaId]:
-    drafts = await _prefix(draft_at, len(targets.named))
+async def _write(call: Call, namespace: str, drafts: Sequence[Draft]) -> WrittenIds:
     numbered = [replace(draft, item=position) for position, draft in enumerate(drafts)]
-    return await call.write(targets.namespace, numbered)
+    return {"ids": [id.hex() for id in await call.write(namespace, numbered)]}

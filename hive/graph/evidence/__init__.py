@@ -1,1 +1,1 @@
-"""What deltas say about each other: disputes, citations and lineage."""
+"""What deltas say about each other: disputes, disagreements, citations and lineage."""

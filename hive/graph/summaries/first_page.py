@@ -10,9 +10,9 @@ from dataclasses import replace
 from itertools import chain
 from typing import Any, Final
 
+from hive.graph.evidence.disagreements import Disagreements, hidden_by_spelling
 from hive.graph.marks import in_turns
 from hive.graph.model import Direction
-from hive.graph.query.disagreements import Disagreements, hidden_by_spelling
 from hive.graph.query.paging import Page
 from hive.graph.query.results import link_item
 from hive.graph.query.view import WorkLimitReached
