@@ -33,7 +33,7 @@ from hive.protocol.erasure.receipts import Progress, erasable
 from hive.protocol.policy.queued_writes import outbox_as_in
 from hive.protocol.policy.retirement import PURGED, tombstones
 from hive.protocol.ports import Write, all_cut_offs
-from hive.store.backups.backup import cut_offs_as_in, logs_as_in
+from hive.store.backups.carried_over import cut_offs_as_in, logs_as_in
 from hive.store.errors import fault_of
 from hive.store.import_history import has_plain_names, marks_file, remove_plain_names
 from hive.store.import_log import ImportLog
