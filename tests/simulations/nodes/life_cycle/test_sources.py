@@ -2,7 +2,7 @@
 
 import pytest
 
-from hive.api.memories import import_edits
+from hive.api.calls.call import Call
 from hive.importers.rows.adoption import Adoption
 from hive.memory.deltas.delta import Kind
 from simulations.nodes.life_cycle.sources import BATCH_OPERATIONS
@@ -49,15 +49,15 @@ def test_rows_that_are_approved_after_their_file_has_changed_are_updated_or_ende
 
 @pytest.mark.parametrize("kind", [Kind.SUPERSEDE, Kind.INVALIDATE], ids=lambda kind: kind.name)
 def test_a_batch_that_acknowledges_an_unwritten_edit_is_found(monkeypatch, kind):
-    write = import_edits._write
+    write = Call.write
 
     async def skip_last(call, namespace, drafts):
-        if drafts[0].kind != kind:
+        if len(drafts) < 2 or drafts[0].kind != kind:
             return await write(call, namespace, drafts)
-        ids = (await write(call, namespace, drafts[:-1]))["ids"]
-        return {"ids": [*ids, ids[-1]]}
+        ids = await write(call, namespace, drafts[:-1])
+        return (*ids, ids[-1])
 
-    monkeypatch.setattr(import_edits, "_write", skip_last)
+    monkeypatch.setattr(Call, "write", skip_last)
     (violation,) = run().violations
     assert violation.text.startswith("rows after a sync")
 
