@@ -26,11 +26,11 @@ from hive.node.identity.restore import Copy, await_new_identity
 from hive.node.issuer.server import IssuerServer
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.links import Link, Links, free_port_like
-from hive.node.network.peer_cache import OrgPeers, PeerCache, parsed
 from hive.node.network.presets import datagram_config, link_config, stream_config
 from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.network.trust_lookup import TrustLookup
 from hive.node.orgs.server_dialler import ServerDialler
+from hive.node.peer_cache import OrgPeers, PeerCache, parsed
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
 from hive.node.runtime.first_catch_up import FirstCatchUp

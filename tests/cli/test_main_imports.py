@@ -171,3 +171,13 @@ def test_with_governance_a_command_reads_the_log_without_raft(tmp_path, pytestco
         modules = imported(pytestconfig, home, arguments)
         assert "hive.protocol.consensus.ledger" in modules
         assert not below(f"{NETWORK} {RAFT} {SERVERS} {UNUSED}", modules)
+
+
+@pytest.mark.integration
+def test_a_write_that_goes_to_the_outbox_imports_no_more(tmp_path, pytestconfig, monkeypatch):
+    home = joined_home(tmp_path, is_governed=False)
+    monkeypatch.setenv("HIVE_OUTBOX", "true")
+    arguments = "remember beavers --namespace commons"
+    assert_only_pinned(imported(pytestconfig, home, arguments), arguments)
+    with hive.connect(home) as client:
+        assert "beavers" in str(client.call("outbox_list"))

@@ -73,8 +73,8 @@ from hive.wire.ids import FederationId, Inception, RecordId
 if TYPE_CHECKING:
     from hive.node.identity.addresses import AdvertisedAddresses
     from hive.node.listener import Listener, NetworkServices
-    from hive.node.network.peer_cache import OrgPeers, PeerCache
     from hive.node.orgs.server_dialler import ServerDialler
+    from hive.node.peer_cache import OrgPeers, PeerCache
     from hive.node.pool.service import Pool
     from hive.node.retirement.holdings import HoldingsService
     from hive.node.retirement.service import RetirementService
@@ -102,8 +102,11 @@ class Networking:
 
     @cached_property
     def peer_cache(self) -> PeerCache:
-        self._node.build_remote()
-        return self.peer_cache
+        """Not a remote service: the refusal of an offline write lists the saved addresses."""
+        from hive.node.peer_cache import PeerCache
+
+        node = self._node
+        return PeerCache(node.home, node.settings.bootstrap, node.log, self.servers.addresses)
 
     @cached_property
     def org_peers(self) -> OrgPeers:

@@ -28,7 +28,7 @@ from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
 from hive.node.network.local_addresses import usable_hosts
-from hive.node.network.peer_cache import RESOLVE_TIMEOUT_S
+from hive.node.peer_cache import RESOLVE_TIMEOUT_S
 from hive.node.reporting.logs import Log
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode

@@ -38,7 +38,7 @@ from hive.node.identity.provisioning import complete_template
 from hive.node.identity.records import newest_record, node_search
 from hive.node.index_files import remove_index
 from hive.node.issuer.client import ask_for_renewal
-from hive.node.network.peer_cache import PeerCache
+from hive.node.peer_cache import PeerCache
 from hive.node.reporting.logs import Log
 from hive.protocol.persistence.damage import damaged_records
 from hive.protocol.ports import PutMeta, PutRecord

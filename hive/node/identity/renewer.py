@@ -39,7 +39,7 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId
 
 if TYPE_CHECKING:
-    from hive.node.network.peer_cache import PeerCache
+    from hive.node.peer_cache import PeerCache
 
 UNANSWERED_US: Final = 45 * SECOND_US
 NEW_KEY_COUNT: Final = 2
@@ -172,8 +172,6 @@ class Renewer:
         self, letter: RenewalLetter, *, is_online: bool = True
     ) -> tuple[RenewalReply | None, list[HiveError]]:
         """The first reply that grants the request, if any, and the errors of the other issuers."""
-        from hive.node.issuer.client import ask_for_renewal
-
         node, service = self._node, self._node.identity.issuer_service
         refusals: list[HiveError] = []
         if service.may_renew(letter.kind):
@@ -185,6 +183,8 @@ class Renewer:
             refusals.append(service.closed)
         if not is_online:
             return None, refusals
+        from hive.node.issuer.client import ask_for_renewal
+
         is_granted = partial(self.admits_successor, letter)
         chain = service.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
         granted, errors = await ask_for_renewal(

@@ -8,7 +8,7 @@ from typing import Final
 import trio
 
 from hive.errors import StateError
-from hive.node.network.peer_cache import PeerCache
+from hive.node.peer_cache import PeerCache
 from hive.node.presentation.labels import NodeLabels
 from hive.node.presentation.views import View
 from hive.node.runtime.driver import Driver

@@ -7,7 +7,7 @@ from typing import Final
 from hive.addresses import format_address
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.all import Facades
-from hive.node.network.peer_cache import PeerCache
+from hive.node.peer_cache import PeerCache
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.ports import PutMeta
 from hive.store.lmdb.store import LmdbStore

@@ -13,7 +13,7 @@ from typing import Final, NamedTuple, Protocol
 from hive.addresses import format_address, is_numeric, parse_seed, subnet_of
 from hive.node.concurrency.committing import commit_in_order
 from hive.node.facades.all import Facades
-from hive.node.network.peer_cache import PeerCache
+from hive.node.peer_cache import PeerCache
 from hive.node.relay.routes import InviteAddresses
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.ports import PutMeta, Write, noted

@@ -10,8 +10,8 @@ from hive.node.home import NODE
 from hive.node.identity.addresses import AdvertisedAddresses
 from hive.node.issuer import messages as issuer
 from hive.node.issuer.standby_keys import StandbyKeys
-from hive.node.network.peer_cache import OrgPeers, PeerCache
 from hive.node.orgs.messages import JoinMessage, MemberMessage
+from hive.node.peer_cache import OrgPeers
 from hive.node.relay.forwarder import Forwarder
 from hive.node.relay.relays import Relays
 from hive.node.relay.router import Router
@@ -34,9 +34,6 @@ RELAYED_LABELS: Final = (
 
 def build_known_addresses(node: NodeParts) -> None:
     networking = cast("Networking", node.networking)
-    networking.peer_cache = PeerCache(
-        node.home, node.settings.bootstrap, node.log, node.networking.servers.addresses
-    )
     networking.org_peers = OrgPeers(node.peer, node.store, node.networking.peer_cache)
 
 

@@ -15,10 +15,9 @@ import trio.testing
 
 from hive.addresses import parse_seed
 from hive.errors import ConfigError
-from hive.node import listener
+from hive.node import listener, peer_cache
 from hive.node.home import Home
-from hive.node.network import peer_cache
-from hive.node.network.peer_cache import ADDRESSES_PER_NAME_MAX, PEERS_MAX, PeerCache, parsed
+from hive.node.peer_cache import ADDRESSES_PER_NAME_MAX, PEERS_MAX, PeerCache, parsed
 from hive.node.reporting.logs import Log
 from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.discovery.records import open_untrusted

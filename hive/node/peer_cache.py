@@ -14,7 +14,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import trio
 
@@ -25,10 +25,12 @@ from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.network import Network
 from hive.node.home import Home
 from hive.node.reporting.logs import Log
-from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.limits.bounded import in_turn
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, Write
+
+if TYPE_CHECKING:
+    from hive.protocol.connections.handshake import KnownPeer
 
 RESOLVE_TIMEOUT_S: Final = 5
 NAMES_INTERVAL_S: Final = 600
