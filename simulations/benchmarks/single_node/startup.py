@@ -4,6 +4,7 @@ Whole processes are measured, in user and system CPU time, and the programs take
 home that it created, with one memory; `remember` runs last, and adds another in each round.
 `hive up` counts until it has answered `/healthz`. FastAPI and the MCP SDK are loaded by the first
 request that needs them. The goal of the three commands is relative to release 0.11.
+`hive --version` shows what starting Python and the command line costs.
 """
 
 from __future__ import annotations
@@ -45,6 +46,8 @@ class StartupReport:
     """A whole `hive list` process."""
     remember_cpu_s: dict[str, float] = field(default_factory=dict)
     """A whole `hive remember` process."""
+    version_cpu_s: dict[str, float] = field(default_factory=dict)
+    """`hive --version`, which opens no home. It has no goal."""
 
     def _rows(self) -> list[tuple[str, dict[str, float], float]]:
         """Each command, with its times and its goal."""
@@ -74,6 +77,7 @@ class StartupReport:
             "up": _figures(self.up_cpu_s, UP_GOAL),
             "list": _figures(self.list_cpu_s, GOAL),
             "remember": _figures(self.remember_cpu_s, GOAL),
+            "version": {"cpu_s": self.version_cpu_s},
             "goal_met": None if self.ratio is None else self.goal_met,
         }
 
@@ -81,12 +85,17 @@ class StartupReport:
         """The figures beside the goals."""
         lines = []
         for command, times, goal in self._rows():
-            lines += [command, *(f"  {name:10}{used:.2f} CPU s" for name, used in times.items())]
+            lines += _lines(command, times)
             if (ratio := _ratio(times)) is not None:
                 lines.append(f"  {'ratio':10}{ratio:.2f} (goal {goal})")
+        lines += _lines("hive --version", self.version_cpu_s)
         if self.ratio is None:
             lines.append("The goals were not checked: they need --baseline.")
         return "\n".join(lines)
+
+
+def _lines(command: str, times: dict[str, float]) -> list[str]:
+    return [command, *(f"  {name:10}{used:.2f} CPU s" for name, used in times.items())]
 
 
 def _figures(times: dict[str, float], goal: float) -> dict[str, object]:
@@ -105,7 +114,7 @@ def measure(round_count: int = 9, *, baseline: Path | None = None) -> StartupRep
             init_home(program, Path(folder, name))
             run(program, Path(folder, name), "remember", MEMORY)
         medians = []
-        for timed in (_recall_s, _up_s, _list_s, _remember_s):
+        for timed in (_recall_s, _up_s, _list_s, _remember_s, _version_s):
             rounds = [
                 {name: timed(program, Path(folder, name)) for name, program in compared.items()}
                 for _ in range(1 + round_count)
@@ -161,6 +170,12 @@ def _remember_s(program: Sequence[str], home: Path) -> float:
     """Each text is new, so that every round stores a memory."""
     before_s = _children_cpu_s()
     run(program, home, "remember", f"Ice melted in sample {next(_SAMPLES)}")
+    return _children_cpu_s() - before_s
+
+
+def _version_s(program: Sequence[str], home: Path) -> float:
+    before_s = _children_cpu_s()
+    subprocess.run([*program, "--version"], check=True, capture_output=True, env=environment())
     return _children_cpu_s() - before_s
 
 
