@@ -13,6 +13,7 @@ from tests.compatibility.release import (
     PROTOCOL_12,
     PROTOCOL_13,
     RELEASE_0_10,
+    RELEASE_0_11,
     Build,
     Federation,
     eventually,
@@ -21,6 +22,7 @@ from tests.compatibility.release import (
 from_0_8 = pytest.mark.parametrize("release", [PROTOCOL_12], indirect=True)
 from_0_9 = pytest.mark.parametrize("release", [PROTOCOL_13], indirect=True)
 from_0_10 = pytest.mark.parametrize("release", [RELEASE_0_10], indirect=True)
+from_0_11 = pytest.mark.parametrize("release", [RELEASE_0_11], indirect=True)
 
 
 @dataclass

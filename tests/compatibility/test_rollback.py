@@ -1,8 +1,8 @@
-"""The upgrade notes' rollbacks to releases 0.9 and 0.10. Each home is then upgraded again."""
+"""The upgrade notes' rollbacks to releases 0.9 to 0.11. Each home is then upgraded again."""
 
 import pytest
 
-from tests.compatibility.installation import from_0_9, from_0_10
+from tests.compatibility.installation import from_0_9, from_0_10, from_0_11
 from tests.compatibility.pool_states import remember
 from tests.compatibility.release import eventually
 from tests.compatibility.test_project_repairs import (
@@ -92,3 +92,31 @@ def test_memories_erasures_and_revoked_tokens_survive_a_rollback_to_0_10(site, r
     sync("Ann Weller owes money", "Bo keeps bees")
     assert "Weller" not in str(site.texts())
     assert "The gate closes at nine." in site.texts()
+
+
+@from_0_11
+def test_synced_rows_and_links_survive_a_rollback_to_0_11(site, release):
+    def sync(maker, *rows):
+        site.write("pumps.csv", "id,text", *rows)
+        site.write("links.csv", "subject,relation,object", f"Pump,made_by,{maker}")
+        site.run("import pumps.csv --sync --yes")
+        site.run("kg import links.csv --sync --yes")
+
+    def makers():
+        return [link["object"] for link in site.run("kg query Pump")["links"]]
+
+    site.create("ann", "init --upgraded")
+    sync("Acme", "1,Pump one runs", "2,Pump two runs", "3,Pump three runs")
+    site.install()
+    sync("Bell", "1,Pump one leaks", "2,Pump two hums")
+
+    site.install(release)
+    assert site.texts() == ["Pump one leaks", "Pump two hums"]
+    assert site.run("recall leaks")["hits"][0]["text"] == "Pump one leaks"
+    assert makers() == ["Bell"]
+    sync("Kestrel", "1,Pump one is dry", "2,Pump two hums")
+
+    site.install()
+    sync("Kestrel", "1,Pump one is dry", "2,Pump two stalls")
+    assert site.texts() == ["Pump one is dry", "Pump two stalls"]
+    assert makers() == ["Kestrel"]
