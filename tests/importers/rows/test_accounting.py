@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from hive.errors import NotFound
 from hive.importers.rows import changes, erasures
 from hive.importers.rows.sources import Sources
 from hive.wire.randomness import Stream
@@ -125,6 +126,14 @@ class Oracle:
     def versions(self, id):
         return self.space.client.history(id)["memories"]
 
+    def copy_versions(self, copy):
+        """An earlier version of an expired memory is a copy until the next sweep erases it."""
+        try:
+            return self.versions(copy["id"])
+        except NotFound:
+            assert copy["text"] in self.expired
+            return [copy]
+
     def readable(self, text):
         listed = self.space.client.memories(prefix=self.space.name, include_superseded=True)
         return [memory["id"] for memory in listed if memory["text"] == text]
@@ -138,7 +147,7 @@ class Oracle:
         done = run(self.space.home, "forget", memory["id"])
         assert {other["id"] for other in self.space.memories()} == others
 
-        copies = [old for copy in done.get("copies", ()) for old in self.versions(copy["id"])]
+        copies = [old for copy in done.get("copies", ()) for old in self.copy_versions(copy)]
         assert set(self.readable(memory["text"])) <= {old["id"] for old in copies}
         if copies and takes_copies:
             self.erased |= lines_in(old["text"] for old in copies)
