@@ -11,8 +11,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, Self, Unpack, cast
 
+from hive.api.aggregates.results import Aggregates, Budgets
 from hive.api.calls import results
-from hive.client import watching
+from hive.client import shapes, watching
 from hive.client.faults import forked
 from hive.client.graph import GraphMethods
 from hive.client.links import Link as Link
@@ -27,8 +28,6 @@ from hive.paths import read_path
 from hive.system import exists
 
 if TYPE_CHECKING:
-    from hive.api.aggregates.results import Aggregates, Budgets
-    from hive.client import shapes
     from hive.custody.passphrase import Passphrase
 
 PAGE_COUNT: Final = 256
