@@ -47,6 +47,16 @@ from cli.main import main
 main(sys.argv[1:], standalone_mode=False)
 print(json.dumps([name for name in sys.modules if name not in before]))
 """
+SLOW = """
+import pathlib, sys, time
+import hive
+
+with hive.connect(pathlib.Path(sys.argv[1])) as client:
+    client.remember("otters hold hands")
+    client.recall("otters")
+    time.sleep(3)  # each follower wakes within this time
+print(*sys.modules)
+"""
 LIBRARIES = """
     _sodium attr attrs cli click hive idna lmdb msgpack nacl outcome sniffio sortedcontainers trio
 """
@@ -130,6 +140,13 @@ def test_a_command_without_a_node_imports_only_the_pinned_packages(
     with hive.connect(home) as client:
         client.remember("otters hold hands")
     assert_only_pinned(imported(pytestconfig, home, arguments), arguments)
+
+
+@pytest.mark.integration
+def test_background_tasks_of_a_slow_command_import_no_more(tmp_path):
+    hive.initialise(tmp_path / "home")
+    output = subprocess.check_output([sys.executable, "-c", SLOW, tmp_path / "home"], text=True)
+    assert not below(f"{NETWORK} {LOG} {SERVERS}", output.split())
 
 
 def joined_home(folder, *, is_governed):

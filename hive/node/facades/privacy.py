@@ -18,6 +18,8 @@ class PrivacyBudgets:
 
     def grants(self) -> list[tuple[Inception, str, Grant]]:
         """Each active grant, with the organisation that may query and the namespace."""
+        if not self._peer.core.policies.has_log():
+            return []
         return self._peer.aggregates.budgets.grants()
 
     def spent(self, org: Inception, namespace: str) -> Loss:
