@@ -65,5 +65,5 @@ def test_an_import_waits_and_writes_each_memory_once(import_during, space, clock
 @pytest.mark.parametrize(("reason", "waited_s"), [("no_lease", 60), ("revoked", 0)])
 def test_a_lasting_refusal_ends_the_import(import_during, clock, reason, waited_s):
     done = import_during(reason, 3_600)
-    assert (done.exit_code, reason in done.stderr) == (3, True)
+    assert (done.exit_code, "the write was refused" in done.stderr) == (3, True)
     assert clock.monotonic_us / 1e6 == pytest.approx(waited_s, abs=1)

@@ -308,7 +308,7 @@ def test_the_commands_query_export_and_verify(served, tmp_path):
     hive("audit", "log", SPACE, "-o", file)
     hive("verify", file)
     Path(file).write_bytes(altered(Path(file).read_bytes(), lambda deltas: deltas[1:]))
-    assert "gap in log" in hive("verify", file, code=1).stderr
+    assert "gap in log" in hive("verify", file, code=1).stdout
 
 
 def test_an_embedded_client_records_and_a_full_store_refuses_only_audited_reads(tmp_path):
