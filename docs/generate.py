@@ -59,8 +59,12 @@ SHARED_OPTIONS_INTRODUCTION = """\
 These options are described once. A command's section names those that it takes, and
 `hive COMMAND --help` prints all of its options with an example."""
 
-LISTED_GROUPS = ("hive bench",)
-"""Groups whose commands are so alike that each gets a list item instead of a section."""
+SUMMARISED_GROUPS = {
+    "hive bench": "[Benchmarks](../internals/benchmarks.md) has the command behind each figure.",
+    "hive simulate": "The guides begin with [Run a scenario](../simulate/run.md).",
+}
+"""Groups that do not operate a node, and the page that explains each. Their commands are only
+named, because that page and `--help` describe them."""
 
 OPTION_GROUPS = {
     "Filters": (
@@ -283,29 +287,13 @@ def _section(context: click.Context, shared: SharedRows) -> Iterator[str]:
     yield _example(context.command)
 
 
-def _listed_commands(group: click.Context) -> Iterator[str]:
-    """What all of a group's commands have, a list of the commands, and their other options."""
-    helps = {context.info_name: _paragraphs(context) for context in _subcommands(group)}
-    options = {context.info_name: _options(context) for context in _subcommands(group)}
-    first, *others = helps.values()
-    said = [text for text in first if all(text in other for other in others)]
-    yield " ".join(said)
-    items = []
-    for name, texts in helps.items():
-        meaning = " ".join(text for text in texts if text not in said)
-        items.append(Row(name, name, (f"`{group.command_path} {name}`", meaning)))
-    yield _list(items)
-    users: dict[Row, list[str]] = {}
-    for name, rows in options.items():
-        for row in rows:
-            users.setdefault(row, []).append(f"`{name}`")
-    yield _table(
-        ("Option", "Meaning", "Commands"),
-        [
-            (*row.cells, "All" if len(names) == len(helps) else ", ".join(names))
-            for row, names in users.items()
-        ],
-    )
+def _summary(group: click.Context) -> Iterator[str]:
+    """The names of a group's commands, and where they are described."""
+    path = group.command_path
+    names = (each.command_path.removeprefix(f"{path} ") for each in _subcommands(group))
+    yield f"Commands: {', '.join(f'`{name}`' for name in names)}."
+    yield f"`{path} COMMAND --help` gives a command's purpose, options and exit code."
+    yield SUMMARISED_GROUPS[path]
 
 
 def cli_reference() -> Iterator[str]:
@@ -314,7 +302,7 @@ def cli_reference() -> Iterator[str]:
     commands = {
         context.command_path: context
         for context in _subcommands(root)
-        if context.command_path.rpartition(" ")[0] not in LISTED_GROUPS
+        if not any(context.command_path.startswith(f"{group} ") for group in SUMMARISED_GROUPS)
     }
     shared = SharedRows({path: _options(each) for path, each in commands.items()}, OPTION_GROUPS)
     yield from ("# CLI reference", NOTICE)
@@ -333,8 +321,8 @@ def cli_reference() -> Iterator[str]:
     yield from _shared_lists(shared)
     for path, context in commands.items():
         yield from _section(context, shared)
-        if path in LISTED_GROUPS:
-            yield from _listed_commands(context)
+        if path in SUMMARISED_GROUPS:
+            yield from _summary(context)
 
 
 def configuration_reference() -> Iterator[str]:
