@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -69,7 +70,7 @@ def check(session: Session, file: Path, namespace: str, as_owner: bool) -> None:
         if as_owner:
             session.call("policy_diff", source=source)
     data = {"namespace": found.namespace, "settings": found.settings(), "tests": len(found.tests)}
-    data["warnings"] = dead_rules.untested(found)
+    data["warnings"] = [_renumbered(each, file, source) for each in dead_rules.untested(found)]
     session.emit(data, f"The policy for {found.namespace} is valid. Tests passed: {data['tests']}.")
 
 
@@ -95,7 +96,7 @@ def test(session: Session, file: Path, namespace: str) -> None:
         found = document.check(source)
         dead_rules.require_none(found)
     for warning in dead_rules.untested(found):
-        warn(warning)
+        warn(_renumbered(warning, file, source))
 
 
 @command("diff", example="hive policy diff eu.toml")
@@ -274,14 +275,34 @@ def _reading(file: Path, namespace: str) -> Iterator[str]:
     """Yields a file as policy text, and adds its name to errors about a line."""
     from hive.policy import document
 
-    is_cedar = file.suffix.lower() == ".cedar"
+    is_cedar = _is_cedar(file)
     if namespace and not is_cedar:
         raise click.UsageError("--namespace is for .cedar files; a TOML policy names its own")
     try:
         text = document.normalise(_decode(read_file_bounded(file, FILE_BYTES_MAX)))
-        yield document.from_cedar(text, namespace.removesuffix("/*")) if is_cedar else text
+        source = document.from_cedar(text, namespace.removesuffix("/*")) if is_cedar else text
     except LineError as error:
         raise ConfigError(f"{file}, {error}", hint=error.hint) from None
+    try:
+        yield source
+    except LineError as error:
+        message = _renumbered(str(error), file, source)
+        raise ConfigError(f"{file}, {message}", hint=error.hint) from None
+
+
+def _is_cedar(file: Path) -> bool:
+    return file.suffix.lower() == ".cedar"
+
+
+def _renumbered(message: str, file: Path, source: str) -> str:
+    """Turns a message's line of the policy text `source` into the line of the user's file.
+
+    They differ for a .cedar file, because its policy text has settings above the rules.
+    """
+    if not _is_cedar(file):
+        return message
+    added_count = 2 if source.split("\n")[1].endswith("'''") else 1
+    return re.sub(r"^line (\d+)", lambda at: f"line {max(1, int(at[1]) - added_count)}", message)
 
 
 def _decode(content: bytes) -> str:

@@ -72,3 +72,14 @@ def test_commands_refuse_a_dead_rule_and_the_hint_repairs_it(tmp_path):
         assert hive.type("policy", "check", str(file)).stderr.count("no test triggers") == count
     hive.ask("policy", "propose", str(file), "--approve")
     assert hive.type("remember", "otter", "-n", "home/x").exit_code == 3
+
+
+@pytest.mark.parametrize("comment", ["// A note", "// Three quotes: '''"])
+def test_messages_about_a_cedar_file_name_its_own_lines(tmp_path, comment):
+    hive, file = Laptop(tmp_path / "home"), tmp_path / "rules.cedar"
+    for condition, said in (("==", "line 2: rule"), ("in", "line 2: no test triggers")):
+        file.write_text(
+            f'{comment}\n@id("r") forbid {ANY} when {{ action {condition} {WRITE} }};\n'
+        )
+        for command in ("check", "test"):
+            assert said in hive.type("policy", command, str(file), "-n", "home/x").stderr
