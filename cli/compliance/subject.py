@@ -236,7 +236,8 @@ def requests(session: Session, id: str | None) -> None:
         )
         for each in found["requests"]
     ]
-    session.emit(found, table([("ID", "SENT", "FROM", "TO", "ERASED", "STATE"), *rows]))
+    header = ("ID", "SENT", "FROM", "TO", "ERASED", "STATE")
+    session.emit(found, table([header, *rows]) if rows else "There are no erasure requests.")
     if any(each["state"] == "departed" and not each["is_incoming"] for each in found["requests"]):
         session.say("A former member cannot answer. Erase its entries with `hive org forget`.")
     if any(each["is_incoming"] and each["state"] == "open" for each in found["requests"]):

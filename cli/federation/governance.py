@@ -17,6 +17,25 @@ from ..common.times import moment
 from .found import FOUNDER, OUTPUT
 
 _DISABLED = "Governance is not enabled. See `hive governance enable --help`."
+_ACTIONS = {
+    "aggregate-charge": "charged a privacy budget",
+    "anchor": "recorded its new writes",
+    "anchor-root": "recorded its new writes",
+    "charter": "applied a charter",
+    "close": "made the past final",
+    "close-roots": "made the past final",
+    "members": "updated the list of nodes",
+    "policy-activate": "activated a policy",
+    "policy-complete": "completed an approved action",
+    "policy-confirm": "confirmed a policy",
+    "policy-confirm-heads": "confirmed a policy",
+    "policy-propose": "proposed an action",
+    "policy-vote": "voted on an action",
+    "policy-withdraw": "withdrew an action",
+    "upgrade": "upgraded the formats",
+    "voter-key": "registered its voting key",
+}
+"""What the sender of each usual kind of log command did."""
 _YES = click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 _CHARTER_OPTIONS = (
     click.option(
@@ -236,7 +255,10 @@ def log(
 
 
 def _content(entry: Mapping[str, Any]) -> str:
-    commands = (f"{each['kind']} by {each['org']}/{each['node']}" for each in entry["commands"])
+    commands = (
+        f"{each['org']}/{each['node']} {_ACTIONS.get(each['kind'], 'sent ' + each['kind'])}"
+        for each in entry["commands"]
+    )
     return ", ".join(commands) or str(entry["kind"])
 
 

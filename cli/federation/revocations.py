@@ -24,6 +24,7 @@ from hive.wire.ids import RecordId
 from ..common.files import write_once
 from ..common.flags import warn
 from ..common.inputs import read_file_bounded
+from ..common.output import counted
 from ..common.session import Session
 from ..common.times import moment
 
@@ -46,7 +47,7 @@ def propose_revoked(session: Session, output: Path, wanted: Mapping[str, Any]) -
     write_once(output, proposal)
     session.emit(data, str(output))
     session.warn(made)
-    session.say(f"{made['signatures_needed']} signatures are needed: `hive org sign`.")
+    session.say(f"It needs {counted(made['signatures_needed'], 'signature')}: `hive org sign`.")
 
 
 def _first_record(path: Path) -> object:

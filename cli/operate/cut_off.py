@@ -65,8 +65,8 @@ def list_(session: Session, **options: Any) -> None:
         session.say(f"There are more: repeat with --cursor {found['cursor']}")
     elif not found["entries"]:
         session.say(
-            "This node keeps none that its organisation wrote and has not restored. Holders that "
-            "are out of contact may have more."
+            "This node has no cut-off entries of its organisation left to restore. Nodes that "
+            "are out of contact may have some."
         )
 
 

@@ -36,7 +36,8 @@ def dashboard(session: Session, no_browser: bool, port: int, hours: int, close: 
     if close:
         warn_ignored("with --close", "--no-browser", "--port", "--hours")
         closed = is_running and session.call_node("dashboard_close")["closed"]
-        session.emit({"closed": closed}, "closed" if closed else "the dashboard was not open")
+        said = "Closed the dashboard." if closed else "The dashboard was not open."
+        session.emit({"closed": closed}, said)
         return
     if not is_running:
         from ..common.detached import start

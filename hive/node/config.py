@@ -282,7 +282,12 @@ class NodeConfig:
                 "too many addresses", hint=f"use at most {ADDRESSES_MAX}, including `listen`"
             )
         for host in self.hosts:
-            parse_address(_with_port(host))
+            try:
+                parse_address(_with_port(host))
+            except ConfigError:
+                hint = 'write an address such as "0.0.0.0"; ports go in udp_port and tls_port'
+                said = f"cannot listen on {host!r}: it is not a numeric address without a port"
+                raise ConfigError(said, hint=hint) from None
         if self.advertise:
             parse_advertised(self.advertise)
         for address in self.bootstrap:

@@ -207,7 +207,7 @@ class Core:
         """Why an agent with these records cannot write or recall."""
         chains = map(self.trust.chain_of, records)
         if any(chain is not None and self.trust.is_locally_revoked(chain) for chain in chains):
-            return Refusal(refusals.REVOKED, "a record in this agent's chain was revoked")
+            return Refusal(refusals.REVOKED, "the revocation covers this agent")
         detail = "this node has no valid record and key for this agent"
         reason = refusals.LEAF_NOT_VALID
         if self.now and self.live_chain(self.own.record, self.now) is None:

@@ -286,8 +286,9 @@ REVOKED = _reason(
     "revoked",
     8,
     Fault.NOBODY,
-    "A record in the author's or writer's chain was revoked or sealed before this write.",
-    "If this node also holds the issuer key, start a new generation with `hive keys rotate`. "
+    "The agent, its node or its organisation was revoked, or the key was replaced.",
+    "To use the identity again, give it a new key with `hive keys rotate NAME` on a node that "
+    "also holds the issuer key. "
     "Without the issuer key, or if the identity was `retired`, ask for an invite under another "
     "name. If the key was rotated on another machine, recover the new key with "
     "`hive keys recover`. Repeat any forgets issued since the revocation.",

@@ -75,7 +75,7 @@ def _past_refusals(node: Node) -> list[Finding]:
     if not node.facades.statistics.queues().delta_count:
         routine.append(refusals.POLICY_UNKNOWN)  # in a catch-up, deltas overtake their policies
     return [
-        from_reason("info", reason, f"{count} times since this process started")
+        from_reason("info", reason, f"count since this process started: {count}")
         for code, reason in refusals.REASONS.items()
         if (count := node.metrics.refused[code]) and reason not in routine
     ]

@@ -162,6 +162,6 @@ def _defect_findings(node: Node) -> list[Finding]:
             cause="An internal error occurred while handling a peer message or a user request; the "
             "node kept running.",
             remedy="Report the `event_failed` lines in the node's log, and restart the node.",
-            detail=f"{count} times since this process started",
+            detail=f"count since this process started: {count}",
         )
     ]

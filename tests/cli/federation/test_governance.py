@@ -19,7 +19,7 @@ def test_a_laptop_is_its_own_voter_and_its_log_verifies_offline(laptop, tmp_path
     index = laptop.ask("governance", "probe")["index"]
     status = laptop.ask("governance", "status")
     assert (status["available"], status["role"], status["quorum"]) == (True, "leader", 1)
-    assert "probe by" in laptop.type("governance", "log").stdout
+    assert "sent probe" in laptop.type("governance", "log").stdout
     file, auditor = tmp_path / "log", Laptop(tmp_path / "no home")
     laptop.ask("governance", "log", "-o", str(file))
     *lines, last = file.read_bytes().splitlines()

@@ -65,7 +65,7 @@ def test_two_of_three_keepers_revoke_an_agent_and_its_writes_stay_valid(
     assert "1 of 5 records were new" in done("org admit ends.revocation --home acme-1").stdout
     assert "0 of 5 records were new" in done("org admit ends.revocation --home acme-1").stdout
     assert "agent scribe" in done("found show ends.revocation").stdout
-    refused("remember more --home acme-1 --agent scribe --namespace acme", "record", code=3)
+    refused("remember more --home acme-1 --agent scribe --namespace acme", "revoked", code=3)
     assert "otters" in done("log --home acme-1 --namespace acme").stdout
 
 
