@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from hive.errors import ConfigError, DeltaTooLarge, NotPermitted, Refused
+from hive.errors import ConfigError, DeltaTooLarge, NotFound, NotPermitted, Refused
 from hive.importers.model import BATCH_BYTES_MAX, Caller
 from hive.importers.patience import OUTAGE_REASONS
 from hive.protocol.refusals import APPROVAL_REQUIRED
@@ -51,10 +51,14 @@ def send_edits(
 def _send_batch(
     client: Caller, verb: str, items: Sequence[Mapping[str, Any]], agent: str
 ) -> list[str]:
-    """No ids if the batch was refused whole. A single call finds out which edit is at fault."""
+    """No ids if the batch was refused whole. A single call finds out which edit is at fault.
+
+    A node before release 0.12 lacks the operation. It answers `NotFound` over HTTP, and
+    `ConfigError` on its control socket.
+    """
     try:
         return list(client.call(_BATCH_VERBS[verb], items=items, agent=agent)["ids"])
-    except (ConfigError, DeltaTooLarge, NotPermitted):  # also from a node before release 0.12
+    except (ConfigError, DeltaTooLarge, NotFound, NotPermitted):
         return []
     except Refused as error:
         if error.ids or error.reason in (*OUTAGE_REASONS, APPROVAL_REQUIRED.code):

@@ -9,7 +9,7 @@ import pytest
 
 from hive import connect
 from hive.client.client import Client
-from hive.errors import ConfigError, Refused, StoreError
+from hive.errors import ConfigError, NotFound, Refused, StoreError
 from hive.importers import patience
 from hive.importers.rows import batched_edits
 from hive.importers.rows.batched_edits import Edit, send_edits
@@ -128,9 +128,10 @@ def test_a_sync_that_is_killed_inside_a_batch_loses_nothing(tmp_path, monkeypatc
 
 
 @pytest.mark.parametrize("has_links", [False, True])
-def test_a_node_without_batches_gets_single_calls(space, monkeypatch, has_links):
+@pytest.mark.parametrize("error", [ConfigError, NotFound], ids=["socket", "http"])
+def test_a_node_without_batches_gets_single_calls(space, monkeypatch, has_links, error):
     def unknown(send, items):
-        raise ConfigError("unknown operation")
+        raise error("unknown operation")
 
     sync(space, range(6), 1, has_links)
     verbs = intercept(monkeypatch, unknown)
