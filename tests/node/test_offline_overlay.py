@@ -1,5 +1,8 @@
 """An offline node builds its network and governance parts only when something asks for them."""
 
+import json
+import shutil
+
 import pytest
 import trio
 
@@ -11,6 +14,7 @@ from hive.node import clocks
 from hive.node.credentials.stored import REVERTED_META
 from hive.node.first_node import open_founder
 from hive.node.home import Home
+from hive.node.workloads import rule_store
 from hive.protocol.commands import Done, Subscribe
 from hive.protocol.consensus.ledger import first_position
 from hive.protocol.consensus.service import Governance
@@ -127,5 +131,36 @@ def test_a_doubted_token_is_refused_without_the_remote_services(home):
             with pytest.raises(ResourceError, match="revert"):
                 Api(one.node).authenticate(token)
             assert not one.node.has_remote_services
+
+    run(main)
+
+
+def test_a_copy_that_cannot_take_a_new_identity_accepts_no_token(home, tmp_path):
+    async def main():
+        async with living(home, is_online=False) as one:
+            token = (await one.call("token_create", agent="me"))["token"]
+        without_issuer = shutil.ignore_patterns("issuer*")
+        copy = Home(shutil.copytree(home.path, tmp_path / "copy", ignore=without_issuer))
+        async with living(copy, is_online=False) as one:
+            with pytest.raises(ResourceError, match=r"accepts no token.*restored or copied"):
+                Api(one.node).authenticate(token)
+
+    run(main)
+
+
+def test_the_salts_of_workload_keys_apply_before_the_first_call(home, tmp_path, monkeypatch):
+    keys = tmp_path / "jwks.json"
+    keys.write_text(json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "A" * 43}]}))
+    rule = {"issuer": "ci", "audiences": ["hive"], "subject": "*", "keys": str(keys)}
+    rights = [{"prefix": "home/ci", "actions": ["remember"]}]
+
+    async def main():
+        async with living(home, is_online=False) as one:
+            await one.call("workload_add", name="ci", capabilities=rights, **rule)
+            salted = one.node.signers.derived.with_salts([b"salt"])
+        monkeypatch.setattr(rule_store, "salts_of", lambda rules: [b"salt"])
+        async with living(home, is_online=False) as one:
+            assert len(salted.shared) == 2
+            assert one.node.signers.derived.shared == salted.shared
 
     run(main)
