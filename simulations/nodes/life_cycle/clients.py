@@ -6,6 +6,7 @@ must erase. A write that is made later, after an approval, is checked when it is
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
@@ -184,16 +185,26 @@ class Clients:
         return is_edit or write.text == step.text or write.text.startswith("filler")
 
     def _is_predicted(self, step: Step, request: Request, model: Model) -> bool:
-        """False if the call depends on a state of a key that the run does not know."""
+        """False if the call depends on a state that the run does not know."""
         has_reason = "secret" in step.options and request.erases is not None
         if has_reason and all(each.is_provisional for each in request.erases or ()):
             return False  # a reason is stored, and so screened, only with a stored target
         if (key := request.key) is None:
             versions = request.erases or (request.memory.versions if request.memory else ())
+            if self._is_ahead_of_primary(step.node, versions):
+                return False
             keys = filter(None, map(self._keys.key_of, versions))
             return not any(map(self._keys.has_undecided_versions, keys))
         is_known = self._keys.has_arrived(key, model) and not self._keys.has_undecided_versions(key)
         return is_known and self._observer.knows_coordination(step.node, key[0])
+
+    def _is_ahead_of_primary(self, node: str, versions: Iterable[Write]) -> bool:
+        """The primary runs a pool's writes, and can get an outside write after a follower does."""
+        primary = victim_of(self._session, node, "primary")
+        if primary == node:
+            return False
+        outside = [x for x in versions if self._writers.get(x) not in self._session.deployment.pool]
+        return any(self._observer.model(primary).memory_of(x.id) is None for x in outside)
 
     def _follow_key(self, step: Step, request: Request, answer: Answer, own: list[Write]) -> None:
         """Records what the call did to a coordinated key."""
