@@ -6,8 +6,6 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Final
 
-from hive.protocol.refusals import without_codes
-
 FOR_THE_USER: Final = "tell the user: "
 """Starts a hint that only a person can follow. It keeps its commands."""
 
@@ -59,6 +57,13 @@ def for_model(hint: str, tools: Collection[str], names: Mapping[str, str]) -> st
     if len(kept) == len(clauses):
         return hint
     return " ".join(kept).rstrip(".;:") or "ask the user or the node's operator"
+
+
+def without_codes(message: str) -> str:
+    """The message with the cause of a refusal in place of its code."""
+    from hive.protocol import refusals  # `hive mcp` starts without the node's code
+
+    return refusals.without_codes(message)
 
 
 def _tool_of(command: str) -> str:
