@@ -37,7 +37,7 @@ MUTANTS = {
             "hive.node.pool.table.PoolTable.merge": merge_outdated_batches_too,
             "hive.node.pool.source.without_outdated": lambda entries, term: tuple(entries),
         },
-        740,
+        4493,
         "text on a disk after its receipt",
     ),
     "a retired node serves agents": (
