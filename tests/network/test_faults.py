@@ -70,7 +70,7 @@ def test_the_tree_draws_every_cell_with_its_count_and_its_super_peers(
     def is_drawn(host: Host) -> bool:
         """Removes what varies between runs: streams, health and the order within a cell."""
         text = CliRunner().invoke(main, ["peers", "--tree", "--home", str(host.home.path)]).stdout
-        lines = re.sub(r", (stream|healthy|health score \d)", "", text).splitlines()
+        lines = re.sub(r", (connected|healthy|health score \d)", "", text).splitlines()
         groups = groupby(lines, key=lambda line: line.split()[0])
         return [line for _, group in groups for line in sorted(group)] == TREE.splitlines()
 
