@@ -52,7 +52,8 @@ def test_a_machine_with_memories_merges_and_its_theft_is_answered_with_new_keys(
     hosts_get(desk, "Stored on the laptop")
     assert agent_names(desk) == agent_names(laptop) == ["codex", "me"]
 
-    assert "hive init --move" in laptop.run("revoke", "desk", "--yes")
+    laptop.run("revoke", "desk", "--yes")
+    assert "hive init --move" in laptop.said
     moved = json.loads(laptop.run("init", "--move", "--yes", "--json"))
     assert moved["federation"] != config.load(desk.folder / ".hive/config.toml").federation
     hosts_get(laptop, "Stored on the desk")
