@@ -19,7 +19,8 @@ from hive.wire.schema import Part, Record
 HEADING = "## Layouts"
 NOTATION = """\
 Fields are in their order of encoding. `uint` is an integer from 0 to 2^64 - 1. Sizes of `text` and
-`bytes` are in bytes. `[T; ..n]` is an array of at most n values of the type T."""
+`bytes` are in bytes. `[T; ..n]` is an array of at most n values of the type T. A version
+that *extends* another begins with all the fields of that one."""
 
 CONTAINERS = {
     "Bundle": (bundle.BUNDLE_SHAPE, "records deltas forks"),
@@ -54,9 +55,25 @@ def paragraphs() -> Iterator[str]:
     yield _block([*containers, *(layout(x.__name__, x.SHAPE, _fields(x)) for x in parts)])
     for heading, group in RECORDS.items():
         yield f"### {heading}"
-        yield _block(layout(_title(each), each.SHAPE, _fields(each)) for each in group)
+        yield _block(_record_layouts(group, names))
     yield "### Certificate objects"
     yield _block(map(_json_layout, (Certificate, *_nested_in([Certificate]))))
+
+
+def _record_layouts(records: list[type[Record]], names: dict[int, str]) -> Iterator[str]:
+    """A version that only appends fields to the one before it lists only those."""
+    previous: dict[tuple[str, int], list[tuple[str, str]]] = {}
+    for record in records:
+        types = (_type(shape, names) for shape in record.SHAPE.fields)
+        rows = list(zip(_fields(record), types, strict=True))
+        previous[record.LABEL, record.VERSION] = rows
+        base = previous.get((record.LABEL, record.VERSION - 1))
+        if base and rows[: len(base)] == base:
+            yield _layout(
+                f"{_title(record)}, extends version {record.VERSION - 1}", rows[len(base) :]
+            )
+        else:
+            yield _layout(_title(record), rows)
 
 
 def _nested_in(classes: Iterable[Any]) -> Iterator[Any]:

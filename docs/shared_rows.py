@@ -1,7 +1,8 @@
 """Finds the arguments or options that a reference can describe once.
 
 An entry is an operation or a command. It refers to a shared row only if its own row is equal in
-every cell, so a different limit, default or meaning stays in the entry's own table.
+every cell, so a different limit, default or meaning stays in the entry's own table. A row that is
+too rare to be shared is described by the first entry that has it.
 """
 
 from __future__ import annotations
@@ -12,6 +13,9 @@ from typing import NamedTuple
 
 USES_MIN = 3
 """A row outside the groups is shared if it has a meaning and at least this many uses."""
+
+REPEATED_WORDS_MIN = 10
+"""Rows that an earlier entry describes are repeated if they are shorter than this together."""
 
 
 class Row(NamedTuple):
@@ -33,6 +37,27 @@ class Split(NamedTuple):
     own: list[Row]
     groups: list[str]
     shared: list[Row]
+
+
+class Descriptions:
+    """Remembers which entry first described each row, so that later entries can refer to it."""
+
+    def __init__(self) -> None:
+        self._first: dict[Row, str] = {}
+
+    def add(self, entry: str, rows: list[Row]) -> tuple[list[Row], dict[str, list[Row]]]:
+        """Returns the rows that `entry` must describe, and the others by their earlier entry."""
+        earlier: dict[str, list[Row]] = {}
+        for row in rows:
+            if row.meaning and self._first.setdefault(row, entry) != entry:
+                earlier.setdefault(self._first[row], []).append(row)
+        referred = {
+            source: group
+            for source, group in earlier.items()
+            if sum(len(cell.split()) for row in group for cell in row.cells) >= REPEATED_WORDS_MIN
+        }
+        omitted = {row for group in referred.values() for row in group}
+        return [row for row in rows if row not in omitted], referred
 
 
 class SharedRows:

@@ -43,7 +43,7 @@ def create(session: Session, **options: Any) -> None:
 
 @command("list", example="hive token list")
 @click.option("-a", "--agent", help="Only the tokens of this agent.")
-@click.option("--offset", type=click.IntRange(min=0), help="Skip this many tokens.")
+@click.option("--offset", type=click.IntRange(min=0), help="Results to skip.")
 def list_(session: Session, agent: str | None = None, offset: int | None = None) -> None:
     """List tokens, oldest first and without their secrets."""
     given = {"agent": agent, "offset": offset}

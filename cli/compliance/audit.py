@@ -28,7 +28,7 @@ _count = click.option(
     type=click.IntRange(1, 10_000),
     help="Maximum number of entries.  [default: 100]",
 )
-_cursor = click.option("--cursor", help="Continue an earlier listing.")
+_cursor = click.option("--cursor", help="Continue where an earlier command stopped.")
 
 
 @group("audit", example="hive audit log acme/patients")

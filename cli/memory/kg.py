@@ -48,9 +48,9 @@ _prefix = click.option(
     "--namespace",
     "prefix",
     default="",
-    help="Only namespaces at or below this one.",
+    help="Only this namespace and its children.",
 )
-_as_of = click.option("--as-of", metavar="TIME", help="Use only what had been written by then.")
+_as_of = click.option("--as-of", metavar="TIME", help="As hive knew it at this ISO 8601 time.")
 _invalidated = click.option("--include-invalidated", is_flag=True, help="Keep invalidated links.")
 _follow = click.option(
     "--follow",
@@ -58,7 +58,12 @@ _follow = click.option(
     help="Also follow other spellings of a name, and other organisations' aliases.",
 )
 _writing = _options(
-    click.option("-n", "--namespace", type=NAMESPACE, help="Write here instead of the default."),
+    click.option(
+        "-n",
+        "--namespace",
+        type=NAMESPACE,
+        help="The namespace to write to.  [default: the home's namespace]",
+    ),
     acting_agent,
 )
 _filters = _options(
@@ -94,7 +99,9 @@ def _paging(default: int) -> Callable[[F], F]:
         show_default=True,
         help="The most results to print.",
     )
-    return _options(count, click.option("--cursor", help="Continue a query that was truncated."))
+    return _options(
+        count, click.option("--cursor", help="Continue where an earlier command stopped.")
+    )
 
 
 @group("kg", example="hive kg link Alice works_at Acme && hive kg query Alice")

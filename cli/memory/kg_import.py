@@ -38,7 +38,12 @@ _SUFFIXES = (".csv", ".tsv", ".graphml", *_JSON)
     is_flag=True,
     help="A link lasts through the year, month or day in valid_until.",
 )
-@click.option("-n", "--namespace", type=NAMESPACE, help="Write here instead of the default.")
+@click.option(
+    "-n",
+    "--namespace",
+    type=NAMESPACE,
+    help="The namespace to write to.  [default: the home's namespace]",
+)
 @acting_agent
 @shared_options
 def import_(

@@ -15,7 +15,7 @@ from ..common.times import moment
 
 TEXT_WIDTH: Final = 60
 _PREFIX: Final = click.option(
-    "-n", "--prefix", "--namespace", "prefix", help="Only at or below this namespace."
+    "-n", "--prefix", "--namespace", "prefix", help="Only this namespace and its children."
 )
 _AUTHOR: Final = click.option(
     "--author", help="Only those of this agent, or of this expelled organisation."
@@ -56,7 +56,7 @@ def cut_off() -> None:
     show_default=True,
     help="Entries per page.",
 )
-@click.option("--cursor", help="Continue after the previous page.")
+@click.option("--cursor", help="Continue where an earlier command stopped.")
 def list_(session: Session, **options: Any) -> None:
     """List the cut-off entries that this node keeps, oldest first."""
     found = session.call("cut_off_list", **_given(options))

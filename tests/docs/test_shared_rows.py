@@ -38,3 +38,12 @@ def test_a_group_is_named_only_if_all_of_its_rows_are_equal():
 def test_a_group_whose_row_was_renamed_stops_the_generator():
     with pytest.raises(SystemExit, match="needs wait in recall"):
         SharedRows({"recall": [REACH, TIMEOUT]}, {"Reach": ("recall", "reach wait")})
+
+
+def test_an_entry_refers_to_the_first_that_described_an_equal_row():
+    long = row("source", "Where the text comes from, such as a file or a page.")
+    described = SCRIPT["Descriptions"]()
+    assert described.add("remember", [long, COUNT]) == ([long, COUNT], {})
+    assert described.add("update", [long, LARGER_COUNT]) == ([LARGER_COUNT], {"remember": [long]})
+    assert described.add("link", [long, COUNT]) == ([], {"remember": [long, COUNT]})
+    assert described.add("list", [COUNT]) == ([COUNT], {})  # too short to be worth a link
