@@ -17,16 +17,15 @@ import jinja2
 RESULTS = Path(__file__).parents[1] / "simulations" / "results"
 
 INTRODUCTION = """\
-Each table below is filled from the [saved output](../../simulations/results/figures.toml) of the command above it, and describes the commit that it
-names. `hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
+Each table below is filled from the [saved output](../../simulations/results/figures.toml) of one run of the command above it.
+`hive bench NAME --help` gives a benchmark's method, and a [scenario's file](simulation.md#scenarios) gives its own.
 To size a federation, see [Plan capacity](../operate/capacity.md). [Limits](../reference/limits.md#performance) lists the known weaknesses.
 
-A figure is from one run. Unless a table says otherwise, it ran with Linux and CPython 3.11, and other work shared the host.
-The *slow host* has two cores of a 2 GHz Intel Xeon. Times on it can differ by a factor of almost two between runs, so compare them only within one.
-Simulated latencies are in virtual time, so they do not depend on the host. To repeat a run, you can leave out `--baseline`, which only adds another build of hive."""  # noqa: E501
+All nodes and clients shared two cores of an AMD EPYC, with Linux and CPython 3.11. Counts and simulated latencies do not depend on the host.
+To repeat a run, you can leave out `--baseline`, which only adds another build of hive."""  # noqa: E501
 
 REQUIRED_KEYS = {"section", "command", "commit", "host", "source", "columns", "rows"}
-OPTIONAL_KEYS = {"release", "each", "remark", "headline"}
+OPTIONAL_KEYS = {"each", "remark", "headline"}
 PLACEHOLDER = re.compile(r"\{(?P<expression>.+?)(?::(?P<format>[,.\d]*[f%]?))?\}")
 
 Values = Mapping[str, Any]
@@ -103,18 +102,11 @@ def _fill(table: Values, values: Values) -> Table:
 
 
 def _headline_rows(table: Values, values: Values) -> list[tuple[str, ...]]:
-    release = f" (release {table['release']})" if "release" in table else ""
-    return [
-        (_text(label, values) + release, _text(result, values), _text(peer, values))
-        for label, result, peer in table.get("headline", ())
-    ]
+    return [tuple(_text(cell, values) for cell in row) for row in table.get("headline", ())]
 
 
 def _origin(table: Values) -> str:
-    origin = f"`{table['command']}`; {table['host']}; commit `{table['commit']}`."
-    if "release" in table:
-        return f"{origin} **Measured for release {table['release']}.**"
-    return origin
+    return f"`{table['command']}`; {table['host']}; commit `{table['commit']}`."
 
 
 def _text(template: str, values: Values) -> str:

@@ -41,9 +41,9 @@ def test_a_table_shows_the_saved_values_and_their_origin(fill):
     assert table.origin == "`hive bench latency`; slow host; commit `0123abcd`."
 
 
-def test_a_headline_names_the_earlier_release_that_it_describes(fill):
-    table = fill(headline=[[*TABLE["rows"][0], "A peer"]], release="0.6")
-    assert table.headline_rows == [("Recall, p95 (release 0.6)", "10 ms", "A peer")]
+def test_a_headline_shows_the_saved_value_beside_its_peer(fill):
+    table = fill(headline=[[*TABLE["rows"][0], "A peer"]])
+    assert table.headline_rows == [("Recall, p95", "10 ms", "A peer")]
 
 
 @pytest.mark.parametrize(
