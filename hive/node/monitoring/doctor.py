@@ -24,7 +24,7 @@ from hive.node.monitoring.resources import (
 )
 from hive.node.node import Node
 from hive.node.presentation.views import View
-from hive.node.reporting.findings import Code, Finding, from_reason, harm_of
+from hive.node.reporting.findings import Code, Finding, from_reason, harm_of, since_start
 from hive.node.storage.trial_write import try_write
 from hive.protocol import refusals
 
@@ -75,7 +75,7 @@ def _past_refusals(node: Node) -> list[Finding]:
     if not node.facades.statistics.queues().delta_count:
         routine.append(refusals.POLICY_UNKNOWN)  # in a catch-up, deltas overtake their policies
     return [
-        from_reason("info", reason, f"count since this process started: {count}")
+        from_reason("info", reason, since_start(count))
         for code, reason in refusals.REASONS.items()
         if (count := node.metrics.refused[code]) and reason not in routine
     ]

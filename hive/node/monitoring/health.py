@@ -58,7 +58,7 @@ from hive.node.monitoring.resources import (
 )
 from hive.node.monitoring.resources.disk import retry_disk as retry_disk
 from hive.node.node import Node
-from hive.node.reporting.findings import READS, Code, Finding
+from hive.node.reporting.findings import READS, Code, Finding, since_start
 from hive.wire.clock import SECOND_US
 
 CUT_OFF_COUNT_MAX: Final = 256
@@ -162,6 +162,6 @@ def _defect_findings(node: Node) -> list[Finding]:
             cause="An internal error occurred while handling a peer message or a user request; the "
             "node kept running.",
             remedy="Report the `event_failed` lines in the node's log, and restart the node.",
-            detail=f"count since this process started: {count}",
+            detail=since_start(count),
         )
     ]

@@ -238,6 +238,11 @@ def from_reason(severity: Severity, reason: refusals.Reason, detail: str) -> Fin
     )
 
 
+def since_start(count: int) -> str:
+    """The detail of a finding about a counter."""
+    return f"{'once' if count == 1 else f'{count} times'} since this process started"
+
+
 def stopping(finding: Finding, *calls: Calls) -> Finding:
     """Marks a finding as the reason why `READS` or `WRITES` fail on this node."""
     return {**finding, "stops": [*finding.get("stops", ()), *calls]}

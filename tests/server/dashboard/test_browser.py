@@ -263,7 +263,7 @@ def test_an_approver_sees_what_a_forget_would_erase_and_that_read_is_logged(page
 
 def test_health_names_causes_expiries_and_lag(page):
     visit(page, "health")
-    expect(row(page, "not_covered")).to_contain_text("1 times")
+    expect(row(page, "not_covered")).to_contain_text("once since this process started")
     expect(row(page, MARKUP)).to_contain_text(re.compile("3 days.*hive token create"))
     expect(row(page, re.compile("^organisation"))).to_have_count(3)
     expect(row(page, PLANT)).to_contain_text("3 of 3")
