@@ -25,7 +25,7 @@ from hive.node.monitoring.resources.custody import status
 from hive.node.presentation.views import View
 from hive.node.standbys.kinds.workloads import WorkloadRules
 from hive.node.trust import signing
-from hive.trust.identity.standbys import is_issuer_key_stolen, thefts
+from hive.trust.identity.standbys import is_issuer_key_stolen, stolen_nodes
 from hive.trust.links import keys_of
 from hive.wire.version import WORKLOAD_SALTS
 
@@ -76,7 +76,7 @@ async def keys_reseed(call: Call) -> View:
     """Derive new agent keys from a new seed. Two rotations move an existing agent to it."""
     async with changing_keys(call, ""), call.node.agents.creating:
         await call.node.agents.add_seed()
-    if call.node.workloads.rules.signed and thefts(call.node.trust, call.node.own.org):
+    if call.node.workloads.rules.signed and stolen_nodes(call.node.trust, call.node.own.org):
         await _reseed_workloads(call)
     return {"seeds": len(call.node.signers.derived.seeds)}
 
@@ -92,7 +92,7 @@ async def _reseed_workloads(call: Call) -> None:
         if not node.trust.is_locally_revoked(contact.chain)
     )
     kept = "workloads still use the same seed"
-    if not (node.address and node.standbys.is_member):
+    if not (node.address and node.identity.issuer_service.is_open):
         call.warnings.append(f"{kept}: repeat this command on a running first node or standby")
     elif older:
         call.warnings.append(f"{kept}: upgrade {', '.join(older)}, and repeat this command")

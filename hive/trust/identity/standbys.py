@@ -85,7 +85,7 @@ def secret_exposures(trust: TrustState, own_record: RecordId) -> list[bytes]:
 
 
 class Theft(NamedTuple):
-    """The revocation of a full standby as compromised, with one of that node's records."""
+    """The revocation of a node as compromised, with one of that node's records."""
 
     revocation: RecordId
     at_ms: int
@@ -93,13 +93,21 @@ class Theft(NamedTuple):
 
 
 def thefts(trust: TrustState, org: bytes) -> list[Theft]:
+    """The thefts of the organisation's full standbys."""
     return [
-        Theft(signed.id, revocation.at_ms, member.id)
+        theft for theft, node in stolen_nodes(trust, org) if has_standby_mark(node.capabilities)
+    ]
+
+
+def stolen_nodes(trust: TrustState, org: bytes) -> list[tuple[Theft, NodeRecord]]:
+    """The records of all nodes that the organisation has revoked as compromised."""
+    return [
+        (Theft(signed.id, revocation.at_ms, member.id), member.record)
         for signed in trust.records_of(RevocationRecord)
         if isinstance(revocation := signed.record, RevocationRecord)
         if (revocation.org, revocation.reason) == (org, COMPROMISED)
         for member in trust.named(revocation.subject.hex(), trust.now_ms)
-        if isinstance(member.record, NodeRecord) and has_standby_mark(member.record.capabilities)
+        if isinstance(member.record, NodeRecord)
     ]
 
 

@@ -1,4 +1,4 @@
-"""Replacing the workload seed after the theft of a standby."""
+"""Replacing the workload seed after the theft of a node."""
 
 from types import SimpleNamespace
 
@@ -11,15 +11,22 @@ from tests.support.node.shared_agents_world import FIRST, ORDINARY, STANDBY, pro
 
 pytestmark = pytest.mark.integration
 
+SECOND = STANDBY
+"""That node's name where it may be an ordinary writer."""
+
 
 async def with_rule(world):
-    await promote_second(world)
     await Rules(SimpleNamespace(world=world, call=world.call)).add(FIRST, "pods")
     await world.call(ORDINARY, "workload_list")
 
 
-def run(scenario):
-    run_world(0, scenario, setup=with_rule, names=(FIRST, STANDBY, ORDINARY), is_upgraded=False)
+async def with_standby_and_rule(world):
+    await promote_second(world)
+    await with_rule(world)
+
+
+def run(scenario, setup=with_standby_and_rule):
+    run_world(0, scenario, setup=setup, names=(FIRST, STANDBY, ORDINARY), is_upgraded=False)
 
 
 async def sign_in(world, node, subject):
@@ -68,6 +75,41 @@ def test_workloads_keep_their_identities_and_revocations_under_keys_that_the_thi
                 await sign_in(world, node, "gone")
 
     run(scenario)
+
+
+@pytest.mark.parametrize("setup", [with_rule, with_standby_and_rule])
+def test_the_thief_of_a_writer_lacks_the_keys_after_a_reseed(setup):
+    async def scenario(world):
+        await write(world, ORDINARY, "web")
+        web = await sign_in(world, ORDINARY, "web")
+        stolen = world.node(ORDINARY).signers.derived
+        await world.remove(ORDINARY)
+        await world.call(FIRST, "revoke", name=ORDINARY, wait_s=1)
+        await world.call(SECOND, "workload_list")
+        assert "warnings" not in await world.call(FIRST, "keys_reseed")
+        for _ in range(2):
+            await world.call(FIRST, "rotate", name="pods-web")
+            await world.advance(1)
+        await world.call(SECOND, "workload_list")
+        for node in (SECOND, FIRST):
+            for subject in ("web", "new"):
+                await write(world, node, subject)
+                record = world.node(node).agents.signed(f"pods-{subject}").record
+                assert not stolen.find(record.name, record.generation, record.key.digest)
+            assert await sign_in(world, node, "web") == web
+
+    run(scenario, setup)
+
+
+def test_a_node_without_the_issuer_key_says_that_the_seed_stays():
+    async def scenario(world):
+        await world.remove(SECOND)
+        await world.call(FIRST, "revoke", name=SECOND, wait_s=1)
+        await world.advance(5)
+        (warning,) = (await world.call(ORDINARY, "keys_reseed"))["warnings"]
+        assert "repeat this command on a running first node" in warning
+
+    run(scenario, with_rule)
 
 
 def test_the_seed_stays_without_a_theft_and_while_a_node_is_too_old(monkeypatch):
