@@ -146,7 +146,7 @@ class Peer(Assembly):
             core.quarantine.version,
             core.policies.revision,
             core.timeout_clock.stretch,
-            self._handshakes.change_count if self._handshakes else 0,
+            self.handshakes.change_count if self._overlay else 0,
             self.hierarchy.change_count if self._overlay else 0,
             self.watermark_check.held_count,
             len(self.watermark_check.wanted),
@@ -165,15 +165,15 @@ class Peer(Assembly):
             effects = self.write_queue.merge_stores(effects)
         if self._governed is None and self.authoring.has_parked:
             _ = self.governed  # `PolicyService` resumes or refuses a write that waits for a lease
-        return effects + self._metering.close_shunned() if self._metering else effects
+        return effects + self.metering.close_shunned() if self._overlay else effects
 
     def _route(self, event: ev.Event, now: Now) -> Effects:
         match event:
             case ev.FrameReceived():
                 return self._frame(event.sender, event.untrusted_payload, now)
             case Verified():
-                if self._metering:
-                    self._metering.refund_deposit(event)
+                if self._overlay:
+                    self.metering.refund_deposit(event)
                 owner, token = self._resolve(event.token)
                 return owner.verified(token, event.verdicts, now) if owner else []
             case ev.Stored():

@@ -42,6 +42,7 @@ DOCUMENTED = (
     "node.home",
     "node.member",
 )
+ASSIGNED = True
 
 
 def commands():
@@ -132,7 +133,8 @@ def signatures():
 def members():
     """Per module, the parameters of each public function and the members of each public class.
 
-    "a b= *c" stands for `a`, an optional `b` and the keyword `c`; None for an attribute.
+    "a b= *c" stands for `a`, an optional `b` and the keyword `c`. An attribute is None, or
+    `ASSIGNED` if the class assigns to it.
     """
     found, is_listed = {}, bool(_listed_names())
     for module, public in names().items():
@@ -144,19 +146,26 @@ def members():
             if inspect.isfunction(value):
                 facts[name] = " ".join(_parameters(value))
             elif inspect.isclass(value):
-                facts[name] = {
-                    member: " ".join(_parameters(function)) if function else None
-                    for member in sorted(_members(value))
-                    for function in [_method(value, member)]
-                }
+                facts[name] = dict.fromkeys(sorted(_members(value)))
+                facts[name] |= dict.fromkeys(_attributes(value), ASSIGNED)
+                for member in facts[name]:
+                    if function := _method(value, member):
+                        facts[name][member] = " ".join(_parameters(function))
     return {module: facts for module, facts in found.items() if facts}
 
 
 def _members(cls):
     """The public names of a class, including those that its methods assign to `self`."""
+    declared = {
+        name for base in _bases(cls) for name in (*vars(base), *inspect.get_annotations(base))
+    }
+    return _attributes(cls) | {name for name in declared if name == "__init__" or name[0] != "_"}
+
+
+def _attributes(cls):
+    """The public names that the methods of a class assign to `self`."""
     found = set()
-    for base in (each for each in cls.__mro__ if each.__module__.startswith("hive")):
-        found |= {*vars(base), *inspect.get_annotations(base)}
+    for base in _bases(cls):
         for method in filter(inspect.isfunction, vars(base).values()):
             code = inspect.unwrap(method).__code__
             if bytes([dis.opmap["STORE_ATTR"]]) in code.co_code[::2]:
@@ -165,7 +174,22 @@ def _members(cls):
                     for load, store in pairwise(dis.get_instructions(code))
                     if store.opname == "STORE_ATTR" and "self" in (load.argval, *_last(load.argval))
                 }
-    return {name for name in found if name == "__init__" or name[0] != "_"}
+    return {name for name in found if name[0] != "_"}
+
+
+def _bases(cls):
+    return [base for base in cls.__mro__ if base.__module__.startswith("hive")]
+
+
+def _is_read_only(cls, name):
+    """Whether assignment to the attribute fails, also through a row of `members.txt`."""
+    member = inspect.getattr_static(cls, name, None)
+    match type(member).__name__:
+        case "Renamed":
+            return not member._parents and _is_read_only(cls, member._name)
+        case "Replaced":
+            return getattr(pkgutil.resolve_name(member._target), "fset", None) is None
+    return isinstance(member, property) and member.fset is None
 
 
 def _last(argument):
@@ -229,7 +253,9 @@ def _changed(value, released):
     lost = [name for name in released if not hasattr(value, name) and not hasattr(holder, name)]
     lost = sorted(set(lost) - _members(value)) if lost else []
     for name, parameters in released.items():
-        if parameters is not None and (method := _method(value, name)):
+        if parameters is ASSIGNED:
+            lost += [f"{name} (read-only)"] if _is_read_only(value, name) else []
+        elif parameters is not None and (method := _method(value, name)):
             lost += [] if _accepts(method, parameters) else [name]
     return [f".{name}" for name in lost]
 

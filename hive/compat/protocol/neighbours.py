@@ -44,13 +44,19 @@ class _Standalone(Neighbours):
         return tolls.take_deposits(event.sender, effects, now, is_spared=False)
 
 
-@property  # type: ignore[misc]
-def of_peer(self: Any) -> Neighbours:
+def _of_peer(self: Any) -> Neighbours:
     """A peer's `Neighbours` with its released duties. It shares the component's state."""
     if "_released_neighbours" not in vars(self):
         self._released_neighbours = _Standalone.__new__(_Standalone)
         self._released_neighbours.__dict__ = vars(self.overlay.neighbours)
     return cast("Neighbours", self._released_neighbours)
+
+
+def _set_of_peer(self: Any, neighbours: Neighbours) -> None:
+    self._released_neighbours = neighbours
+
+
+of_peer = property(_of_peer, _set_of_peer)
 
 
 def init(

@@ -152,4 +152,8 @@ def _handler_of(peer: Any) -> RecallHandler:
     return cast("RecallHandler", vars(peer).setdefault("_recall_handler", made))
 
 
-handler_of: Final = property(_handler_of)
+def _set_handler(peer: Any, handler: RecallHandler) -> None:
+    peer._recall_handler = handler
+
+
+handler_of: Final = property(_handler_of, _set_handler)
