@@ -55,7 +55,8 @@ WRITES: Final = frozenset(
 CLI_INTRODUCTION = """\
 Results go to stdout; progress and errors go to stderr. If no node is running, commands that need
 the store open it themselves. The options below are common to the commands, except that those that
-use no home have no `--home`."""
+use no home have no `--home`. Where a section links to another page, `hive COMMAND --help` also
+summarises that page."""
 
 SHARED_OPTIONS_INTRODUCTION = """\
 These options are described once. A command's section names those that it takes, and
@@ -67,6 +68,110 @@ SUMMARISED_GROUPS = {
 }
 """Groups that do not operate a node, and the page that explains each. Their commands are only
 named, because that page and `--help` describe them."""
+
+EXPLAINED_ELSEWHERE = {
+    "hive init": {
+        "A cell is": "membership.md#regions-zones-and-cells",
+        "By default this": "../start/getting-started.md#create-a-home",
+    },
+    "hive invite": {
+        "An invite works once": "membership.md#invites-for-several-nodes",
+        "Use --standby also": "hosts.md#your-other-machines",
+    },
+    "hive join": {
+        "With a standby's invite": "renewal.md#promote-a-node",
+        "With --move": "../operate/moving.md",
+        "With a server's invite": "../agents/teams.md#add-a-server",
+        "With an organisation's": "../operate/federation.md",
+    },
+    "hive up": {
+        "With --join": "deployment.md#the-first-start",
+        "In the foreground": "deployment.md#signals",
+    },
+    "hive mcp": {"It creates the home": "../agents/mcp.md#which-node-and-agent"},
+    "hive mcp config": {"They use absolute": "../agents/mcp.md"},
+    "hive mcp install": {"The host gets": "../agents/hosts.md"},
+    "hive wait": {"With --json": "../operate/durability.md"},
+    "hive import": {
+        "Reads Markdown": "../agents/import.md",
+        "Without `--namespace`": "../agents/import.md",
+    },
+    "hive forget": {"This cannot be undone": "../compliance/erasure.md"},
+    "hive dispute": {"The dispute is": "../agents/evidence.md#dispute-and-confirm"},
+    "hive kg contradictions": {"Links with": "graph.md#contradictions-and-disagreements"},
+    "hive kg import": {"The fields are": "graph.md#import"},
+    "hive kg invalidate": {"Nothing is erased": "graph.md#times"},
+    "hive dashboard": {"The node serves it": "../operate/dashboard.md"},
+    "hive doctor": {"Risks to data": "../operate/operations.md#run-the-doctor"},
+    "hive backup": {
+        "The node can keep running": "../operate/backup.md",
+        "An encrypted backup": "recovery.md#encrypted-backups",
+    },
+    "hive restore": {
+        "A restored node joins": "../operate/backup.md",
+        "In an empty home": "../operate/backup.md",
+    },
+    "hive repair": {
+        "Copies pass": "recovery.md#damaged-entries",
+        "If the store does not open": "recovery.md#a-store-that-does-not-open",
+    },
+    "hive confirm-clock": {"After a clock jump": "recovery.md#after-a-wrong-clock"},
+    "hive confirm-revocations": {
+        "A backup lacks": "recovery.md#revocations-after-a-restore",
+        "The same holds": "recovery.md#after-a-snapshot-revert",
+    },
+    "hive resume-writes": {
+        "Correct the clock": "recovery.md#if-the-node-wrote-while-its-clock-was-ahead"
+    },
+    "hive outbox": {"With `outbox = true`": "../start/offline.md"},
+    "hive cut-off": {"Such entries": "revocation.md"},
+    "hive cut-off drop": {"Give IDS": "revocation.md#what-erases-them"},
+    "hive retire": {
+        "Run it on": "../operate/recovery.md#replace-a-node",
+        "It shows its plan": "recovery.md#retirement",
+    },
+    "hive postgres restore": {
+        "Run it in": "postgres.md#restoring",
+        "Policies are restored": "../operate/postgres.md#rebuild-a-lost-node",
+    },
+    "hive postgres sync": {"A running node": "../operate/postgres.md"},
+    "hive agent issue": {"A node invited": "custody.md"},
+    "hive token create": {"The token grants": "../agents/credentials.md#tokens"},
+    "hive keys backup": {"The key `seeds`": "access.md#many-agents"},
+    "hive keys session": {"The agent's own key": "custody.md#keys-in-an-ssh-agent"},
+    "hive keys unlock": {"The secret comes": "custody.md#pins-and-tokens"},
+    "hive revoke": {
+        "For a node that was not stolen": "recovery.md#what-stops-a-retirement",
+        "Revoking a node also": "recovery.md#clones-of-a-node",
+    },
+    "hive found": {"Each organisation creates": "../operate/ceremonies.md"},
+    "hive found card": {"To share control": "membership.md#keepers"},
+    "hive found succeed": {"A root is valid": "membership.md#renewals-by-ceremony"},
+    "hive org": {"Over the network": "membership.md"},
+    "hive org expel": {"Run it on": "../operate/leaving.md#leave-or-expel"},
+    "hive org extend": {"Its keys and rights": "../operate/root-holders.md#renew-an-organisation"},
+    "hive org grant": {
+        "On a node with": "../operate/root-holders.md#give-an-organisation-more-rights"
+    },
+    "hive org leave": {"Its nodes and agents": "membership.md#after-an-exit"},
+    "hive org propose": {"Send the proposal": "../operate/ceremonies.md"},
+    "hive org revoke": {"Send the proposal": "../operate/ceremonies.md#revoke"},
+    "hive org rotate": {"A node that holds": "custody.md#rotating-organisation-keys"},
+    "hive org standby": {
+        "The node receives": "renewal.md#standby-issuers",
+        "While an issuer's": "renewal.md#standby-issuers",
+    },
+    "hive governance": {"`enable`, `voters` and `reset`": "../operate/governance.md"},
+    "hive governance reset": {"The log continues": "governance.md#operating-the-voters"},
+    "hive policy propose": {"If there is no governance": "../compliance/policies.md"},
+    "hive policy retire": {"This proposes": "../compliance/garbage-collection.md"},
+    "hive upgrade": {"Install the release": "../operate/upgrading.md#switch-on-the-new-formats"},
+    "hive subject certificate": {
+        "The file does not": "../compliance/subject-requests.md#get-the-certificate"
+    },
+}
+"""Paragraphs of a command's help that another page also has: their first words, and that page.
+The reference links to the page instead, and `--help` still prints them."""
 
 OPTION_GROUPS = {
     "Filters": (
@@ -261,8 +366,29 @@ def _options(context: click.Context, *, common: bool = False) -> list[Row]:
     return rows
 
 
+def _page_link(target: str) -> str:
+    """A link from the folder `reference`, with the target's heading as its text."""
+    path, _, anchor = target.partition("#")
+    page = (Path(__file__).parent / "reference" / path).read_text(encoding="utf-8")
+    for heading in re.findall(r"^#+ (.+)", page, flags=re.MULTILINE):
+        if anchor in ("", re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-")):
+            return f"[{heading}]({target})"
+    raise SystemExit(f"{path} has no heading for {anchor!r}")
+
+
 def _paragraphs(context: click.Context) -> list[str]:
-    return inspect.cleandoc(context.command.help or "").split("\n\n")
+    """A command's help, with links in place of the paragraphs that other pages have."""
+    paragraphs = inspect.cleandoc(context.command.help or "").split("\n\n")
+    explained = EXPLAINED_ELSEWHERE.get(context.command_path, {})
+    for start in explained:
+        matches = [paragraph for paragraph in paragraphs if paragraph.startswith(start)]
+        if len(matches) != 1:
+            raise SystemExit(f"{context.command_path} needs one paragraph that starts {start!r}")
+        paragraphs.remove(matches[0])
+    if links := [_page_link(target) for target in dict.fromkeys(explained.values())]:
+        *others, last = links
+        paragraphs.append(f"See {', '.join(others)} and {last}." if others else f"See {last}.")
+    return paragraphs
 
 
 def _usage(context: click.Context) -> str:
@@ -470,7 +596,7 @@ def verification_page() -> Iterator[str]:
 
 
 def with_inventory(page: str) -> str:
-    """formats.md with the current table of a home's contents."""
+    """formats.md with the current table of a home's contents. Adjacent equal rows are merged."""
     rows = [
         (
             item.contents,
@@ -480,6 +606,10 @@ def with_inventory(page: str) -> str:
             item.retire.value,
         )
         for item in INVENTORY
+    ]
+    rows = [
+        (". ".join(row[0] for row in group), *treatment)
+        for treatment, group in itertools.groupby(rows, lambda row: row[1:])
     ]
     columns = "Contents", "Path", "Scope", "Backup", "Restore", "Move", "Erasure", "Retirement"
     table = _table(columns, rows)
