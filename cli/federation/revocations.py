@@ -82,7 +82,7 @@ def revocation_shown(revocation: RevocationRecord, evidence: Founded | None) -> 
     needed = voices.threshold if isinstance(voices, OrgRecord | RootRecord) else 1
     return {
         "record": "revocation",
-        "ends": _named(subject, owner),
+        "ends": _named(subject, owner, revocation.generation),
         "inception": revocation.subject.hex(),
         "generation": revocation.generation,
         "reason": revocation.reason,
@@ -101,12 +101,19 @@ def _subject_in(
         for signed in evidence.state.records_of(kind) if evidence else ():
             record = signed.record
             assert isinstance(record, _REVOCABLE)
-            if record.inception == revocation.subject:
+            is_newest = found is None or record.generation >= found.generation
+            if record.inception == revocation.subject and is_newest:
                 found = record
     return found
 
 
-def _named(subject: OrgRecord | IssuerRecord | NodeRecord | AgentRecord, owner: str) -> str:
+def _named(
+    subject: OrgRecord | IssuerRecord | NodeRecord | AgentRecord, owner: str, generation: int
+) -> str:
+    """What a revocation of that generation ends. `subject` is the identity's newest record."""
+    if generation < subject.generation and isinstance(subject, OrgRecord | IssuerRecord):
+        kind = "organisation" if isinstance(subject, OrgRecord) else "issuer"
+        return f"the earlier {kind} key of {owner}, and whatever still depends on it"
     if isinstance(subject, OrgRecord):
         return f"the whole organisation {subject.name}"
     if isinstance(subject, IssuerRecord):

@@ -9,7 +9,7 @@ import click
 
 from ..common.command import command, group
 from ..common.inputs import DELTA_ID
-from ..common.output import line, quoted, refusal_cause, table
+from ..common.output import counted, line, quoted, refusal_cause, table
 from ..common.session import Session
 from ..common.times import moment
 
@@ -84,7 +84,7 @@ def restore(session: Session, **options: Any) -> None:
     session.emit(done, _table(done["entries"]))
     for each in done["skipped"]:
         session.say(f"Skipped {each['id'][:12]}: {refusal_cause(each['reason'])}.")
-    _conclude(session, done, f"Restored {done['restored_count']} entries.")
+    _conclude(session, done, f"Restored {counted(done['restored_count'], 'entry', 'entries')}.")
 
 
 @command("drop", example="hive cut-off drop --author scribe --dry-run")

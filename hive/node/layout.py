@@ -34,6 +34,8 @@ def absent(path: Path) -> ConfigError:
         )
         return ConfigError(f"{path} is missing, but the node's store exists", hint=hint)
     hint = "create one with `hive init` or `hive join`"
+    if system.exists(path.parent / "keys"):
+        hint = f"if you have recovered its keys, run `hive restore BACKUP`; otherwise {hint}"
     return ConfigError(f"{path.parent} is not a hive home", hint=hint)
 
 

@@ -201,6 +201,8 @@ def test_founders_and_keepers_move_by_ceremony(target, skew):
 
     skew.ms += 13 * HOUR_MS
     done("org revoke acme --kind previous-org --home acme-1 -o end")
+    shown = done("org sign end --dir kim -o read.sig").stderr
+    assert "the earlier organisation key of acme" in shown
     done(f"org admit {ceremony('end', ['acme', 'kim'])} --home acme-1")
     trio.run(run)
 

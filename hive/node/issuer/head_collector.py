@@ -127,14 +127,16 @@ class HeadCollector:
         found, labels = list[str](), NodeLabels(self._driver.facades.trust)
         if missing := collected.unanswered:
             names = [
-                "{name} of {org_name} ({0})".format(state, **self._described(member, labels))
+                "{name} of {org_name} ({0})".format(
+                    state.replace("_", " "), **self._described(member, labels)
+                )
                 for member, state in missing[:NAMED_COUNT_MAX]
             ]
             names += [f"{len(missing) - len(names)} more"] if len(missing) > len(names) else []
             why = "" if self._is_online() else ", because this node is not running (`hive up`)"
             found.append(
-                f"no log heads from {', '.join(names)}{why}: writes that only they hold are cut "
-                "off; see `hive cut-off list` once they are back"
+                f"no list of writes came from {', '.join(names)}{why}: writes that only "
+                "they hold are cut off; see `hive cut-off list` once they are back"
             )
         if collected.unknown_orgs:
             found.append(

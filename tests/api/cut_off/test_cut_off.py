@@ -302,7 +302,7 @@ def test_the_commands_work_with_no_node_running(home):
     listed = laptop.type("cut-off", "list").stdout
     assert "basalt" in listed
     assert "\x1b" not in listed
-    assert "Restored 1 entries" in laptop.type("cut-off", "restore", ids[0][:12]).output
+    assert "Restored 1 entry" in laptop.type("cut-off", "restore", ids[0][:12]).output
     assert laptop.type("cut-off", "drop", "--all").exit_code, "it asks first"
     assert laptop.type("cut-off", "drop", "--author", "", "--yes").exit_code == 2
     assert len(laptop.ask("cut-off", "drop", "--all", "--yes")["entries"]) == 2

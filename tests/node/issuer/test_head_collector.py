@@ -89,7 +89,7 @@ def test_retiring_an_agent_loses_no_write_that_the_issuer_does_not_store(launche
             node.stop()
         told = issuer.type("revoke", "clerk", "--reason", "retired", "--wait", "1", "--yes")
         assert told.exit_code == 0
-        assert "web of acme (no_answer), bell-1 of bell (no_answer)" in told.output
+        assert "web of acme (no answer), bell-1 of bell (no answer)" in told.output
         for home in homes[1:]:
             start(home)
         for each in (web, bell):
