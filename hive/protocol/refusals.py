@@ -314,7 +314,7 @@ QUARANTINED = _reason(
     Fault.NOBODY,
     "The author forked this log; entries at and after the fork are invalid.",
     "After a revert the node heals this by itself once it reaches its peers. Otherwise the "
-    "author's issuer must issue a new generation; see `hive log`.",
+    "author's organisation must run `hive keys rotate AGENT`; see `hive log`.",
 )
 CHAIN_UNKNOWN = _reason(
     "chain_unknown",
@@ -364,14 +364,14 @@ FORK = _reason(
     Fault.AUTHOR,
     "The author signed two entries at the same log position; both are kept as proof.",
     "After a revert the writer node heals this by itself. If `hive log` still shows the fork, "
-    "the author's issuer must find out why and issue a new generation.",
+    "the author's organisation must find out why, and run `hive keys rotate AGENT`.",
 )
 BROKEN_CHAIN = _reason(
     "broken_chain",
     11,
     Fault.AUTHOR,
     "The write is next in sequence, but its previous id or timestamp conflicts with the log.",
-    "The author must continue from its own head; its issuer may have to issue a new generation.",
+    "The author must continue from its own head; its key may have to be rotated.",
 )
 BEING_CUT = _reason(
     "being_cut",

@@ -221,6 +221,7 @@ def test_without_a_node_of_its_organisation_older_credentials_await_the_operator
         with pytest.raises(HiveError, match="was reverted"):
             await join(world, invited)
         assert "was reverted" in (await ask_to_join(world, org)).detail
+        assert "`hive revoke`, `hive org expel`" in str(await world.call(FIRST, "doctor"))
         assert "revocations_unconfirmed" in codes(world)
         assert await works(world, FIRST, await token_of(world, FIRST, "bot"))
 

@@ -5,11 +5,10 @@ from __future__ import annotations
 import re
 
 from hive.errors import StateError
-from hive.node.issuer.own_machines import personal_namespace
 from hive.node.issuer.use_tags import invite_tag_of, joined_with, use_of
+from hive.node.monitoring.federation import stolen_keys
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label
-from hive.trust.identity.standbys import has_standby_mark
 from hive.trust.records import AgentRecord, NodeRecord
 from hive.trust.revocation import COMPROMISED, RETIRED
 from hive.wire.ids import Inception, RecordId
@@ -49,32 +48,8 @@ def remaining_access(
         warnings += _invite_warnings(node, subject, reason, now_ms)
         if reason == COMPROMISED and subject.inception != node.own.inception:
             warnings += _unlisted_invite_warnings(node, subject, now_ms)
-            warnings.append(_stolen_keys_warning(subject))
+            warnings.append(stolen_keys.warning(subject))
     return warnings
-
-
-def _stolen_keys_warning(subject: NodeRecord) -> str:
-    is_standby = has_standby_mark(subject.capabilities)
-    if is_standby and personal_namespace(subject.capabilities):
-        return (
-            f"{subject.name} has all your keys, so its thief can still act as you. Run "
-            "`hive init --move`, which keeps your memories under new keys, and have any team "
-            "expel your old name"
-        )
-    if is_standby:
-        return (
-            f"{subject.name} has the issuer key and every agent's keys, and can still admit "
-            "nodes: run `hive org rotate issuer`, rotate each agent's key twice, and run "
-            '`hive org revoke ORG --kind previous-issuer`. See "Replace a stolen standby" in '
-            "docs/operate/production.md"
-        )
-    # No record says which other nodes have the key.
-    return (
-        f"if {subject.name} has the issuer key, as the first node and a standby do, it can "
-        "still admit nodes: for a standby, run `hive org rotate issuer`, then "
-        "`hive org revoke ORG --kind previous-issuer`. If the organisation's key was "
-        "stolen too, use `--kind issuer`, which ends all its nodes and agents for good"
-    )
 
 
 def _unlisted_invite_warnings(node: Node, subject: NodeRecord, now_ms: int) -> list[str]:

@@ -39,10 +39,14 @@ CACHED_COUNT_MAX: Final = 16_384
 RETRY_S: Final = 1
 ID_DIGITS: Final = 12
 ECHO_MAX: Final = 64
-REVERTED_HINT: Final = (
-    "start another node that was in the organisation before the revert; or repeat each `hive token "
-    "revoke`, `hive invite --cancel` and `hive workload remove` since the snapshot, then run `hive "
+CONFIRM_STEPS: Final = (
+    "repeat each `hive revoke`, `hive org expel`, `hive token revoke`, `hive invite --cancel`, "
+    "`hive workload remove` and `hive forget` since the backup or snapshot, then run `hive "
     "confirm-revocations`"
+)
+"""One confirmation ends every doubt, so each hint that leads to it must list all of these."""
+REVERTED_HINT: Final = (
+    f"start another node that was in the organisation before the revert; or {CONFIRM_STEPS}"
 )
 _SCHEMA: Final = """
 CREATE TABLE IF NOT EXISTS tokens (sha256 TEXT NOT NULL UNIQUE, agent TEXT, inception TEXT,

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from typing import Final
 
 import trio
 
+from hive.node import clocks
 from hive.node.monitoring import (
     health,
     network_checks,
@@ -14,6 +15,7 @@ from hive.node.monitoring import (
 from hive.node.monitoring.federation import (
     membership,
     recovery,
+    stolen_keys,
 )
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import (
@@ -37,7 +39,8 @@ async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
     await embedder.try_model(node)
     await trio.to_thread.run_sync(try_write, node.store)
     common = health.common_findings(node, write_findings(node))
-    return await trio.to_thread.run_sync(_report, node, [*common, *surveyed])
+    stolen = stolen_keys.findings(node, clocks.read().wall_us // 1_000)
+    return await trio.to_thread.run_sync(_report, node, [*common, *stolen, *surveyed])
 
 
 def doctor(node: Node, on_writes: Sequence[Finding] | None = None) -> View:
@@ -57,8 +60,8 @@ def _report(node: Node, common: Sequence[Finding]) -> View:
         *store.scan_findings(node),
         *node.facades.diagnostics.holder_findings(),
         *recovery.cut_off_findings(node),
-        *_past_refusals(node),
     ]
+    findings += _past_refusals(node, {finding["code"] for finding in findings})
     findings = membership.with_findings(node, findings)
     findings.sort(key=lambda finding: _SEVERITIES.index(finding["severity"]))
     refuses = any(
@@ -70,12 +73,16 @@ def _report(node: Node, common: Sequence[Finding]) -> View:
     return {**report, "paths": paths} if (paths := network_checks.paths(node)) else report
 
 
-def _past_refusals(node: Node) -> list[Finding]:
+def _past_refusals(node: Node, current: Container[str]) -> list[Finding]:
+    """The refusals since the start, apart from those whose codes are among `current`."""
     routine = [refusals.DUPLICATE, refusals.CHAIN_UNKNOWN]  # every new node meets both
     if not node.facades.statistics.queues().delta_count:
         routine.append(refusals.POLICY_UNKNOWN)  # in a catch-up, deltas overtake their policies
     return [
-        from_reason("info", reason, since_start(count))
+        {
+            **from_reason("info", reason, since_start(count)),
+            "cause": f"Earlier, a write was refused. {reason.cause}",
+        }
         for code, reason in refusals.REASONS.items()
-        if (count := node.metrics.refused[code]) and reason not in routine
+        if (count := node.metrics.refused[code]) and reason not in routine and code not in current
     ]

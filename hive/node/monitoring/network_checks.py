@@ -8,6 +8,7 @@ from typing import Final
 
 from hive.addresses import is_numeric
 from hive.node import clocks
+from hive.node.monitoring.federation.recovery import own_identities
 from hive.node.network.fallback import UDP
 from hive.node.network.reachability import isolation
 from hive.node.node import Node
@@ -129,7 +130,8 @@ def _is_last_node(node: Node) -> bool:
 def _knows_others(node: Node) -> bool:
     """Whether the federation has other nodes with valid records."""
     active = node.roster.active(clocks.read().wall_us // 1_000)
-    return any(member.node != node.own.inception for member in active)
+    own = own_identities(node)
+    return any(member.node not in own for member in active)
 
 
 def _unresolved(node: Node) -> list[Finding]:

@@ -120,6 +120,7 @@ class Code(Enum):
     INCONSISTENT = Row("inconsistent", DATA, step=13, is_scraped=False)
     INTEREST_EXCEEDED = Row("interest_exceeded", NO_HARM, step=0, is_scraped=False)
     ISSUER_ENDING = Row("issuer_ending", DEGRADED, step=6, alert="HiveIssuerExpiring")
+    ISSUER_KEY_STOLEN = Row("issuer_key_stolen", DATA, step=9, is_scraped=False)
     ISSUER_ROTATED = Row("issuer_rotated", DEGRADED, step=9)
     ISSUER_SCHEDULE_EXPIRING = Row("issuer_schedule_expiring", DEGRADED, step=6)
     ISSUER_UNREACHABLE = Row("issuer_unreachable", DEGRADED, step=0, dependency="issuer")

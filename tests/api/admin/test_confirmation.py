@@ -77,6 +77,19 @@ def test_an_organisation_without_a_partner_has_a_day_and_then_needs_its_operator
         assert await finding(world, "acme-1") is None
 
 
+def test_a_restored_only_node_is_not_alone_and_says_what_to_repeat(in_world):
+    @partial(in_world, names=("acme-1",), is_upgraded=False)
+    async def scenario(world):
+        await homes.back_up(world.machines["acme-1"])
+        await restore(world, "acme-1", 0)
+        await world.advance(120)
+        assert await finding(world, "acme-1", "alone") is None
+        found = await finding(world, "acme-1")
+        assert (found["harm"], "`hive forget`" in found["remedy"]) == ("data", True)
+        await world.call("acme-1", "confirm_revocations")
+        assert await finding(world, "acme-1") is None
+
+
 def test_the_operator_does_not_confirm_a_node_that_the_backup_lacks(in_world):
     @partial(in_world, names=("acme-1",), is_upgraded=False)
     async def scenario(world):

@@ -8,7 +8,7 @@ from itertools import islice
 from hive.federation.file import current_orgs, holds_root
 from hive.memory.deltas.delta import Kind
 from hive.node import clocks
-from hive.node.credentials.tokens import REVERTED_HINT
+from hive.node.credentials.tokens import CONFIRM_STEPS, REVERTED_HINT
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.reporting.findings import Code, Finding, sentence
@@ -37,19 +37,21 @@ def clock_findings(node: Node) -> list[Finding]:
     ]
 
 
+def own_identities(node: Node) -> set[bytes]:
+    """This node's identity, and those that it had before it was restored or copied."""
+    signed = node.trust.signed(node.own.record)
+    sources = sources_of(signed.record) if signed and isinstance(signed.record, NodeRecord) else []
+    return {node.own.inception, *(source.inception for source in sources)}
+
+
 def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
     """The nodes and the organisations that a restored node does not renew yet, by name."""
     trust, state = node.trust, node.access.confirmation
     if not state.restored_ms:
         return [], []
     records = (each.record for each in trust.records_of(NodeRecord))
-    own = {x.inception: x for x in records if isinstance(x, NodeRecord) and x.org == node.own.org}
-    former = (
-        {x.inception for x in sources_of(own[node.own.inception])}
-        if node.own.inception in own
-        else set()
-    )
-    others = [each for each in own if each not in former and each != node.own.inception]
+    own = {x.inception for x in records if isinstance(x, NodeRecord) and x.org == node.own.org}
+    others = sorted(own - own_identities(node))
     chains = (trust.node_chain(Inception(each)) for each in others)
     labels = NodeLabels(trust)
     nodes = [
@@ -65,29 +67,27 @@ def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
 def revocation_findings(node: Node) -> list[Finding]:
     """A finding while a restored node renews nobody else, or not everybody."""
     nodes, orgs = unconfirmed_members(node)
+    detail = f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else ""
     if node.standbys.revocations.is_in_doubt:
         return [
             Code.REVOCATIONS_UNCONFIRMED.finding(
                 cause="This home was reverted to a snapshot, and may lack later revocations. It "
                 "refuses the tokens, invites and workload rules that it had then.",
                 remedy=sentence(REVERTED_HINT),
-                severity="warning",
+                detail=detail,
             )
         ]
     is_in_doubt = node.access.confirmation.is_in_doubt(node.own.org)
     if not (is_in_doubt or nodes or orgs):
         return []
-    is_urgent = nodes or (is_in_doubt and (orgs or node.metrics.counts["renewals_unconfirmed"]))
     return [
         Code.REVOCATIONS_UNCONFIRMED.finding(
             cause="This home was restored, copied or reverted, and may lack later revocations. "
             "It renews an earlier node or organisation only after a peer of another "
             "organisation than that one has confirmed them.",
-            remedy="Start this node and such a peer. If there is none, repeat each `hive revoke`"
-            ", `hive org expel` and `hive workload remove` since the backup, then run `hive "
-            "confirm-revocations`.",
-            detail=f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else "",
-            severity="warning" if is_urgent else "info",
+            remedy=f"Start this node and such a peer. If there is none, {CONFIRM_STEPS}.",
+            detail=detail,
+            severity="warning" if is_in_doubt or nodes else "info",
         )
     ]
 

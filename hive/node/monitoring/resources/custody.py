@@ -126,6 +126,12 @@ def _unusable_key_files(node: Node) -> Iterator[Finding]:
     if ISSUER not in names and node.store.meta(STANDBY_META):
         cause = "This node was made a standby, but no longer has the issuer key."
         yield Code.STANDBY_KEY_MISSING.finding(cause, _key_remedy(node))
+    elif ISSUER not in names and ORG in names:
+        yield Code.KEY_FILE_UNUSABLE.finding(
+            "This node has the organisation's key, but its issuer key is missing. Without that "
+            "key on some node, the organisation cannot renew its members or write.",
+            "Run `hive keys recover BACKUP --only issuer`, and restart the node.",
+        )
 
 
 def _expiring_tokens(node: Node) -> Iterator[Finding]:

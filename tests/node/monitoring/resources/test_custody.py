@@ -40,3 +40,15 @@ def test_doctor_names_the_key_to_recover(in_world):
             assert remedy not in str(await world.call("acme-1", "doctor"))
 
     in_world(scenario)
+
+
+@pytest.mark.integration
+def test_a_first_node_reports_its_lost_issuer_key(in_world):
+    async def scenario(world):
+        file = world.machines["acme-1"].home.keys / "issuer.key"
+        aside = file.rename(file.with_suffix(".aside"))
+        assert "--only issuer" in (await key_findings(world, "acme-1"))["key_file_unusable"]
+        aside.rename(file)
+        assert "key_file_unusable" not in await key_findings(world, "acme-1")
+
+    in_world(scenario)
