@@ -149,27 +149,36 @@ def lacks_body(reader: StoreReader, held: Held) -> bool:
 def find_damage(
     reader: StoreReader, federation: FederationId, pause: Callable[[], None] = lambda: None
 ) -> Damage:
-    """Reads the whole store in short transactions. `pause` runs between them, and may raise."""
+    """Reads the whole store in short transactions. `pause` runs between them, and may raise.
+
+    Deltas that are appended during the scan have just passed ingress, and are left to the next
+    scan. Otherwise a scan would last as long as a bulk write.
+    """
     found, inspector = Damage(), Inspector(reader)
+    last_row = reader.last_row()
 
     def note(table: dict[DeltaId, Location], id: DeltaId, at: Location) -> None:
         if len(table) < DAMAGE_COUNT_MAX and is_in_log(reader, id, at):
             table[id] = at
 
     for namespace in reader.namespaces():
+        newest = Hlc(0)
         for head in reader.heads(namespace):
+            newest = max(newest, head.hlc)
             if reader.at(head.chain, head.sequence) != head.delta:
                 note(found.entries, head.delta, Location(namespace, head.chain, head.sequence))
         last_ids: dict[Digest, bytes] = {}
         for id in _ids_in(reader, namespace, pause):
-            found.checked_count += 1
             held = reader.delta(id)
+            header = held.delta.header if held and held.delta.is_its_own else None
+            if held and header and held.row > last_row and header.hlc > newest:
+                break
+            found.checked_count += 1
             if held is None or not inspector.is_intact(held):
                 found.has_unlisted |= not reader.has(id)
                 note(found.entries, id, Location(namespace))
             elif lacks_body(reader, held):
                 note(found.bodies, id, Location(namespace))
-            header = held.delta.header if held and held.delta.is_its_own else None
             if header is None:
                 continue
             previous, at = DeltaId(header.previous), (header.chain, header.sequence - 1)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import shutil
 from collections.abc import Callable
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -16,6 +17,7 @@ from hive.node.home import Home, initialise
 from hive.node.identity.records import clear_copy_mark
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.status import held
+from hive.protocol.persistence.damage import PAGE, find_damage
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import DATA_FILE
 from tests.node.node_damage import Disk, disk_of
@@ -177,6 +179,28 @@ def test_a_node_repairs_damage_automatically(pair: Pair) -> None:
         async with federation(pair.a, pair.b) as (a, b):
             await until(lambda: b.logged("damage_repaired"), "the node repairs its store")
             await require_healthy(a, b, pair.ids)
+
+    run(main)
+
+
+def test_a_scan_leaves_the_writes_made_during_it_to_the_next(pair: Pair) -> None:
+    items = [{"text": f"note {number}"} for number in range(PAGE)]
+
+    async def main() -> None:
+        async with living(pair.a, is_online=False) as a:
+            store, federation_id = a.node.store, a.node.facades.federation
+            await a.call("remember_many", items=items)
+            before_count = find_damage(store, federation_id).checked_count
+            batches = [items] * 2
+
+            def write() -> None:
+                if batches:
+                    trio.from_thread.run(partial(a.call, "remember_many", items=batches.pop()))
+
+            found = await trio.to_thread.run_sync(find_damage, store, federation_id, write)
+            assert not found
+            assert found.checked_count == before_count
+            assert find_damage(store, federation_id).checked_count == before_count + 2 * PAGE
 
     run(main)
 
