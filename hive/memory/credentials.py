@@ -97,7 +97,7 @@ def secret_in(data: bytes) -> str:
     if kind := credential_in(data):
         return kind
     text = data.lower()
-    if not any(hint in text for hint in _PASSWORD_HINTS):
+    if max(map(text.find, _PASSWORD_HINTS)) < 0:
         return ""
     values = (found[1] for pattern in _PASSWORDS for found in re.finditer(pattern, text))
     return "" if all(re.match(_NO_PASSWORD, value) for value in values) else PASSWORD
