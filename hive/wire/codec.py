@@ -152,6 +152,8 @@ def _bounds_of(shape: Shape) -> _Bounds:
     """
     if type(shape) is Integer:
         return int, shape.lowest, shape.highest, shape
+    if type(shape) is Constant and type(shape.value) is int:
+        return int, shape.value, shape.value, shape
     if type(shape) is Octets:
         return bytes, shape.bytes_min, shape.bytes_max, shape
     if type(shape) is Text:
@@ -222,13 +224,17 @@ _BIN_LENGTH_BYTES: Final = {b"\xc4": 1, b"\xc5": 2, b"\xc6": 4}
 def peek_untrusted(untrusted: bytes, *path: int) -> bytes:
     """The byte string at a path of array indexes, as far as it lies within the first `PEEK_BYTES`.
 
-    Empty if there is none. Nothing is validated.
+    A byte string in the middle of the path is read as an encoded array. The result is empty if the
+    path leads to no byte string. Nothing is validated.
     """
     head = untrusted[:PEEK_BYTES]
     unpacker = msgpack.Unpacker(max_buffer_size=PEEK_BYTES)
     unpacker.feed(head)
     try:
         for index in path:
+            at = unpacker.tell()
+            if length_bytes := _BIN_LENGTH_BYTES.get(head[at : at + 1]):
+                unpacker.read_bytes(1 + length_bytes)
             if unpacker.read_array_header() <= index:
                 return b""
             for _ in range(index):

@@ -21,6 +21,7 @@ from hive.wire.codec import (
     decode_typed,
     decode_untrusted,
     encode,
+    peek_untrusted,
 )
 
 SHAPES: tuple[Shape, ...] = (
@@ -160,3 +161,24 @@ def test_a_field_accepts_exactly_the_values_that_its_shape_does(shape) -> None:
     values = [*range(5), True, None, 1.0, (), (1,), ("a",), (1, 2), *map(bytes, range(5)), *texts]
     for value in values:
         assert fits(Fields((shape,)), (value,)) == fits(shape, value), value
+
+
+@pytest.mark.parametrize("padding_bytes", [0, 300, 70_000])
+def test_peek_enters_the_byte_strings_on_its_path(padding_bytes: int) -> None:
+    frame = encode(("label", (encode((7, b"leaf", bytes(padding_bytes))),)))
+    assert peek_untrusted(frame, 1, 0, 1) == b"leaf"
+    for path in ((0, 0), (1, 1), (1, 0, 0), (1, 0, 3), (1, 0, 1, 0)):
+        assert peek_untrusted(frame, *path) == b""
+
+
+@given(st.binary(max_size=40), st.sampled_from([b"", b"\xc4", b"\xc6", b"\x91\xc5"]))
+def test_peek_takes_any_bytes(untrusted: bytes, start: bytes) -> None:
+    assert peek_untrusted(start + untrusted, 0, 0, 1) in untrusted
+
+
+@pytest.mark.parametrize("value", [0, 2, True, "1"])
+def test_a_constant_field_takes_no_other_value(value: int | str) -> None:
+    shape = Fields((Constant(1),))
+    shape.check((1,))
+    with pytest.raises(MalformedFrame, match="1 was expected"):
+        shape.check((value,))

@@ -41,7 +41,7 @@ _REPLY: Final = (Deltas.LABEL, labels.SERVED)
 _PRIORITY: Final = (*FLOW_LABELS, *FORGET_LABELS, RevocationList.LABEL, WantRevocations.LABEL)
 _REVOCATION: Final = RevocationRecord.LABEL.encode()
 _LEAF_IN_RUN: Final = (5, 4)
-_LEAF_IN_HEADER: Final = 6
+_LEAF_IN_DELTA: Final = (0, 6)
 
 
 def origin_of(core: Core, untrusted: bytes, sender_org: bytes) -> bytes:
@@ -49,11 +49,8 @@ def origin_of(core: Core, untrusted: bytes, sender_org: bytes) -> bytes:
     path = _FIRST_ENVELOPE.get(label_of_untrusted(untrusted))
     if path is None:
         return DIRECT
-    envelope = peek_untrusted(untrusted, *path)
-    if header := peek_untrusted(envelope, 0):
-        leaf = peek_untrusted(header, _LEAF_IN_HEADER)
-    else:
-        leaf = peek_untrusted(envelope, *_LEAF_IN_RUN)
+    leaf = peek_untrusted(untrusted, *path, *_LEAF_IN_DELTA)
+    leaf = leaf or peek_untrusted(untrusted, *path, *_LEAF_IN_RUN)
     if len(leaf) != DIGEST_BYTES:
         return DIRECT
     try:
