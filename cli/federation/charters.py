@@ -12,9 +12,9 @@ import click
 
 from hive.errors import MalformedFrame, NotPermitted, StateError
 from hive.federation.governance_files import LOG_TITLE, CharterFile, read_lines, verify_log
-from hive.protocol.consensus.certificates import ChainVerifier
-from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, check_voters
-from hive.protocol.consensus.quorum import quorum_size
+from hive.protocol.certified_log.certificates import ChainVerifier
+from hive.protocol.certified_log.charter import UPGRADE_ACTION, VOTERS, check_voters
+from hive.protocol.certified_log.quorum import quorum_size
 from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX
 
 from ..common.inputs import read_file_bounded

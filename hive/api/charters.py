@@ -11,7 +11,7 @@ from hive.node import clocks
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label
 from hive.node.trust import signing
-from hive.protocol.consensus.charter import (
+from hive.protocol.certified_log.charter import (
     ENABLE,
     UPGRADE_ACTION,
     VOTERS,
@@ -19,7 +19,7 @@ from hive.protocol.consensus.charter import (
     SignedCharter,
     check_voters,
 )
-from hive.protocol.consensus.entries import Voter
+from hive.protocol.certified_log.entries import Voter
 from hive.protocol.roster.members import Member
 from hive.trust.records import KEY_COUNT_MAX, IssuerRecord, NodeRecord, OrgRecord
 from hive.trust.verification.chain import Chain

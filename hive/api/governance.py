@@ -16,12 +16,12 @@ from hive.node.concurrency.waiting import until
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
 from hive.node.trust import signing
+from hive.protocol.certified_log.charter import ENABLE
+from hive.protocol.certified_log.entries import Voter
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Command
-from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.entries import Voter
 from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, SubmitCharter
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.wire.version import NEW_FORMATS
 
 ANSWER_TIMEOUT_S: Final = 30

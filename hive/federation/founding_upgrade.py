@@ -14,7 +14,12 @@ from hive.errors import MalformedFrame, StateError
 from hive.federation.cards import ROOT_KEY
 from hive.federation.ceremony import read_ceremony
 from hive.federation.file import ODD, TEXT_BYTES_MAX, Founded
-from hive.protocol.consensus.charter import UPGRADE_ACTION, Charter, SignedCharter, verify_upgrade
+from hive.protocol.certified_log.charter import (
+    UPGRADE_ACTION,
+    Charter,
+    SignedCharter,
+    verify_upgrade,
+)
 from hive.trust.crypto.armour import armour, unarmour
 from hive.trust.envelope import sign_record
 from hive.trust.records import RootRecord

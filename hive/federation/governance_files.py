@@ -16,9 +16,9 @@ from hive.errors import MalformedFrame, ProtocolViolation, StateError
 from hive.federation.cards import ROOT_KEY
 from hive.federation.file import read_envelopes
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.certificates import ChainVerifier
-from hive.protocol.consensus.charter import SignedCharter
-from hive.protocol.consensus.entries import Certified
+from hive.protocol.certified_log.certificates import ChainVerifier
+from hive.protocol.certified_log.charter import SignedCharter
+from hive.protocol.certified_log.entries import Certified
 from hive.protocol.fields import Number
 from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.records import SEAL_BYTES_MAX, RootRecord

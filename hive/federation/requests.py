@@ -41,8 +41,8 @@ from hive.federation.renewal import propose_succession, require_committed, requi
 from hive.federation.rights import CoOwnership, read_grant
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import GRAMMAR_HINT, is_namespace
-from hive.protocol.consensus.charter import Charter, SignedCharter, check_voters
-from hive.protocol.consensus.entries import Endorsement
+from hive.protocol.certified_log.charter import Charter, SignedCharter, check_voters
+from hive.protocol.certified_log.entries import Endorsement
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
 from hive.trust.crypto.armour import SEALED_ARMOUR_BYTES_MAX, armour, unarmour
 from hive.trust.crypto.keys import SIGNATURE_BYTES, is_sound, verify

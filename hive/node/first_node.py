@@ -35,7 +35,7 @@ from hive.node.home import (
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.paths import read_path
-from hive.protocol.consensus.upgrades import founding_writes
+from hive.protocol.certified_log.upgrades import founding_writes
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import without_assertions
 from hive.trust.envelope import Signed

@@ -454,7 +454,7 @@ def _current_formats(records: Sequence[bytes], keyring: FileKeyring, now_ms: int
     # Every command imports this module, and these imports load most of the protocol.
     from hive.federation.file import read_envelopes
     from hive.federation.founding_upgrade import founding_upgrade
-    from hive.protocol.consensus.upgrades import founding_writes
+    from hive.protocol.certified_log.upgrades import founding_writes
 
     founded = read_envelopes(records, now_ms)
     charter = founding_upgrade(founded.root.record).signed(keyring.signer(ROOT))

@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Final
 
+from hive.protocol.certified_log.anchors.index import ANCHOR
+from hive.protocol.certified_log.anchors.table import REPORT
 from hive.protocol.commands import Authored, Declined
-from hive.protocol.consensus.final_past.anchors import ANCHOR
-from hive.protocol.consensus.final_past.roots.table import REPORT
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
 from hive.protocol.state.place import Level

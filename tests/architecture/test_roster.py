@@ -6,7 +6,7 @@ from tests.support.architecture.source_tree import Source, sources
 
 READERS = {
     "hive/protocol/roster/nodes.py:_newest_chains": "is the roster",
-    "hive/protocol/consensus/members.py:_unlisted": "reports local records to the roster",
+    "hive/protocol/certified_log/members.py:_unlisted": "reports local records to the roster",
     "hive/protocol/attestation/record_sync.py:_revoked_peers": "drops contacts, which it has met",
     "hive/protocol/state/confirmation.py:confirm": "an unknown node must stay unconfirmed",
     "hive/node/monitoring/federation/recovery.py:unconfirmed_members": "previews `confirm`",

@@ -186,7 +186,7 @@ def test_with_governance_a_command_reads_the_log_without_raft(tmp_path, pytestco
     home = joined_home(tmp_path, is_governed=True)
     for arguments in MEMBER_COMMANDS:
         modules = imported(pytestconfig, home, arguments)
-        assert "hive.protocol.consensus.ledger" in modules
+        assert "hive.protocol.certified_log.ledger" in modules
         assert not below(f"{NETWORK} {RAFT} {SERVERS} {UNUSED}", modules)
 
 

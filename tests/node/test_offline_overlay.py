@@ -15,8 +15,8 @@ from hive.node.credentials.stored import REVERTED_META
 from hive.node.first_node import open_founder
 from hive.node.home import Home
 from hive.node.workloads import rule_store
+from hive.protocol.certified_log.ledger import first_position
 from hive.protocol.commands import Done, Subscribe
-from hive.protocol.consensus.ledger import first_position
 from hive.protocol.consensus.service import Governance
 from hive.protocol.policy.known_policies import KnownPolicies
 from hive.protocol.ports import PutMeta

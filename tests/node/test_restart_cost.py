@@ -6,7 +6,7 @@ import pytest
 
 from hive.node.runtime.maintenance.replication_lag import replication_status
 from hive.node.runtime.maintenance.scrubber import Scrubber
-from hive.protocol.consensus.final_past.anchors import LogCatalogue
+from hive.protocol.certified_log.anchors.index import LogCatalogue
 from hive.protocol.consensus.final_past.finality import Finality
 from hive.protocol.durability.lag import LagMonitor
 from hive.protocol.ports import DropMeta, Truncate

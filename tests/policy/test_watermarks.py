@@ -9,8 +9,8 @@ from hive.memory.deltas.authoring import Draft
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import State, head_after
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Author, Import
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.policy.watermark_proofs import watermark_entry
 from hive.protocol.state.watermarks import WatermarkCheck
 from hive.wire.version import NEW_FORMATS

@@ -17,9 +17,9 @@ import hive.node
 import hive.trust
 from hive.errors import MalformedFrame
 from hive.protocol.aggregates.messages import Charge, Voucher
+from hive.protocol.certified_log.charter import Charter
+from hive.protocol.certified_log.entries import Certified, Entry
 from hive.protocol.connections.link_requests import LinkRequests
-from hive.protocol.consensus.charter import Charter
-from hive.protocol.consensus.entries import Certified, Entry
 from hive.protocol.coordination.leases import Lease
 from hive.protocol.coordination.service import Coordination
 from hive.protocol.discovery.records import ProviderRecord

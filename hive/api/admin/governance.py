@@ -30,10 +30,10 @@ from hive.node.concurrency.waiting import until
 from hive.node.monitoring.federation.clones import absent_holders
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.trust import signing
-from hive.protocol.consensus.application import Probe
-from hive.protocol.consensus.charter import RESET, SignedCharter, verify_charter
-from hive.protocol.consensus.entries import Certified, Voter
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, quorum_size
+from hive.protocol.certified_log.application import Probe
+from hive.protocol.certified_log.charter import RESET, SignedCharter, verify_charter
+from hive.protocol.certified_log.entries import Certified, Voter
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, quorum_size
 from hive.protocol.consensus.service import SubmitCharter, TransferLeadership
 from hive.wire.ids import Inception
 

@@ -19,9 +19,9 @@ from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, full_label
 from hive.node.trust import signing
 from hive.policy.model import Policy
-from hive.protocol.consensus.charter import verify_upgrade
+from hive.protocol.certified_log.charter import verify_upgrade
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.consensus.service import SubmitCharter
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.recovery.version_survey import Readiness, Surveyed, SurveyVersions
 from hive.wire.clock import SECOND_US
 from hive.wire.version import NEW_FORMATS

@@ -17,7 +17,7 @@ from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.retirement.holdings import Holder, Survey
 from hive.node.retirement.messages import Action, Step
-from hive.protocol.consensus.quorum import quorum_size
+from hive.protocol.certified_log.quorum import quorum_size
 from hive.protocol.roster.members import Member
 from hive.trust.identity.clones import Source, clones_in, descends
 from hive.trust.identity.standbys import has_standby_mark, is_full_standby

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from hive.policy.approvals import Approvals
+from hive.protocol.certified_log.members import Members
 from hive.protocol.connections.handshake import Handshakes
 from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.members import Members
 from hive.protocol.core import Core
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.durability.placement import Placement

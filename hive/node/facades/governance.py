@@ -19,11 +19,11 @@ from hive.wire.version import NEW_FORMATS
 
 if TYPE_CHECKING:
     from hive.node.facades.driving import Driving
-    from hive.protocol.consensus.entries import Certified, Voter
+    from hive.protocol.certified_log.entries import Certified, Voter
+    from hive.protocol.certified_log.quorum import Configuration
+    from hive.protocol.certified_log.reconfiguration import Target
     from hive.protocol.consensus.final_past.anchoring import Anchoring
     from hive.protocol.consensus.log import GovernanceLog
-    from hive.protocol.consensus.quorum import Configuration
-    from hive.protocol.consensus.reconfiguration import Target
     from hive.protocol.coordination.leases import Lease
 
 CLOSE_WAIT_S: Final = 1.0

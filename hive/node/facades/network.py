@@ -14,8 +14,8 @@ from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import Versions
 
 if TYPE_CHECKING:
+    from hive.protocol.certified_log.entries import Voter
     from hive.protocol.connections.handshake import KnownPeer
-    from hive.protocol.consensus.entries import Voter
     from hive.protocol.membership.hierarchy import Hierarchy
 
 

@@ -10,7 +10,7 @@ from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
 
 if TYPE_CHECKING:
-    from hive.protocol.consensus.entries import Voter
+    from hive.protocol.certified_log.entries import Voter
 
 
 def status(node: Node) -> View:
@@ -85,7 +85,7 @@ def findings(node: Node) -> list[Finding]:
 
 def _voter_findings(node: Node, members: Sequence[Voter]) -> list[Finding]:
     """Names this organisation's voters if the governance log cannot do without one of them."""
-    from hive.protocol.consensus.quorum import quorum_size
+    from hive.protocol.certified_log.quorum import quorum_size
 
     if len(members) < 3 or not node.governance.is_enabled:
         return []

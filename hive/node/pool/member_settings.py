@@ -17,7 +17,7 @@ from hive.node.config import NodeConfig
 from hive.node.pool.channel import Channel
 from hive.node.pool.traits import differences
 from hive.policy.regions import intersect
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX
 from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import Hello, Phase, Settings
 from hive.wire.ids import PeerId

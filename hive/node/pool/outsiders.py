@@ -19,7 +19,7 @@ from hive.node.pool.host import PoolHost
 from hive.node.pool.primary import Primary
 from hive.node.pool.table import FOR_EVER_MS, PoolTable, Term
 from hive.node.pool.voting import Voting, now_us
-from hive.protocol.consensus.entries import Voter
+from hive.protocol.certified_log.entries import Voter
 from hive.protocol.pool.frames import PoolFrame
 from hive.wire.ids import PeerId
 from hive.wire.version import POOLS

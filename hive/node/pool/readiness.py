@@ -10,8 +10,8 @@ from hive.node.pool.traits import differences
 from hive.node.pool.voting import Voting, now_us
 from hive.node.pool.watchdog import Watchdog
 from hive.node.reporting.findings import Code
-from hive.protocol.consensus.entries import Voter
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
+from hive.protocol.certified_log.entries import Voter
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX
 from hive.protocol.pool.membership import Membership
 from hive.protocol.pool.messages import REQUIRED_TRAITS, Phase
 from hive.wire.clock import SECOND_US

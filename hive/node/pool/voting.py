@@ -16,7 +16,7 @@ from hive.node.pool.host import PoolHost
 from hive.node.pool.member_settings import MemberSettings
 from hive.node.pool.traits import traits_of
 from hive.node.storage.pool_state import STATE_META
-from hive.protocol.consensus.entries import Voter
+from hive.protocol.certified_log.entries import Voter
 from hive.protocol.consensus.messages import RaftMessage
 from hive.protocol.pool.election import HEARTBEAT_US, PoolState
 from hive.protocol.pool.frames import KeepPoolLinks, NoPool

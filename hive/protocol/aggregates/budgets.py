@@ -18,9 +18,9 @@ from hive.lazy_dataclass import dataclass
 from hive.policy.grants import Grant, Loss
 from hive.policy.table import PolicyTable, overlaps
 from hive.protocol.aggregates.messages import Charge, Namespace, Voucher
-from hive.protocol.consensus.application import Application, Applied, Validation
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX
+from hive.protocol.certified_log.application import Application, Applied, Validation
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
 from hive.protocol.fields import Id, Identity, Number
 from hive.trust.capability import covers_namespace
 from hive.wire.ids import Inception

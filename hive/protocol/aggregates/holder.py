@@ -39,9 +39,9 @@ from hive.protocol.aggregates.messages import (
     Query,
 )
 from hive.protocol.audit import ReadLog
+from hive.protocol.certified_log.application import Outcome
 from hive.protocol.commands import BackgroundCommand, Command, Done
 from hive.protocol.component import Component, Cost
-from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Evaluate, Reply, RequestId

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from hive.errors import ProtocolViolation
-from hive.protocol.consensus.charter import SignedCharter, verify_charter
-from hive.protocol.consensus.entries import Certified
+from hive.protocol.certified_log.charter import SignedCharter, verify_charter
+from hive.protocol.certified_log.entries import Certified
 from hive.protocol.consensus.log import GovernanceLog
 
 

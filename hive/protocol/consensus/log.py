@@ -12,20 +12,20 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from hive.errors import MalformedFrame, StateError
+from hive.protocol.certified_log.application import Application, Probe
+from hive.protocol.certified_log.charter import SignedCharter
+from hive.protocol.certified_log.ledger import Ledger
+from hive.protocol.certified_log.members import Members
+from hive.protocol.certified_log.reconfiguration import Reconfiguration
+from hive.protocol.certified_log.storage import Output, SignRequest, Storage
+from hive.protocol.certified_log.upgrades import Upgrades
 from hive.protocol.consensus import messages as m
-from hive.protocol.consensus.application import Application, Probe
-from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
-from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.members import Members
-from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.consensus.schedule import AnchorSchedule
-from hive.protocol.consensus.storage import Output, SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
-from hive.protocol.consensus.upgrades import Upgrades
 from hive.protocol.core import Core
 from hive.protocol.machine import earliest
 from hive.protocol.ports import DropMeta, PutMeta

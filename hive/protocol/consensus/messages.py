@@ -6,8 +6,8 @@ from typing import Annotated, Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
-from hive.protocol.consensus.charter import SignedCharter
-from hive.protocol.consensus.entries import (
+from hive.protocol.certified_log.charter import SignedCharter
+from hive.protocol.certified_log.entries import (
     PAYLOAD_BYTES_MAX,
     Certified,
     Command,

@@ -21,7 +21,8 @@ from enum import Enum
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Entry
+from hive.protocol.certified_log.entries import Entry
+from hive.protocol.certified_log.quorum import Configuration
 from hive.protocol.consensus.messages import (
     ENTRY_COUNT_MAX,
     Accepted,
@@ -32,7 +33,6 @@ from hive.protocol.consensus.messages import (
     TimeoutNow,
     Vote,
 )
-from hive.protocol.consensus.quorum import Configuration
 from hive.protocol.fields import Number
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.codec import Octets

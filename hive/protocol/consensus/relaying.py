@@ -8,7 +8,7 @@ certified entries. Reads are not relayed, because their answers are not signed.
 from __future__ import annotations
 
 from hive.policy.actions import VOTE
-from hive.protocol.consensus.entries import Command
+from hive.protocol.certified_log.entries import Command
 from hive.protocol.core import Core
 from hive.trust.records import OrgRecord
 from hive.trust.roles import server_address

@@ -16,12 +16,12 @@ from functools import partial
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.application import Done, Outcome
-from hive.protocol.consensus.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command
-from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.certified_log.application import Done, Outcome
+from hive.protocol.certified_log.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command
+from hive.protocol.certified_log.ledger import Ledger
+from hive.protocol.certified_log.storage import SignRequest, Storage
 from hive.protocol.consensus.messages import Read, ReadReply, Rejected, Submit
 from hive.protocol.consensus.relaying import may_relay
-from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.settings.governance import GovernanceConfig

@@ -20,8 +20,8 @@ from __future__ import annotations
 from typing import Final
 
 from hive.memory.deltas.log import Head
-from hive.protocol.consensus.application import Outcome
-from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.certified_log.application import Outcome
+from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.protocol.roster.members import Member

@@ -7,17 +7,17 @@ from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation
 from hive.lazy_dataclass import dataclass
+from hive.protocol.certified_log.anchors.branches import BranchHeads, WantBranches
+from hive.protocol.certified_log.application import Done, Outcome
+from hive.protocol.certified_log.charter import UPGRADE_ACTION, VOTERS, SignedCharter
+from hive.protocol.certified_log.storage import SignRequest
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus import messages as m
-from hive.protocol.consensus.application import Done, Outcome
 from hive.protocol.consensus.archive import restore_page
-from hive.protocol.consensus.charter import UPGRADE_ACTION, VOTERS, SignedCharter
 from hive.protocol.consensus.final_past.anchoring import Anchoring
-from hive.protocol.consensus.final_past.roots.branches import BranchHeads, WantBranches
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
 from hive.protocol.consensus.log import GovernanceLog
-from hive.protocol.consensus.storage import SignRequest
 from hive.protocol.core import Core, Effects
 from hive.protocol.events import Reply, RequestId, Store
 from hive.protocol.limits.bounded import BoundedMap

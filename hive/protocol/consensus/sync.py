@@ -11,15 +11,15 @@ from functools import cached_property
 from typing import Final
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation, StateError
-from hive.protocol.consensus.certificates import verify_certificate
-from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
-from hive.protocol.consensus.entries import Certified
+from hive.protocol.certified_log.certificates import verify_certificate
+from hive.protocol.certified_log.charter import VOTERS, SignedCharter, verify_charter
+from hive.protocol.certified_log.entries import Certified
+from hive.protocol.certified_log.ledger import Ledger
+from hive.protocol.certified_log.storage import Storage
 from hive.protocol.consensus.history import checkpoint as trusted
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, Package, Transfer, WantChunk
-from hive.protocol.consensus.ledger import Ledger
 from hive.protocol.consensus.messages import ENTRY_COUNT_MAX, Fetch, InstallSnapshot, Update
-from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.machine import earliest

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from hive.errors import LocalError
+from hive.protocol.certified_log.charter import SignedCharter
 from hive.protocol.component import Component, Cost
-from hive.protocol.consensus.charter import SignedCharter
 from hive.protocol.consensus.service import Governance
 from hive.protocol.core import Effects
 from hive.protocol.events import IssuersChanged

@@ -17,9 +17,9 @@ from typing import Final, Protocol
 
 from hive.errors import MalformedFrame
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.application import RETRY, Validation
-from hive.protocol.consensus.certificates import is_endorsed
-from hive.protocol.consensus.entries import (
+from hive.protocol.certified_log.application import RETRY, Validation
+from hive.protocol.certified_log.certificates import is_endorsed
+from hive.protocol.certified_log.entries import (
     COMMAND_COUNT_MAX,
     COMMAND_LABEL,
     PAYLOAD_BYTES_MAX,
@@ -29,8 +29,10 @@ from hive.protocol.consensus.entries import (
     Entry,
     verify_cached,
 )
-from hive.protocol.consensus.ledger import COMMAND_LIFE_ENTRIES, Ledger
-from hive.protocol.consensus.members import Members
+from hive.protocol.certified_log.ledger import COMMAND_LIFE_ENTRIES, Ledger
+from hive.protocol.certified_log.members import Members
+from hive.protocol.certified_log.reconfiguration import Reconfiguration
+from hive.protocol.certified_log.storage import SignRequest, Storage
 from hive.protocol.consensus.messages import (
     EVIDENCE_BYTES_MAX,
     EVIDENCE_COUNT_MAX,
@@ -44,10 +46,8 @@ from hive.protocol.consensus.messages import (
     VoterMessage,
 )
 from hive.protocol.consensus.raft import HardState, Raft, Role
-from hive.protocol.consensus.reconfiguration import Reconfiguration
 from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.schedule import AnchorSchedule
-from hive.protocol.consensus.storage import SignRequest, Storage
 from hive.protocol.consensus.sync import Sync
 from hive.protocol.core import Core
 from hive.protocol.limits.backoff import Delays, Retry

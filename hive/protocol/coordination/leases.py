@@ -9,10 +9,10 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.policy.regions import admits
-from hive.protocol.consensus.application import Application, Applied, Validation
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX
-from hive.protocol.consensus.members import Members
+from hive.protocol.certified_log.application import Application, Applied, Validation
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
+from hive.protocol.certified_log.members import Members
 from hive.protocol.coordination.messages import Prefix
 from hive.protocol.core import Core
 from hive.protocol.fields import Number

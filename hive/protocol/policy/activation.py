@@ -37,7 +37,7 @@ from collections.abc import Callable, Iterable
 
 from hive.policy.actions import ACTIVATE, CONFIRM, Action
 from hive.policy.approvals import Approvals
-from hive.protocol.consensus.application import Validation
+from hive.protocol.certified_log.application import Validation
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US

@@ -11,8 +11,8 @@ from hive.memory.namespaces import is_namespace
 from hive.policy import actions as a
 from hive.policy.actions import Action, Party, Proposal, Vote, approver_of
 from hive.policy.approvals import Approvals
-from hive.protocol.consensus.application import RETRY, Application, Applied, Validation
-from hive.protocol.consensus.entries import Command
+from hive.protocol.certified_log.application import RETRY, Application, Applied, Validation
+from hive.protocol.certified_log.entries import Command
 from hive.protocol.policy.activation import Activation
 from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs, require_authority
 from hive.trust.crypto.keys import verify

@@ -15,7 +15,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Final
 
-from hive.protocol.consensus.application import Outcome
+from hive.protocol.certified_log.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Core
 from hive.protocol.settings.governance import LEASE_US

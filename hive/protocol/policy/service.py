@@ -8,8 +8,8 @@ from typing import Final
 from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE, WITHDRAW
 from hive.policy.approvals import Approvals
 from hive.policy.table import Reset
+from hive.protocol.certified_log.application import Outcome
 from hive.protocol.component import Component
-from hive.protocol.consensus.application import Outcome
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher

@@ -20,11 +20,11 @@ from hive.policy.actions import Action
 from hive.policy.approvals import Approvals
 from hive.policy.table import overlaps
 from hive.policy.watermarks import Watermark
-from hive.protocol.consensus.application import RETRY, Application, Applied, Validation
-from hive.protocol.consensus.entries import Command
+from hive.protocol.certified_log.anchors.table import Branch
+from hive.protocol.certified_log.application import RETRY, Application, Applied, Validation
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.final_past.anchoring import Anchoring
-from hive.protocol.consensus.final_past.roots.table import Branch
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.policy.watermark_proofs import watermark_entry

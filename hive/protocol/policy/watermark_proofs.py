@@ -12,9 +12,9 @@ from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.policy.watermarks import Watermark
-from hive.protocol.consensus.final_past.anchors import blinded
-from hive.protocol.consensus.final_past.roots.branches import Branches
-from hive.protocol.consensus.final_past.roots.table import Branch
+from hive.protocol.certified_log.anchors.branches import Branches
+from hive.protocol.certified_log.anchors.index import blinded
+from hive.protocol.certified_log.anchors.table import Branch
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.seals.head_pages import HeadPages
 from hive.protocol.state.pending import PendingStore

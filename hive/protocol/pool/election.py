@@ -15,9 +15,9 @@ from dataclasses import replace
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Entry, Voter, VoterSet
+from hive.protocol.certified_log.entries import Entry, Voter, VoterSet
+from hive.protocol.certified_log.quorum import Change, Configuration
 from hive.protocol.consensus.messages import Slot
-from hive.protocol.consensus.quorum import Change, Configuration
 from hive.protocol.consensus.raft import HardState, Raft, Role
 from hive.protocol.fields import Name
 from hive.protocol.pool.messages import Committed, Hello

@@ -17,9 +17,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
 
-from hive.protocol.consensus.entries import Voter
+from hive.protocol.certified_log.entries import Voter
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, Change
 from hive.protocol.consensus.messages import RaftMessage, RequestVote, TimeoutNow
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Change
 from hive.protocol.pool.election import HEARTBEAT_US, Election, PoolState
 from hive.protocol.pool.messages import REQUIRED_TRAITS, DiskTrouble, Hello, Phase, Trait
 from hive.wire.clock import SECOND_US, Now

@@ -6,7 +6,7 @@ from enum import IntEnum
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Entry, Voter, VoterSet
+from hive.protocol.certified_log.entries import Entry, Voter, VoterSet
 from hive.protocol.fields import Id, Name, Number
 from hive.wire.codec import Array, Flag, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId

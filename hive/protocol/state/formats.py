@@ -44,7 +44,7 @@ class Formats:
 def protocol_without_log(reader: StoreReader) -> int | None:
     """The protocol that a store needs, if it certainly has no governance log; otherwise None.
 
-    Such a store has no position, or exactly the one of `consensus.ledger.first_position`. Any other
+    Such a store has no position, or exactly the one of `ledger.first_position`. Any other
     value, even a damaged one, is left to the ledger.
     """
     stored = reader.meta(POSITION_META)

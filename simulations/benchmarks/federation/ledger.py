@@ -11,13 +11,13 @@ from dataclasses import asdict, dataclass, replace
 from typing import Final
 
 from hive.errors import StateError
+from hive.protocol.certified_log.application import Probe
+from hive.protocol.certified_log.charter import ENABLE
+from hive.protocol.certified_log.entries import Certified
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import AdmitRecords, Answer, Authored, Command
-from hive.protocol.consensus.application import Probe
-from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.entries import Certified
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.protocol.consensus.service import Propose
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MILLISECOND_US, SECOND_US
 from hive.wire.ids import Inception, PeerId

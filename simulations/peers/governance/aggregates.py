@@ -17,11 +17,11 @@ from hive.protocol import events as ev
 from hive.protocol.aggregates.asker import Aggregate
 from hive.protocol.aggregates.holder import Compute, Computed
 from hive.protocol.aggregates.messages import AggregateRequest, AggregateResponse, Figures, Query
+from hive.protocol.certified_log.charter import RESET
+from hive.protocol.certified_log.entries import Certified, Entry
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Answer
-from hive.protocol.consensus.charter import RESET
-from hive.protocol.consensus.entries import Certified, Entry
 from hive.protocol.consensus.service import Propose
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.ports import Write
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import DIGEST_BYTES, Inception, PeerId

@@ -4,8 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from hive.protocol.consensus.charter import ENABLE, UPGRADE_ACTION, VOTERS, Charter, SignedCharter
-from hive.protocol.consensus.entries import Entry, Voter
+from hive.protocol.certified_log.charter import (
+    ENABLE,
+    UPGRADE_ACTION,
+    VOTERS,
+    Charter,
+    SignedCharter,
+)
+from hive.protocol.certified_log.entries import Entry, Voter
 from hive.trust.envelope import Signed
 from hive.trust.records import NodeRecord
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
-from hive.protocol.consensus.application import Application, Applied, Validation
-from hive.protocol.consensus.entries import Command
+from hive.protocol.certified_log.application import Application, Applied, Validation
+from hive.protocol.certified_log.entries import Command
 
 INCREMENT: Final = "increment"
 TOKEN_BYTES: Final = 4

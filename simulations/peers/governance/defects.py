@@ -12,9 +12,9 @@ from hive.memory.deltas.authoring import Pen
 from hive.protocol import events as ev
 from hive.protocol.aggregates.messages import Charge
 from hive.protocol.audit import Recorded
-from hive.protocol.consensus.application import Done, Outcome
-from hive.protocol.consensus.final_past.anchors import Anchor
-from hive.protocol.consensus.final_past.roots.table import Branch
+from hive.protocol.certified_log.anchors.index import Anchor
+from hive.protocol.certified_log.anchors.table import Branch
+from hive.protocol.certified_log.application import Done, Outcome
 from hive.protocol.consensus.voter import VoterRole
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer

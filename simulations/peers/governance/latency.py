@@ -6,9 +6,9 @@ from statistics import median
 from typing import Final
 
 from hive.errors import StateError
+from hive.protocol.certified_log.application import Probe
+from hive.protocol.certified_log.charter import ENABLE
 from hive.protocol.commands import Answer
-from hive.protocol.consensus.application import Probe
-from hive.protocol.consensus.charter import ENABLE
 from hive.protocol.consensus.service import Decided, Propose
 from hive.wire.clock import SECOND_US
 

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
+from hive.protocol.certified_log.entries import Certified, Command, Endorsement, Entry
 from hive.protocol.consensus import messages as m
-from hive.protocol.consensus.entries import Certified, Command, Endorsement, Entry
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.voter import VoterRole
 from hive.trust.crypto.keys import SigningKey

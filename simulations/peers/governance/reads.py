@@ -16,9 +16,9 @@ from hive.memory.deltas.audit import Read, ReadsBody, is_read_log
 from hive.memory.deltas.delta import Delta, Kind, id_in_untrusted
 from hive.protocol import events as ev
 from hive.protocol.audit import RecordReads
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Answer, ReadsRecorded, Recall, Recalled
 from hive.protocol.consensus.service import Propose
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutDelta, Write
 from hive.protocol.reach.access import ReadAccess

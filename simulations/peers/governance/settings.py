@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from typing import Final
 
 from hive.errors import ConfigError
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX
 
 from .aggregates import AGGREGATE_SITUATIONS
 from .backdating import BACKDATING_SITUATIONS

@@ -12,11 +12,11 @@ from dataclasses import replace
 from functools import partial
 from typing import Final, TypeAlias
 
+from hive.protocol.certified_log.charter import ENABLE, RESET, VOTERS
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Answer
 from hive.protocol.config import PeerConfig
-from hive.protocol.consensus.charter import ENABLE, RESET, VOTERS
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.core import Effects
 from hive.protocol.peer import Peer
 from hive.protocol.settings.governance import GovernanceConfig

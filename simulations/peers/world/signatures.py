@@ -8,8 +8,9 @@ from functools import lru_cache
 from typing import Final
 from unittest.mock import patch
 
-from hive.protocol.consensus import certificates, charter, voter
-from hive.protocol.consensus.entries import verify_cached
+from hive.protocol.certified_log import certificates, charter
+from hive.protocol.certified_log.entries import verify_cached
+from hive.protocol.consensus import voter
 from hive.protocol.machine import Check
 from hive.trust.crypto import keys
 from hive.trust.crypto.keys import PublicKey, verify

@@ -1,7 +1,7 @@
 import base64
 from dataclasses import replace
 
-from hive.protocol.consensus.entries import Certified
+from hive.protocol.certified_log.entries import Certified
 from tests.support.cli.shell import Laptop
 
 

@@ -7,7 +7,7 @@ from dataclasses import replace
 from hive.client.client import connect
 from hive.node import clocks
 from hive.protocol.authoring import Authoring
-from hive.protocol.consensus.entries import Certified
+from hive.protocol.certified_log.entries import Certified
 from tests.compatibility.release import eventually
 from tests.support.cli.shell import Laptop
 

@@ -13,7 +13,7 @@ from hive.node.runtime.inbox import (
     URGENT_IN_A_ROW,
     Inbox,
 )
-from hive.protocol.consensus.final_past.roots.branches import WantBranches
+from hive.protocol.certified_log.anchors.branches import WantBranches
 from hive.protocol.consensus.messages import Read
 from hive.protocol.discovery.messages import Ping, Pong, encode_message
 from hive.protocol.dissemination.messages import Sent

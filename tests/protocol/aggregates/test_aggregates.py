@@ -8,7 +8,7 @@ from hive.policy.actions import PROPOSE
 from hive.privacy.table import RecordTable
 from hive.protocol.aggregates import budgets
 from hive.protocol.aggregates.budgets import CHARGE
-from hive.protocol.consensus.charter import RESET
+from hive.protocol.certified_log.charter import RESET
 from hive.protocol.consensus.service import SubmitCharter
 from simulations.peers.governance.charters import charter
 from tests.support.privacy.privacy_world import Private, grant

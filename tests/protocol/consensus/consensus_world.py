@@ -2,7 +2,7 @@
 
 from dataclasses import replace
 
-from hive.protocol.consensus.charter import ENABLE
+from hive.protocol.certified_log.charter import ENABLE
 from hive.protocol.consensus.service import Propose
 from hive.protocol.settings.governance import GovernanceConfig
 from simulations.engine.link_faults import Cut

@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from hive.protocol.certified_log.certificates import ChainVerifier
+from hive.protocol.certified_log.charter import RESET, VOTERS
 from hive.protocol.commands import Authored
-from hive.protocol.consensus.certificates import ChainVerifier
-from hive.protocol.consensus.charter import RESET, VOTERS
 from hive.protocol.consensus.service import Propose, ReadIndex, SubmitCharter
 from hive.protocol.ports import PutMeta
 from hive.protocol.refusals import NOT_FRESH

@@ -4,12 +4,12 @@ from collections import Counter
 
 import pytest
 
+from hive.protocol.certified_log.anchors.index import ANCHOR
+from hive.protocol.certified_log.anchors.table import REPORT, Report
+from hive.protocol.certified_log.members import Roster
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Authored
-from hive.protocol.consensus.final_past.anchors import ANCHOR
-from hive.protocol.consensus.final_past.roots.table import REPORT, Report
-from hive.protocol.consensus.members import Roster
 from hive.protocol.consensus.service import Propose, RequestClose
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.state.past import Past
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import label_of_untrusted

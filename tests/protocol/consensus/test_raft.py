@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from hive.protocol.consensus.entries import Entry
+from hive.protocol.certified_log.entries import Entry
+from hive.protocol.certified_log.quorum import Configuration, quorum_size
 from hive.protocol.consensus.messages import Accepted, Append, RequestVote, Slot
-from hive.protocol.consensus.quorum import Configuration, quorum_size
 from hive.protocol.consensus.raft import TERM_STEP_MAX, HardState, Raft, Role
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.randomness import Stream

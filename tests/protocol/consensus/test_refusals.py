@@ -5,16 +5,16 @@ from dataclasses import replace
 import pytest
 
 from hive.errors import ConfigError, ProtocolViolation, StateError
-from hive.protocol.consensus.certificates import verify_certificate
-from hive.protocol.consensus.charter import RESET, verify_charter
-from hive.protocol.consensus.entries import Endorsement, Entry
-from hive.protocol.consensus.final_past import anchors
-from hive.protocol.consensus.ledger import Ledger, Snapshot
-from hive.protocol.consensus.members import Roster
+from hive.protocol.certified_log.anchors import index as anchors
+from hive.protocol.certified_log.certificates import verify_certificate
+from hive.protocol.certified_log.charter import RESET, verify_charter
+from hive.protocol.certified_log.entries import Endorsement, Entry
+from hive.protocol.certified_log.ledger import Ledger, Snapshot
+from hive.protocol.certified_log.members import Roster
+from hive.protocol.certified_log.reconfiguration import VoterKey
+from hive.protocol.certified_log.storage import Storage
 from hive.protocol.consensus.messages import Slot, Update
-from hive.protocol.consensus.reconfiguration import VoterKey
 from hive.protocol.consensus.service import Propose
-from hive.protocol.consensus.storage import Storage
 from simulations.peers.governance.charters import charter
 from simulations.peers.world.federation import found, key
 from tests.protocol.consensus.consensus_world import Governed

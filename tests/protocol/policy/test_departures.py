@@ -9,8 +9,8 @@ from hive.memory.deltas.authority import for_departed
 from hive.memory.deltas.bodies import ForgetBody
 from hive.memory.deltas.delta import Kind
 from hive.policy.actions import PROPOSE, RELEASE, Party, Proposal
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import AdmitRecords, Author
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.persistence.departure import AwaitDepartureErasure
 from hive.protocol.policy.held_writes import HeldDraft, HeldWrite
 from hive.protocol.policy.proposals import binding, live_orgs

@@ -11,7 +11,7 @@ from hive.policy.document import parse
 from hive.policy.model import PolicyError
 from hive.policy.table import PolicyTable
 from hive.protocol import events as ev
-from hive.protocol.consensus.final_past.anchors import tag_of
+from hive.protocol.certified_log.anchors.index import tag_of
 from hive.protocol.messages import Deltas
 from hive.protocol.policy.retirement import PURGED, tombstones
 from hive.protocol.ports import Row

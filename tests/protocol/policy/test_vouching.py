@@ -6,8 +6,8 @@ from unittest import mock
 import pytest
 
 from hive.policy.epochs import FIRST_EPOCH, UNKNOWN_EPOCH
+from hive.protocol.certified_log.members import Roster
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.members import Roster
 from hive.protocol.policy.vouching import Vouching, vouched_epoch
 from tests.protocol.policy.helpers import FROZEN, code, revoke
 from tests.protocol.policy.test_policy import PLACE

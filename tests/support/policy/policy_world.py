@@ -5,8 +5,8 @@ from hive.memory.deltas.bodies import MemoryBody
 from hive.memory.deltas.delta import Kind
 from hive.policy.actions import PROPOSE, VOTE, Party, Proposal
 from hive.policy.document import parse
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.consensus.service import Propose, SubmitCharter
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.protocol.policy.held_writes import HeldDraft, HeldWrite
 from hive.protocol.policy.proposals import policy_proposal, signed_vote
 from simulations.peers.governance.charters import enable

@@ -24,7 +24,7 @@ from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
 
 if TYPE_CHECKING:
-    from hive.protocol.consensus.entries import Voter
+    from hive.protocol.certified_log.entries import Voter
 
 START_US: Final = 10 * SECOND_US
 """How long a starting node has to find its peers before it warns about them."""

@@ -11,7 +11,7 @@ from hive.trust.identity.clones import clones_in, sources_of
 from hive.trust.records import NodeRecord
 
 if TYPE_CHECKING:
-    from hive.protocol.consensus.entries import Voter
+    from hive.protocol.certified_log.entries import Voter
 
 
 def lease_remedy(node: Node, namespace: str, default: str) -> str:

@@ -18,9 +18,8 @@ from functools import partial
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.final_past.anchors import (
+from hive.protocol.certified_log.anchors.branches import Branches
+from hive.protocol.certified_log.anchors.index import (
     ANCHOR,
     CLOSE,
     AnchoredHead,
@@ -30,17 +29,18 @@ from hive.protocol.consensus.final_past.anchors import (
     Close,
     owned_prefixes,
 )
+from hive.protocol.certified_log.anchors.table import CLOSE_ROOTS, REPORT, CloseRoots
+from hive.protocol.certified_log.application import Application, Applied, Outcome, Validation
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
+from hive.protocol.certified_log.storage import PREFIX
 from hive.protocol.consensus.final_past.finality import Finality
 from hive.protocol.consensus.final_past.roots.application import AnchorRoots
-from hive.protocol.consensus.final_past.roots.branches import Branches
 from hive.protocol.consensus.final_past.roots.index import RootIndex
 from hive.protocol.consensus.final_past.roots.reports import NEW_HEAD_COUNT_MAX
-from hive.protocol.consensus.final_past.roots.table import CLOSE_ROOTS, REPORT, CloseRoots
 from hive.protocol.consensus.final_past.unanchored import UnanchoredLogs
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.messages import WantClose
-from hive.protocol.consensus.storage import PREFIX
 from hive.protocol.fields import Number
 from hive.protocol.messages import WantRecords
 from hive.protocol.roster.members import Member

@@ -27,7 +27,7 @@ from typing import Final
 
 from hive.memory.deltas.log import Head
 from hive.memory.deltas.receipt import parse_receipt_untrusted
-from hive.protocol.consensus.final_past.anchors import (
+from hive.protocol.certified_log.anchors.index import (
     Anchor,
     AnchoredHead,
     AnchorIndex,
@@ -39,10 +39,10 @@ from hive.protocol.consensus.final_past.anchors import (
     path_of,
     tag_of,
 )
+from hive.protocol.certified_log.anchors.table import OPEN
+from hive.protocol.certified_log.members import Members
 from hive.protocol.consensus.final_past.roots.application import AnchorRoots
-from hive.protocol.consensus.final_past.roots.table import OPEN
 from hive.protocol.consensus.final_past.stored_names import StoredNames
-from hive.protocol.consensus.members import Members
 from hive.protocol.core import Core
 from hive.protocol.state.past import Past
 from hive.protocol.state.revivals import revived_at_ms

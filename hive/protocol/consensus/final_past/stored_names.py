@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from hive.protocol.consensus.final_past.anchors import path_of, tag_of
+from hive.protocol.certified_log.anchors.index import path_of, tag_of
 from hive.protocol.core import Core
 from hive.protocol.ports import Row
 

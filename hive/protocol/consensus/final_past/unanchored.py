@@ -13,7 +13,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from hive.memory.deltas.log import Head, head_after
-from hive.protocol.consensus.final_past.anchors import ANCHOR_COUNT_MAX
+from hive.protocol.certified_log.anchors.index import ANCHOR_COUNT_MAX
 from hive.protocol.consensus.final_past.finality import Finality
 from hive.protocol.consensus.schedule import AnchorSchedule
 from hive.protocol.core import Core

@@ -16,9 +16,9 @@ from typing import Final
 
 from hive.errors import ProtocolViolation
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Certified, Entry
-from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.storage import PREFIX
+from hive.protocol.certified_log.entries import Certified, Entry
+from hive.protocol.certified_log.ledger import Ledger
+from hive.protocol.certified_log.storage import PREFIX
 from hive.protocol.fields import Id, Number
 from hive.protocol.ports import PutMeta
 from hive.wire.schema import Record, record

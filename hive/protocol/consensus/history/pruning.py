@@ -15,9 +15,9 @@ from itertools import count
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.ledger import Ledger
+from hive.protocol.certified_log.ledger import Ledger
+from hive.protocol.certified_log.storage import Storage
 from hive.protocol.consensus.messages import Fetch, Update
-from hive.protocol.consensus.storage import Storage
 from hive.protocol.core import Core
 from hive.protocol.fields import Number
 from hive.protocol.settings.governance import GovernanceConfig

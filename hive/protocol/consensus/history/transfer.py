@@ -12,9 +12,9 @@ from dataclasses import field
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Certified
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
-from hive.protocol.consensus.storage import Storage
+from hive.protocol.certified_log.entries import Certified
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX, Ledger
+from hive.protocol.certified_log.storage import Storage
 from hive.protocol.fields import Id, Number
 from hive.protocol.limits.backoff import Delays, Retry
 from hive.protocol.limits.bounded import BoundedMap

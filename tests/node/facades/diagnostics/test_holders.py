@@ -1,7 +1,7 @@
 from __future__ import annotations
 
 from hive.node.facades.diagnostics.holders import findings
-from hive.protocol.consensus.charter import RESET
+from hive.protocol.certified_log.charter import RESET
 from tests.protocol.consensus.helpers import is_level, reverted_while_cut_off
 from tests.protocol.erasure.helpers import contested, erase_as_protocol_4
 

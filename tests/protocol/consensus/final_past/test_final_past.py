@@ -2,10 +2,7 @@
 
 from unittest.mock import Mock
 
-from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.charter import ENABLE
-from hive.protocol.consensus.final_past import unanchored
-from hive.protocol.consensus.final_past.anchors import (
+from hive.protocol.certified_log.anchors.index import (
     Anchor,
     AnchoredHead,
     Anchors,
@@ -13,6 +10,9 @@ from hive.protocol.consensus.final_past.anchors import (
     blinded,
     path_of,
 )
+from hive.protocol.certified_log.charter import ENABLE
+from hive.protocol.commands import AdmitRecords
+from hive.protocol.consensus.final_past import unanchored
 from hive.protocol.consensus.service import Propose, RequestClose
 from hive.protocol.state.past import Past
 from hive.trust.records import chain_digest

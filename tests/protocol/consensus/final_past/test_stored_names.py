@@ -2,7 +2,7 @@
 
 from unittest import mock
 
-from hive.protocol.consensus.final_past.anchors import path_of
+from hive.protocol.certified_log.anchors.index import path_of
 from hive.protocol.consensus.final_past.stored_names import NAMES_PER_ROW, StoredNames
 from tests.support.protocol.peer_federation import found
 from tests.support.protocol.peer_world import World

@@ -1,7 +1,7 @@
 """Helpers that several test files of this package use."""
 
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.consensus.service import Propose, RequestClose
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.wire.version import NEW_FORMATS
 
 

@@ -3,9 +3,9 @@ from dataclasses import replace
 import pytest
 
 from hive.errors import ProtocolViolation
+from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
 from hive.protocol.consensus.service import Propose
-from hive.protocol.consensus.upgrades import UPGRADE
 from hive.wire.version import NEW_FORMATS
 from tests.protocol.consensus.consensus_world import Governed
 from tests.protocol.consensus.history.helpers import grow, upgraded

@@ -1,6 +1,6 @@
 """An upgraded log takes anchor roots, and only voters and archives keep its history."""
 
-from hive.protocol.consensus.charter import RESET, VOTERS
+from hive.protocol.certified_log.charter import RESET, VOTERS
 from hive.protocol.consensus.history import transfer
 from hive.protocol.state.past import Past
 from simulations.peers.governance.past import backdate

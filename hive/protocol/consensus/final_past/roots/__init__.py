@@ -8,9 +8,9 @@ A *report* adds new branches, and drops older ones whose heads it repeats or sup
 log-structured merge tree. A branch is *live* until it is dropped. The live branches cover all that
 is anchored, so a node that starts from a checkpoint needs no earlier entry.
 
-table       the replicated state: which branches are live, and the frontier
+`certified_log.anchors` has the table of live branches, and the heads of each branch.
+
 application validates and applies the commands, and feeds the index
-branches    the heads of each branch: stored, fetched and served
 index       when each head was anchored, by author log
 reports     this node's next report
 replay      on an archive, fills the index for times before the node joined

@@ -5,14 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from hive.protocol.consensus.application import RETRY, Application, Applied, Validation
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.final_past.anchors import owned_prefixes
-from hive.protocol.consensus.final_past.roots.branches import Branches, BranchHeads, WantBranches
-from hive.protocol.consensus.final_past.roots.index import Gap, RootIndex
-from hive.protocol.consensus.final_past.roots.replay import Replay
-from hive.protocol.consensus.final_past.roots.reports import Reports
-from hive.protocol.consensus.final_past.roots.table import (
+from hive.protocol.certified_log.anchors.branches import Branches, BranchHeads, WantBranches
+from hive.protocol.certified_log.anchors.index import owned_prefixes
+from hive.protocol.certified_log.anchors.table import (
     BRANCH_HEAD_COUNT_MAX,
     CLOSE_ROOTS,
     OPEN,
@@ -23,6 +18,11 @@ from hive.protocol.consensus.final_past.roots.table import (
     Report,
     RootTable,
 )
+from hive.protocol.certified_log.application import RETRY, Application, Applied, Validation
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.consensus.final_past.roots.index import Gap, RootIndex
+from hive.protocol.consensus.final_past.roots.replay import Replay
+from hive.protocol.consensus.final_past.roots.reports import Reports
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.machine import earliest
 from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now

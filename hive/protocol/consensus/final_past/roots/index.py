@@ -17,7 +17,8 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.final_past.anchors import (
+from hive.protocol.certified_log.anchors.branches import Branches
+from hive.protocol.certified_log.anchors.index import (
     ANCHORS_PER_STEP,
     Anchor,
     AnchoredHead,
@@ -28,10 +29,9 @@ from hive.protocol.consensus.final_past.anchors import (
     blinded,
     overlaps,
 )
-from hive.protocol.consensus.final_past.roots.branches import Branches
-from hive.protocol.consensus.final_past.roots.table import OPEN, Branch, Changes, Scope
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX
-from hive.protocol.consensus.storage import Storage
+from hive.protocol.certified_log.anchors.table import OPEN, Branch, Changes, Scope
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
+from hive.protocol.certified_log.storage import Storage
 from hive.protocol.core import Core
 from hive.protocol.fields import Id, Identity, Number
 from hive.wire.codec import Flag

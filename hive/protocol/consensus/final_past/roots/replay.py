@@ -6,17 +6,17 @@ from contextlib import suppress
 from typing import Final
 
 from hive.errors import MalformedFrame
-from hive.protocol.consensus.entries import COMMAND_COUNT_MAX, Command
-from hive.protocol.consensus.final_past.anchors import CLOSE, Close, overlaps
-from hive.protocol.consensus.final_past.roots.index import RootIndex
-from hive.protocol.consensus.final_past.roots.table import (
+from hive.protocol.certified_log.anchors.index import CLOSE, Close, overlaps
+from hive.protocol.certified_log.anchors.table import (
     CLOSE_ROOTS,
     OPEN,
     REPORT,
     Branch,
     RootTable,
 )
-from hive.protocol.consensus.ledger import COMMAND_LIFE_ENTRIES, Ledger
+from hive.protocol.certified_log.entries import COMMAND_COUNT_MAX, Command
+from hive.protocol.certified_log.ledger import COMMAND_LIFE_ENTRIES, Ledger
+from hive.protocol.consensus.final_past.roots.index import RootIndex
 from hive.protocol.limits.bounded import BoundedMap
 
 ENTRIES_PER_STEP: Final = 64

@@ -11,10 +11,9 @@ from collections.abc import Sequence
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.final_past.anchors import Anchor
-from hive.protocol.consensus.final_past.roots.branches import Branches, BranchHeads, root_of
-from hive.protocol.consensus.final_past.roots.index import FETCH_ATTEMPTS_MAX, RootIndex
-from hive.protocol.consensus.final_past.roots.table import (
+from hive.protocol.certified_log.anchors.branches import Branches, BranchHeads, root_of
+from hive.protocol.certified_log.anchors.index import Anchor
+from hive.protocol.certified_log.anchors.table import (
     BRANCH_HEAD_COUNT_MAX,
     DROPPED_COUNT_MAX,
     OPEN,
@@ -23,7 +22,8 @@ from hive.protocol.consensus.final_past.roots.table import (
     RootTable,
     ScopeRoot,
 )
-from hive.protocol.consensus.storage import Storage
+from hive.protocol.certified_log.storage import Storage
+from hive.protocol.consensus.final_past.roots.index import FETCH_ATTEMPTS_MAX, RootIndex
 from hive.protocol.core import Core
 from hive.trust.capability import CAPABILITY_COUNT_MAX
 from hive.wire.schema import Many, Record, record

@@ -1,11 +1,11 @@
 from dataclasses import replace
 
+from hive.protocol.certified_log.anchors.branches import BranchHeads
+from hive.protocol.certified_log.anchors.table import REPORT, Report, ScopeRoot
+from hive.protocol.certified_log.charter import RESET, VOTERS
 from hive.protocol.commands import AdmitRecords
-from hive.protocol.consensus.charter import RESET, VOTERS
 from hive.protocol.consensus.final_past import finality
 from hive.protocol.consensus.final_past.roots import reports
-from hive.protocol.consensus.final_past.roots.branches import BranchHeads
-from hive.protocol.consensus.final_past.roots.table import REPORT, Report, ScopeRoot
 from hive.protocol.consensus.service import Propose
 from hive.trust.records import SealEntry
 from hive.trust.seals.head_tree import HeadRoot

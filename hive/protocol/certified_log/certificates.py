@@ -7,8 +7,14 @@ only certified entries, so a bad leader can delay a command but not forge one.
 from __future__ import annotations
 
 from hive.errors import LocalError, MalformedFrame, ProtocolViolation
-from hive.protocol.consensus.charter import VOTERS, SignedCharter, verify_charter
-from hive.protocol.consensus.entries import Certified, Endorsement, Entry, VoterSet, verify_cached
+from hive.protocol.certified_log.charter import VOTERS, SignedCharter, verify_charter
+from hive.protocol.certified_log.entries import (
+    Certified,
+    Endorsement,
+    Entry,
+    VoterSet,
+    verify_cached,
+)
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import Digest
 

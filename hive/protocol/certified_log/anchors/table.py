@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
 from hive.protocol.fields import Id, Identity, Number
 from hive.trust.capability import CAPABILITY_COUNT_MAX, NAMESPACE_BYTES_MAX
 from hive.trust.seals.head_tree import HeadRoot

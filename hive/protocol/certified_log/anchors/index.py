@@ -20,9 +20,9 @@ from typing import Annotated, ClassVar, Final
 
 from hive.errors import DamagedMetadata
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import PAYLOAD_BYTES_MAX, Command
-from hive.protocol.consensus.ledger import Ledger
-from hive.protocol.consensus.storage import PREFIX, R, Storage
+from hive.protocol.certified_log.entries import PAYLOAD_BYTES_MAX, Command
+from hive.protocol.certified_log.ledger import Ledger
+from hive.protocol.certified_log.storage import PREFIX, R, Storage
 from hive.protocol.fields import Id, Number
 from hive.protocol.limits.bounded import BoundedMap
 from hive.trust.capability import (

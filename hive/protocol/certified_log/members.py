@@ -10,9 +10,9 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.ledger import STATE_BYTES_MAX, Ledger
+from hive.protocol.certified_log.application import Application, Applied, Outcome, Validation
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import STATE_BYTES_MAX, Ledger
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.protocol.roster.members import EXPIRED_KEPT_MS, ListedNodes, Member

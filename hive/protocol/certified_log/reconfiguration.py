@@ -7,11 +7,11 @@ from typing import Annotated, Final
 
 from hive.errors import LocalError
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.application import Application, Applied, Validation
-from hive.protocol.consensus.charter import VOTERS, Charter, SignedCharter, verify_charter
-from hive.protocol.consensus.entries import CHARTER_BYTES_MAX, Command, Issuers, Voter, VoterSet
-from hive.protocol.consensus.ledger import CHARTER_KIND, Ledger
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Change
+from hive.protocol.certified_log.application import Application, Applied, Validation
+from hive.protocol.certified_log.charter import VOTERS, Charter, SignedCharter, verify_charter
+from hive.protocol.certified_log.entries import CHARTER_BYTES_MAX, Command, Issuers, Voter, VoterSet
+from hive.protocol.certified_log.ledger import CHARTER_KIND, Ledger
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, Change
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.protocol.fields import Number

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from hive.errors import ConfigError
-from hive.protocol.consensus.quorum import Change, Configuration
+from hive.protocol.certified_log.quorum import Change, Configuration
 from hive.wire.codec import INTEGER_MAX
 
 VECTORS = Path(__file__).parents[4] / "shared" / "vectors" / "raft"

@@ -6,7 +6,7 @@ from functools import cached_property, lru_cache
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, Configuration
 from hive.protocol.fields import Id, Identity, Name, Number
 from hive.trust.crypto.keys import SIGNATURE_BYTES, PublicKey, verify
 from hive.trust.records import KEY_COUNT_MAX, NodeRecord

@@ -12,9 +12,9 @@ from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol import labels
-from hive.protocol.consensus.final_past.anchors import Anchor, overlaps
-from hive.protocol.consensus.final_past.roots.table import BRANCH_HEAD_COUNT_MAX, Branch
-from hive.protocol.consensus.storage import Storage
+from hive.protocol.certified_log.anchors.index import Anchor, overlaps
+from hive.protocol.certified_log.anchors.table import BRANCH_HEAD_COUNT_MAX, Branch
+from hive.protocol.certified_log.storage import Storage
 from hive.protocol.core import Core
 from hive.protocol.fields import Number
 from hive.protocol.limits.backoff import Delays

@@ -12,12 +12,12 @@ from typing import Annotated, Final
 
 from hive.errors import DamagedMetadata, MalformedFrame, ProtocolViolation, StoreError
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.application import Application, Applied, Outcome
-from hive.protocol.consensus.certificates import verify_certificate
-from hive.protocol.consensus.charter import Charter, SignedCharter
-from hive.protocol.consensus.entries import Certified, Command, Entry, VoterSet
-from hive.protocol.consensus.quorum import Configuration
-from hive.protocol.consensus.storage import PREFIX, Storage
+from hive.protocol.certified_log.application import Application, Applied, Outcome
+from hive.protocol.certified_log.certificates import verify_certificate
+from hive.protocol.certified_log.charter import Charter, SignedCharter
+from hive.protocol.certified_log.entries import Certified, Command, Entry, VoterSet
+from hive.protocol.certified_log.quorum import Configuration
+from hive.protocol.certified_log.storage import PREFIX, Storage
 from hive.protocol.fields import Id, Name, Number
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.ports import PutMeta

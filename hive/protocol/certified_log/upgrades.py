@@ -31,14 +31,14 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
-from hive.protocol.consensus.application import Application, Applied, Outcome, Validation
-from hive.protocol.consensus.charter import SignedCharter, verify_upgrade
-from hive.protocol.consensus.entries import Command
-from hive.protocol.consensus.ledger import Ledger, first_position
-from hive.protocol.consensus.members import Members
-from hive.protocol.consensus.reconfiguration import Reconfiguration
+from hive.protocol.certified_log.application import Application, Applied, Outcome, Validation
+from hive.protocol.certified_log.charter import SignedCharter, verify_upgrade
+from hive.protocol.certified_log.entries import Command
+from hive.protocol.certified_log.ledger import Ledger, first_position
+from hive.protocol.certified_log.members import Members
+from hive.protocol.certified_log.reconfiguration import Reconfiguration
+from hive.protocol.certified_log.storage import PREFIX, Storage
 from hive.protocol.consensus.requests import Requests
-from hive.protocol.consensus.storage import PREFIX, Storage
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta
 from hive.trust.verification.state import TrustState

@@ -12,7 +12,7 @@ from typing import Annotated, Final
 
 from hive.errors import ConfigError, StateError
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import (
+from hive.protocol.certified_log.entries import (
     CHARTER_BYTES_MAX,
     Certified,
     Endorsement,
@@ -22,7 +22,7 @@ from hive.protocol.consensus.entries import (
     VoterSet,
     verify_cached,
 )
-from hive.protocol.consensus.quorum import VOTER_COUNT_MAX, Configuration
+from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, Configuration
 from hive.protocol.fields import Id, Number
 from hive.trust.crypto.keys import SigningKey
 from hive.trust.records import KEY_COUNT_MAX, RootRecord

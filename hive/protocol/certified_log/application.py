@@ -11,7 +11,7 @@ from dataclasses import field
 from typing import Final, TypeAlias
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.consensus.entries import Command
+from hive.protocol.certified_log.entries import Command
 from hive.trust.envelope import Signed
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState

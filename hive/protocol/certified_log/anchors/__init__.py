@@ -1,0 +1,1 @@
+"""The anchors in the governance log. `consensus.final_past` proposes them and reads the past."""
