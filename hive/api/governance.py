@@ -16,11 +16,11 @@ from hive.node.concurrency.waiting import until
 from hive.node.monitoring.writes import describe_voters
 from hive.node.node import Node
 from hive.node.trust import signing
+from hive.protocol.certified_log.application import NO_QUORUM
 from hive.protocol.certified_log.charter import ENABLE
 from hive.protocol.certified_log.entries import Voter
 from hive.protocol.certified_log.upgrades import UPGRADE
 from hive.protocol.commands import Command
-from hive.protocol.consensus.requests import NO_QUORUM
 from hive.protocol.consensus.service import Decided, Propose, ReadIndex, SubmitCharter
 from hive.wire.version import NEW_FORMATS
 

@@ -130,6 +130,8 @@ class Peer(Assembly):
         for component in self.components:
             component.recover(now)
         self._recovered_at = now
+        if self._log_state is not None and self.stored_log.is_quorum_alone:
+            _ = self.governed
         self.core.timers.reschedule_all()
 
     @property
@@ -163,8 +165,8 @@ class Peer(Assembly):
             effects += component.after_event(now)
         if effects:
             effects = self.write_queue.merge_stores(effects)
-        if self._governed is None and self.authoring.has_parked:
-            _ = self.governed  # `PolicyService` resumes or refuses a write that waits for a lease
+        if self._log_state is None and self.authoring.has_parked:
+            _ = self.log_state  # `PolicyService` resumes or refuses a write that waits for a lease
         return effects + self.metering.close_shunned() if self._overlay else effects
 
     def _route(self, event: ev.Event, now: Now) -> Effects:

@@ -1,8 +1,9 @@
 """What a command may import.
 
 The rule: without a running node, `recall`, `list` and `remember` import no network, consensus or
-server code. With a governance log they also load the code that reads its state, but never Raft.
-`PACKAGES` pins the rest, so that a new import is a decision.
+server code. With a governance log they also load the code that reads its state. Only a node that is
+a quorum of voters by itself runs consensus. `PACKAGES` pins the rest, so that a new import is a
+decision.
 """
 
 import json
@@ -27,11 +28,14 @@ NETWORK = """
     hive.node.relay hive.node.standbys hive.node.workloads hive.node.issuer.client
     hive.node.retirement.service
 """
-RAFT = "hive.protocol.consensus.raft hive.protocol.consensus.voter"
-LOG = """
-    hive.protocol.aggregates hive.protocol.consensus hive.protocol.coordination.service
-    hive.protocol.policy.service
+CONSENSUS = """
+    hive.protocol.aggregates.asker hive.protocol.aggregates.holder hive.protocol.consensus
+    hive.protocol.coordination.orderer hive.protocol.coordination.replica
+    hive.protocol.coordination.service
 """
+LOG = (
+    f"{CONSENSUS} hive.protocol.aggregates hive.protocol.certified_log hive.protocol.policy.service"
+)
 """The governance log and its applications."""
 SERVERS = "fastapi hypercorn mcp starlette hive.server"
 UNUSED = """
@@ -56,6 +60,17 @@ with hive.connect(pathlib.Path(sys.argv[1])) as client:
     client.recall("otters")
     time.sleep(3)  # each follower wakes within this time
 print(*sys.modules)
+"""
+UNLEASED = """
+import pathlib, sys
+import hive
+from hive.errors import Refused
+
+with hive.connect(pathlib.Path(sys.argv[1])) as client:
+    try:
+        client.remember("beavers", namespace="bell/legal")
+    except Refused as refused:
+        print(refused.reason, *sys.modules)
 """
 LIBRARIES = """
     _sodium attr attrs cli click hive idna lmdb msgpack nacl outcome sniffio sortedcontainers trio
@@ -149,21 +164,28 @@ def test_background_tasks_of_a_slow_command_import_no_more(tmp_path):
     assert not below(f"{NETWORK} {LOG} {SERVERS}", output.split())
 
 
-def joined_home(folder, *, is_governed):
-    """The stopped home of a node that has replicated a partner's memory about otters."""
+def joined_home(folder, *, voters=()):
+    """The stopped home of a node that has replicated a partner's memory about otters.
+
+    With voters, it has a governance log with a policy for bell/legal.
+    """
     realm = found(folder, orgs=("acme", "bell"))
     homes = [realm.member("acme"), realm.member("bell")]
 
     async def main():
         async with federation(*homes) as (acme, bell):
-            if is_governed:
-                drafted = await acme.call("governance_draft", action="enable", voters=["acme-1"])
+            if voters:
+                drafted = await acme.call("governance_draft", action="enable", voters=list(voters))
                 file = CharterFile.read(drafted["charter"].encode())
                 for org in ("acme", "bell"):
                     keyring = open_founder(realm.founder(org), None)
                     file = file.signed_by(keyring, clocks.now_ms()) or file
                 await acme.call("governance_apply", charter=file.to_text().decode())
                 await until(lambda: len(bell.node.governance.members()) == 2, "the roster")
+                await bell.call("policy_propose", source='namespace = "bell/legal"', approve=True)
+                await until(
+                    lambda: bell.node.access.policies.of("bell/legal").epochs[0], "a policy"
+                )
             written = await acme.call("remember", text="otters hold hands", namespace="commons")
             await until(lambda: bell.node.store.has(bytes.fromhex(written["id"])), "the memory")
 
@@ -176,23 +198,33 @@ MEMBER_COMMANDS = ("recall otters", "list", "remember beavers --namespace bell")
 
 @pytest.mark.integration
 def test_a_member_of_a_federation_imports_no_more(tmp_path, pytestconfig):
-    home = joined_home(tmp_path, is_governed=False)
+    home = joined_home(tmp_path)
     for arguments in MEMBER_COMMANDS:
         assert_only_pinned(imported(pytestconfig, home, arguments), arguments)
 
 
 @pytest.mark.integration
-def test_with_governance_a_command_reads_the_log_without_raft(tmp_path, pytestconfig):
-    home = joined_home(tmp_path, is_governed=True)
+@pytest.mark.parametrize("voters", [["acme-1"], ["acme-1", "bell-1"]])
+def test_with_governance_a_command_reads_the_log_without_consensus(tmp_path, pytestconfig, voters):
+    home = joined_home(tmp_path, voters=voters)
     for arguments in MEMBER_COMMANDS:
         modules = imported(pytestconfig, home, arguments)
         assert "hive.protocol.certified_log.ledger" in modules
-        assert not below(f"{NETWORK} {RAFT} {SERVERS} {UNUSED}", modules)
+        assert not below(f"{NETWORK} {CONSENSUS} {SERVERS} {UNUSED}", modules)
+
+
+@pytest.mark.integration
+def test_a_write_without_a_lease_is_refused_without_consensus(tmp_path):
+    home = joined_home(tmp_path, voters=["acme-1"])
+    output = subprocess.check_output([sys.executable, "-c", UNLEASED, home], text=True)
+    reason, *modules = output.split()
+    assert reason == "no_lease"
+    assert not below(f"{NETWORK} {CONSENSUS} {SERVERS}", modules)
 
 
 @pytest.mark.integration
 def test_a_write_that_goes_to_the_outbox_imports_no_more(tmp_path, pytestconfig, monkeypatch):
-    home = joined_home(tmp_path, is_governed=False)
+    home = joined_home(tmp_path)
     monkeypatch.setenv("HIVE_OUTBOX", "true")
     arguments = "remember beavers --namespace commons"
     assert_only_pinned(imported(pytestconfig, home, arguments), arguments)

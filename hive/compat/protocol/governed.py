@@ -40,4 +40,4 @@ def policy_service(
         core, log.members.listed, queue, parts.replication.wants, parts.replication.pins
     )
     held_writes = HeldWrites(core, approvals, queue, parts.authoring, receipts, lag, None)
-    PolicyService.__init__(self, log, parts, approvals, handover, held_writes, None)
+    PolicyService.__init__(self, log.stored, parts, approvals, handover, held_writes, None)

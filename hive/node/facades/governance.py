@@ -19,12 +19,13 @@ from hive.wire.version import NEW_FORMATS
 
 if TYPE_CHECKING:
     from hive.node.facades.driving import Driving
-    from hive.protocol.certified_log.entries import Certified, Voter
+    from hive.protocol.certified_log.entries import Certified, Voter, VoterSet
     from hive.protocol.certified_log.quorum import Configuration
     from hive.protocol.certified_log.reconfiguration import Target
+    from hive.protocol.certified_log.stored_log import StoredLog
     from hive.protocol.consensus.final_past.anchoring import Anchoring
     from hive.protocol.consensus.log import GovernanceLog
-    from hive.protocol.coordination.leases import Lease
+    from hive.protocol.coordination.leases import Lease, OrdererLeases
 
 CLOSE_WAIT_S: Final = 1.0
 
@@ -61,8 +62,19 @@ class Governance:
 
     @property
     def _log(self) -> GovernanceLog:
-        """An offline node without a stored log builds an empty one on first use."""
+        """An offline node builds it on first use. Prefer `_stored`, which loads less."""
         return self._driver.peer.governance.log
+
+    @property
+    def _stored(self) -> StoredLog:
+        """An offline node without a stored log builds an empty one on first use."""
+        return self._driver.peer.stored_log
+
+    @property
+    def _orderer_leases(self) -> OrdererLeases:
+        from hive.protocol.coordination.leases import OrdererLeases
+
+        return self._stored.find(OrdererLeases)
 
     @property
     def _anchoring(self) -> Anchoring:
@@ -79,11 +91,15 @@ class Governance:
 
     @property
     def is_leader(self) -> bool:
-        return self.is_enabled and self._log.is_leader
+        return self.is_enabled and self._stored.is_leader
+
+    @property
+    def voters(self) -> VoterSet:
+        return self._stored.ledger.voters
 
     def describe_voters(self) -> str:
         """Names the voters that are not connected to this node, or all voters if all are."""
-        core, voters = self._core, self._log.ledger.voters
+        core, voters = self._core, self.voters
         electorate = [x for x in voters.members if x.peer in voters.configuration.electorate]
         absent = [each for each in electorate if each.peer not in (core.own.peer, *core.connected)]
         state = "is not connected to" if absent else "is waiting for"
@@ -158,11 +174,11 @@ class Governance:
 
     def orderer_lease(self, prefix: str) -> Lease:
         """The replicas of a coordinated prefix; none before its first request."""
-        return self._driver.peer.coordination.leases.of(prefix)
+        return self._orderer_leases.of(prefix)
 
     def has_replicas(self, prefix: str) -> bool:
         """False if a prefix never had a table, or none of its replicas may still hold it."""
-        return bool(self._driver.peer.coordination.leases.successors(self.orderer_lease(prefix)))
+        return bool(self._orderer_leases.successors(self.orderer_lease(prefix)))
 
     def is_replicated_elsewhere(self, prefix: str, namespace: str) -> bool:
         """Whether a coordinated prefix has another replica, and another node stores `namespace`."""
@@ -173,7 +189,7 @@ class Governance:
 
     def orderers(self) -> dict[str, list[str]]:
         """The names of each coordinated prefix's replicas, the orderer first."""
-        leases = self._driver.peer.coordination.leases
+        leases = self._orderer_leases
         current = filter(leases.is_coordinated, leases.by_prefix)
         return {prefix: [x.name for x in leases.of(prefix).replicas] for prefix in current}
 
@@ -242,7 +258,7 @@ class Governance:
 
     def past(self, prefix: str, as_of_ms: int, may_read: Callable[[str], bool]) -> Past:
         """Whether the history up to a time is final, and the deltas that it excludes."""
-        if not self.is_enabled:
+        if not self.is_enabled or not as_of_ms:
             return Past()
         return self._anchoring.finality.past(prefix, as_of_ms, may_read)
 

@@ -9,6 +9,7 @@ from hive.wire.ids import Inception
 
 if TYPE_CHECKING:
     from hive.policy.grants import Grant, Loss
+    from hive.protocol.aggregates import budgets
     from hive.protocol.aggregates.messages import Voucher
 
 
@@ -16,18 +17,24 @@ class PrivacyBudgets:
     def __init__(self, peer: Peer) -> None:
         self._peer = peer
 
+    @property
+    def _budgets(self) -> budgets.PrivacyBudgets:
+        from hive.protocol.aggregates import budgets
+
+        return self._peer.stored_log.find(budgets.PrivacyBudgets)
+
     def grants(self) -> list[tuple[Inception, str, Grant]]:
         """Each active grant, with the organisation that may query and the namespace."""
         if not self._peer.core.policies.has_log():
             return []
-        return self._peer.aggregates.budgets.grants()
+        return self._budgets.grants()
 
     def spent(self, org: Inception, namespace: str) -> Loss:
-        return self._peer.aggregates.budgets.spent(org, namespace)
+        return self._budgets.spent(org, namespace)
 
     def is_charged(self, voucher: Voucher) -> bool:
         """True once the governance log has charged this voucher's query to the privacy budget."""
-        return self._peer.aggregates.budgets.is_used(voucher)
+        return self._budgets.is_used(voucher)
 
     def is_held_here(self, prefix: str) -> bool:
         """True if this node stores the namespaces that an aggregate over this prefix reads."""

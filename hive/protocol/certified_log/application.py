@@ -8,7 +8,7 @@ from __future__ import annotations
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Container
 from dataclasses import field
-from typing import Final, TypeAlias
+from typing import Final, Protocol, TypeAlias
 
 from hive.lazy_dataclass import dataclass
 from hive.protocol.certified_log.entries import Command
@@ -39,6 +39,13 @@ class Outcome:
 
 
 Done: TypeAlias = Callable[[Outcome], None]
+NO_QUORUM: Final = Outcome(refusal="no quorum of voters answered in time", is_unavailable=True)
+
+
+class Proposer(Protocol):
+    """How an application proposes a command."""
+
+    def propose(self, kind: str, payload: bytes, now: Now, done: Done | None = None) -> None: ...
 
 
 @dataclass(frozen=True, slots=True)

@@ -10,10 +10,15 @@ from dataclasses import replace
 from typing import Annotated, Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.certified_log.application import Application, Applied, Outcome, Validation
+from hive.protocol.certified_log.application import (
+    Application,
+    Applied,
+    Outcome,
+    Proposer,
+    Validation,
+)
 from hive.protocol.certified_log.entries import Command
 from hive.protocol.certified_log.ledger import STATE_BYTES_MAX, Ledger
-from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.protocol.roster.members import EXPIRED_KEPT_MS, ListedNodes, Member
 from hive.protocol.settings.governance import GovernanceConfig
@@ -48,7 +53,7 @@ class Members(Application):
         core: Core,
         config: GovernanceConfig,
         ledger: Ledger,
-        requests: Requests,
+        requests: Proposer,
         listed: ListedNodes,
     ) -> None:
         self._core, self._config, self._ledger, self._requests = core, config, ledger, requests

@@ -7,12 +7,11 @@ from typing import Annotated, Final
 
 from hive.errors import LocalError
 from hive.lazy_dataclass import dataclass
-from hive.protocol.certified_log.application import Application, Applied, Validation
+from hive.protocol.certified_log.application import Application, Applied, Proposer, Validation
 from hive.protocol.certified_log.charter import VOTERS, Charter, SignedCharter, verify_charter
 from hive.protocol.certified_log.entries import CHARTER_BYTES_MAX, Command, Issuers, Voter, VoterSet
 from hive.protocol.certified_log.ledger import CHARTER_KIND, Ledger
 from hive.protocol.certified_log.quorum import VOTER_COUNT_MAX, Change
-from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.protocol.fields import Number
 from hive.protocol.settings.governance import GovernanceConfig
@@ -52,7 +51,7 @@ class Reconfiguration(Application):
     kinds = (CHARTER_KIND, VOTERS, VOTER_KEY)
 
     def __init__(
-        self, core: Core, config: GovernanceConfig, ledger: Ledger, requests: Requests
+        self, core: Core, config: GovernanceConfig, ledger: Ledger, requests: Proposer
     ) -> None:
         self._core, self._config, self._ledger, self._requests = core, config, ledger, requests
         self.target = Target()

@@ -31,14 +31,19 @@ from __future__ import annotations
 
 from typing import Final, Protocol
 
-from hive.protocol.certified_log.application import Application, Applied, Outcome, Validation
+from hive.protocol.certified_log.application import (
+    Application,
+    Applied,
+    Outcome,
+    Proposer,
+    Validation,
+)
 from hive.protocol.certified_log.charter import SignedCharter, verify_upgrade
 from hive.protocol.certified_log.entries import Command
 from hive.protocol.certified_log.ledger import Ledger, first_position
 from hive.protocol.certified_log.members import Members
 from hive.protocol.certified_log.reconfiguration import Reconfiguration
 from hive.protocol.certified_log.storage import PREFIX, Storage
-from hive.protocol.consensus.requests import Requests
 from hive.protocol.core import Core
 from hive.protocol.ports import PutMeta
 from hive.trust.verification.state import TrustState
@@ -52,9 +57,8 @@ CHARTER_NAME: Final = "upgrade-charter"
 RETRY_US: Final = 5 * SECOND_US
 
 
-class _Log(Protocol):
+class _Log(Proposer, Protocol):
     storage: Storage
-    requests: Requests
 
     @property
     def is_leader(self) -> bool: ...
@@ -106,7 +110,7 @@ class Upgrades(Application):
             self.deadline = now.monotonic_us + (RETRY_US if log.is_leader else SECOND_US)
             if log.is_leader and not self._is_proposing:
                 self._is_proposing = True
-                log.requests.propose(UPGRADE, bytes([protocol]), now, self._proposed)
+                log.propose(UPGRADE, bytes([protocol]), now, self._proposed)
 
     def _proposed(self, outcome: Outcome) -> None:
         self._is_proposing = False

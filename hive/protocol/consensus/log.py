@@ -12,13 +12,10 @@ from functools import cached_property
 from typing import TYPE_CHECKING
 
 from hive.errors import MalformedFrame, StateError
-from hive.protocol.certified_log.application import Application, Probe
+from hive.protocol.certified_log.application import Application
 from hive.protocol.certified_log.charter import SignedCharter
-from hive.protocol.certified_log.ledger import Ledger
-from hive.protocol.certified_log.members import Members
-from hive.protocol.certified_log.reconfiguration import Reconfiguration
-from hive.protocol.certified_log.storage import Output, SignRequest, Storage
-from hive.protocol.certified_log.upgrades import Upgrades
+from hive.protocol.certified_log.storage import Output, SignRequest
+from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
@@ -30,7 +27,6 @@ from hive.protocol.core import Core
 from hive.protocol.machine import earliest
 from hive.protocol.ports import DropMeta, PutMeta
 from hive.protocol.roster.members import ListedNodes
-from hive.protocol.roster.nodes import NodeRoster
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.trust.records import NodeRecord
 from hive.trust.verification.archive import RecordArchive
@@ -43,7 +39,7 @@ if TYPE_CHECKING:
 
 
 class GovernanceLog:
-    """Composes the roles of replica, client and voter."""
+    """Composes the roles of replica, client and voter. It is the participant of `stored`."""
 
     def __init__(
         self,
@@ -52,48 +48,40 @@ class GovernanceLog:
         admit_records: Callable[[tuple[bytes, ...], Now], None],
         *,
         is_copy: bool = False,
-        listed: ListedNodes | None = None,
+        stored: StoredLog | None = None,
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
-        self.storage = Storage(core.reader)
-        self.ledger = Ledger(self.storage, core.trust, core.formats, self._abandoned)
+        self.stored = stored = stored or StoredLog(core, config, ListedNodes(core), lambda: self)
+        self.storage = stored.storage
+        self.ledger = stored.ledger
+        self.members = stored.members
+        self.roster = stored.roster
+        self.reconfiguration = stored.reconfiguration
+        self.upgrades = stored.upgrades
         self.pruner = Pruner(core, config, self.storage, self.ledger)
+        self.abandoned = self.pruner.abandoned
         self.sync = Sync(core, config, self.storage, self.ledger, self.pruner)
         self.requests = Requests(core, config, self.storage, self.ledger)
         self.propose, self.read = self.requests.propose, self.requests.read
+        self.has_quorum_answered = self.requests.has_quorum_answered
         self.entry = self.ledger.entry
         self.voter: VoterRole | None = None
-        listed = listed or ListedNodes(core)
-        self.members = Members(core, config, self.ledger, self.requests, listed)
-        self.roster = NodeRoster(core, listed)
         self.schedule = AnchorSchedule(core, config, self.ledger, self.roster, self.requests)
-        self.reconfiguration = Reconfiguration(core, config, self.ledger, self.requests)
-        self.upgrades = Upgrades(core, self.ledger, self.members, self.reconfiguration, self)
-        for application in (self.members, self.reconfiguration, self.upgrades, Probe()):
-            self.register(application)
         self.is_copy = is_copy
         """Whether the node's store was restored or copied."""
         self._version = 0
 
-    def _abandoned(self, first: int, last: int) -> None:
-        self.pruner.abandoned(first, last)
-
     def register(self, application: Application) -> None:
-        """Adds an application. Call it before the peer recovers."""
-        assert not any(kind in self.ledger.by_kind for kind in application.kinds)
-        self.ledger.applications.append(application)
-        self.ledger.by_kind |= dict.fromkeys(application.kinds, application)
+        """See `StoredLog.register`."""
+        self.stored.register(application)
 
     @property
     def is_enabled(self) -> bool:
-        """Whether this node has seen a charter."""
-        return bool(self.ledger.position.charter)
+        return self.stored.is_enabled
 
     @property
     def is_catching_up(self) -> bool:
-        """Whether the state is still incomplete after joining or after a reset."""
-        position = self.ledger.position
-        return bool(position.charter) and not position.is_synced
+        return self.stored.is_catching_up
 
     @property
     def is_leader(self) -> bool:
@@ -195,7 +183,7 @@ class GovernanceLog:
         writes: tuple[PutMeta | DropMeta, ...] = ()
         has_work = True
         while has_work:
-            self._step(now)
+            self.step(now)
             ready, batch = self.storage.flush(now.monotonic_us)
             writes, has_work = writes or batch, False
             for output in ready:
@@ -206,7 +194,8 @@ class GovernanceLog:
                     has_work = True
         return outputs, writes
 
-    def _step(self, now: Now) -> None:
+    def step(self, now: Now) -> None:
+        """Does what is due in memory. The next `advance` returns the outputs and writes."""
         if self.voter and self.ledger.is_current and (certified := self.voter.certificate()):
             self.ledger.append(certified)
             self.ledger.mark_synced()

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.certified_log.application import Done, Outcome
+from hive.protocol.certified_log.application import NO_QUORUM, Done, Outcome
 from hive.protocol.certified_log.entries import COMMAND_LABEL, PAYLOAD_BYTES_MAX, Command
 from hive.protocol.certified_log.ledger import Ledger
 from hive.protocol.certified_log.storage import SignRequest, Storage
@@ -29,7 +29,6 @@ from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 
 REQUEST_COUNT_MAX: Final = 256
-NO_QUORUM: Final = Outcome(refusal="no quorum of voters answered in time", is_unavailable=True)
 _BUSY: Final = Outcome(refusal="too many governance requests are waiting", is_unavailable=True)
 
 

@@ -38,7 +38,7 @@ from collections.abc import Callable, Iterable
 from hive.policy.actions import ACTIVATE, CONFIRM, Action
 from hive.policy.approvals import Approvals
 from hive.protocol.certified_log.application import Validation
-from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.core import Core
 from hive.protocol.policy.leases import LEASE_WAIT_US
 from hive.protocol.policy.proposals import binding, live_orgs, newest_orgs
@@ -59,7 +59,7 @@ class Activation:
     def __init__(
         self,
         core: Core,
-        log: GovernanceLog,
+        log: StoredLog,
         approvals: Approvals,
         in_flight: Callable[[], Iterable[Ticket]],
     ) -> None:

@@ -16,7 +16,7 @@ from functools import partial
 from typing import Final
 
 from hive.protocol.certified_log.application import Outcome
-from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.core import Core
 from hive.protocol.settings.governance import LEASE_US
 from hive.protocol.state.stalls import Work
@@ -30,7 +30,7 @@ RENEW_US: Final = LEASE_US // 4
 class Leases:
     """Renews this node's lease while any policy exists."""
 
-    def __init__(self, core: Core, log: GovernanceLog, wake: Callable[[], None]) -> None:
+    def __init__(self, core: Core, log: StoredLog, wake: Callable[[], None]) -> None:
         self._core, self._log, self._wake = core, log, wake
         self._renew_at_us = 0
         self._unanswered_since_us: int | None = None
@@ -69,7 +69,7 @@ class Leases:
     def _are_voters_silent(self, now_us: int) -> bool:
         since_us = now_us - self._log.config.request_timeout_us
         is_overdue = self._unanswered_since_us is not None and self._unanswered_since_us <= since_us
-        return is_overdue and not self._log.requests.has_quorum_answered(since_us)
+        return is_overdue and not self._log.has_quorum_answered(since_us)
 
     def _note_progress(self, now: Now) -> None:
         core = self._core

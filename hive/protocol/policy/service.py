@@ -9,8 +9,8 @@ from hive.policy.actions import COMPLETE, CONFIRM, DISCOUNT, RELEASE, WITHDRAW
 from hive.policy.approvals import Approvals
 from hive.policy.table import Reset
 from hive.protocol.certified_log.application import Outcome
+from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.component import Component
-from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.core import Effects
 from hive.protocol.dispatch import Dispatcher
 from hive.protocol.policy.activation import Activation
@@ -39,7 +39,7 @@ class PolicyService(Component):
 
     def __init__(
         self,
-        log: GovernanceLog,
+        log: StoredLog,
         dispatcher: Dispatcher,
         approvals: Approvals,
         handover: Handover,

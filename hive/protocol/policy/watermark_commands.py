@@ -20,12 +20,12 @@ from hive.policy.actions import Action
 from hive.policy.approvals import Approvals
 from hive.policy.table import overlaps
 from hive.policy.watermarks import Watermark
+from hive.protocol.certified_log.anchors.state import LiveRoots
 from hive.protocol.certified_log.anchors.table import Branch
 from hive.protocol.certified_log.application import RETRY, Application, Applied, Validation
 from hive.protocol.certified_log.entries import Command
 from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
-from hive.protocol.consensus.final_past.anchoring import Anchoring
-from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.core import Effects
 from hive.protocol.policy.watermark_proofs import watermark_entry
 from hive.protocol.seals.head_pages import HeadPages
@@ -72,15 +72,13 @@ class WatermarkCommands(Application):
     name = "policy-cuts"
     kinds = idempotent_kinds = (CONFIRM_HEADS, CLOSE_WATERMARK)
 
-    def __init__(
-        self, log: GovernanceLog, anchoring: Anchoring, pages: HeadPages, approvals: Approvals
-    ) -> None:
+    def __init__(self, log: StoredLog, pages: HeadPages, approvals: Approvals) -> None:
         self._log, self._core, self._approvals = log, log.core, approvals
-        self._anchoring, self._pages = anchoring, pages
+        self._pages = pages
         self._table, self._watermarks = approvals.table, approvals.table.watermarks
         self._branches: dict[int, tuple[Branch, ...]] = {}
         """For each closed watermark, the last anchors of the nodes that reported no root."""
-        anchoring.branches.pins.append(lambda: chain.from_iterable(self._branches.values()))
+        log.branches.pins.append(lambda: chain.from_iterable(self._branches.values()))
         self._roots: dict[int, HeadRoot] = {}
         """This node's root for each open watermark."""
         self._effects: Effects = []
@@ -142,7 +140,7 @@ class WatermarkCommands(Application):
             self._close(watermark, at)
 
     def _close(self, watermark: Watermark, at: Applied) -> None:
-        table, reported = self._anchoring.roots.table, frozenset(watermark.reporters)
+        table, reported = self._log.find(LiveRoots).table, frozenset(watermark.reporters)
         prefixes = self._prefixes(watermark)
         self._branches[watermark.epoch] = tuple(
             each

@@ -53,7 +53,7 @@ class Member(Part):
 
 
 class ListedNodes:
-    """The state that local checks read. Only `hive.protocol.certified_log.members` adds nodes to it."""
+    """The state that local checks read. Only `certified_log.members` adds nodes to it."""
 
     def __init__(self, core: Core) -> None:
         self._core = core

@@ -19,12 +19,12 @@ def lease_remedy(node: Node, namespace: str, default: str) -> str:
 
 
 def _voter_remedy(node: Node) -> str:
-    status = node.governance.status()
-    if status.configuration.electorate == (node.own.peer,) and node.retention.clock_jump()[0] > 0:
+    voters = node.governance.voters
+    if voters.configuration.electorate == (node.own.peer,) and node.retention.clock_jump()[0] > 0:
         return "This voter's clock has jumped. Correct it, or run `hive confirm-clock`."
-    lost = {each.peer: loss for each in status.voters if (loss := _loss_of(node, each))}
-    left = [each.peer for each in status.voters if each.peer not in lost]
-    if not lost or status.configuration.is_quorum(left):
+    lost = {each.peer: loss for each in voters.members if (loss := _loss_of(node, each))}
+    left = [each.peer for each in voters.members if each.peer not in lost]
+    if not lost or voters.configuration.is_quorum(left):
         return ""
     return f"The voters have no quorum: {listed_names(lost.values())}. {_reset(node)}"
 
@@ -73,7 +73,7 @@ def _restored_issuer_remedy(node: Node, namespace: str) -> str:
                 " To write private memories without the voters, retire this home's former "
                 f"identity: `hive retire {label}`."
             )
-            if any(voter.node == each.inception for voter in node.governance.status().voters):
+            if any(voter.node == each.inception for voter in node.governance.voters.members):
                 remedy += (
                     f" While its vote cannot move, `hive revoke {label} --reason retired` takes "
                     "the other steps."

@@ -15,10 +15,8 @@ branches at least a minute later, so the snapshot grows with the live nodes only
 from __future__ import annotations
 
 from functools import partial
-from typing import Annotated, Final
+from typing import Final
 
-from hive.lazy_dataclass import dataclass
-from hive.protocol.certified_log.anchors.branches import Branches
 from hive.protocol.certified_log.anchors.index import (
     ANCHOR,
     CLOSE,
@@ -29,10 +27,9 @@ from hive.protocol.certified_log.anchors.index import (
     Close,
     owned_prefixes,
 )
+from hive.protocol.certified_log.anchors.state import Frontier
 from hive.protocol.certified_log.anchors.table import CLOSE_ROOTS, REPORT, CloseRoots
-from hive.protocol.certified_log.application import Application, Applied, Outcome, Validation
-from hive.protocol.certified_log.entries import Command
-from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
+from hive.protocol.certified_log.application import Outcome
 from hive.protocol.certified_log.storage import PREFIX
 from hive.protocol.consensus.final_past.finality import Finality
 from hive.protocol.consensus.final_past.roots.application import AnchorRoots
@@ -41,44 +38,29 @@ from hive.protocol.consensus.final_past.roots.reports import NEW_HEAD_COUNT_MAX
 from hive.protocol.consensus.final_past.unanchored import UnanchoredLogs
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.consensus.messages import WantClose
-from hive.protocol.fields import Number
 from hive.protocol.messages import WantRecords
 from hive.protocol.roster.members import Member
 from hive.protocol.state.marks import Marker, may_have_marks
-from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
-from hive.wire.codec import Array, Octets
-from hive.wire.ids import DIGEST_BYTES, Digest
-from hive.wire.schema import Record, record
+from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.ids import Digest
+from hive.wire.schema import Record
 
 RECORD_SOURCE_COUNT: Final = 3
 MARK: Final = "anchored-mark"
 
 
-@record("governance-frontier", 1, bytes_max=STATE_BYTES_MAX)
-@dataclass(frozen=True, slots=True)
-class _State(Record):
-    frontier_ms: Number = 0
-    anchored_ms: Number = 0
-    reported: Annotated[tuple[bytes, ...], Array(Octets(DIGEST_BYTES, DIGEST_BYTES), 2**20)] = ()
-
-
-class Anchoring(Application):
-    """The replicated frontier, and this node's proposals that anchor logs and move it."""
-
-    name = "anchors"
-    kinds = idempotent_kinds = (ANCHOR, CLOSE)
-    background_kinds = (ANCHOR,)
-    _closed_ms: int
-    _reported: dict[bytes, None]
+class Anchoring(Frontier):
+    """Adds this node's proposals, which anchor logs and move the frontier."""
 
     def __init__(self, log: GovernanceLog) -> None:
+        super().__init__(log.ledger, lambda: self.roots.table)
         self._log, self._core, self._config = log, log.core, log.config
         self._schedule = log.schedule
         self.index = AnchorIndex(log.storage, log.ledger, log.core.federation)
-        self.branches = Branches(log.core, log.storage)
+        self.branches = log.stored.branches
         root_index = RootIndex(log.core, log.storage, self.branches, self._stored_chain)
         self.roots = AnchorRoots(
-            log, self.branches, root_index, lambda: self._closed_ms, self._uncovered
+            log, self.branches, root_index, lambda: self.closed_ms, self._uncovered
         )
         self.finality = Finality(log.core, self.index, log.members, self.roots)
         self._basis: tuple[object, ...] = ()
@@ -87,15 +69,9 @@ class Anchoring(Application):
         self._may_resume = True
         self._due_us = self._wanted_ms = 0
         self._is_proposing = False
-        self.restore(b"")
 
     def _stored_chain(self, log: AuthorLog, head: AnchoredHead) -> Digest | None:
         return self.finality.stored_chain(log, head)
-
-    @property
-    def frontier_ms(self) -> int:
-        """The latest closed time."""
-        return max(self._closed_ms, self.roots.table.frontier_ms)
 
     def reads_history(self) -> bool:
         """Whether the index of per-log anchors still needs entries that this node holds."""
@@ -103,41 +79,8 @@ class Anchoring(Application):
         is_done = table.is_started and cursor.frontier_ms >= table.start_ms
         return not is_done and not self.index.is_stalled
 
-    # Replicated state.
-
-    def validate(self, command: Command, check: Validation) -> str:
-        if self.roots.is_enabled:
-            return "the upgraded log takes anchor roots instead"
-        if command.kind == ANCHOR:
-            owned = owned_prefixes(check.trust, command.record)
-            anchors = Anchors.from_body_untrusted(command.payload).anchors
-            is_owner = all(each.log.scope in owned and each.head.sequence for each in anchors)
-            return "" if is_owner else "an anchor lies outside the organisation's namespaces"
-        if not any(each.node == command.node for each in self._log.ledger.voters.members):
-            return "only a voter moves the frontier"
-        is_past = Close.from_body_untrusted(command.payload).at_ms <= check.at_ms - HLC_AHEAD_MS_MAX
-        return "" if is_past else "the frontier must lie in the past"
-
-    def apply(self, command: Command, at: Applied) -> str:
-        if self.roots.table.is_started:
-            return "the upgraded log takes anchor roots instead"
-        if command.kind == CLOSE:
-            closed_ms = Close.from_body_untrusted(command.payload).at_ms
-            self._closed_ms, self._reported = max(self._closed_ms, closed_ms), {}
-            return ""
-        self._anchored_ms = at.at_ms
-        if not self.frontier_ms and Anchors.from_body_untrusted(command.payload).is_complete:
-            self._reported[command.node] = None
-        return ""
-
-    def snapshot(self) -> bytes:
-        return _State(self._closed_ms, self._anchored_ms, tuple(self._reported)).to_body()
-
     def restore(self, state: bytes) -> None:
-        kept = _State.from_body_untrusted(state) if state else _State()
-        self._closed_ms = kept.frontier_ms
-        self._anchored_ms = kept.anchored_ms
-        self._reported = dict.fromkeys(kept.reported)
+        super().restore(state)
         self._unanchored: UnanchoredLogs | None = None
 
     def snapshot_installed(self) -> None:
@@ -148,7 +91,7 @@ class Anchoring(Application):
         """The nodes that have anchored their existing history; None once the frontier has moved."""
         if self.roots.is_enabled:
             return None if self.roots.table.has_closed else self.roots.table.reported
-        return None if self._closed_ms else self._reported
+        return None if self.closed_ms else self._reported
 
     def awaited(self, now: Now) -> list[Member]:
         """The nodes that must anchor their existing history before the frontier first moves."""

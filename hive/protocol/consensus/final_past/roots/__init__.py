@@ -10,7 +10,7 @@ is anchored, so a node that starts from a checkpoint needs no earlier entry.
 
 `certified_log.anchors` has the table of live branches, and the heads of each branch.
 
-application validates and applies the commands, and feeds the index
+application feeds the index with the commands
 index       when each head was anchored, by author log
 reports     this node's next report
 replay      on an archive, fills the index for times before the node joined

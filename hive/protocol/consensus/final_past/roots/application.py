@@ -1,4 +1,4 @@
-"""Anchor roots as an application of the log: it validates the commands and feeds the index."""
+"""Keeps the index of anchors up to date with the log's anchor roots."""
 
 from __future__ import annotations
 
@@ -7,37 +7,29 @@ from typing import Final
 
 from hive.protocol.certified_log.anchors.branches import Branches, BranchHeads, WantBranches
 from hive.protocol.certified_log.anchors.index import owned_prefixes
+from hive.protocol.certified_log.anchors.state import LiveRoots
 from hive.protocol.certified_log.anchors.table import (
-    BRANCH_HEAD_COUNT_MAX,
-    CLOSE_ROOTS,
     OPEN,
-    REPORT,
     RETIRED_COUNT_MAX,
     Changes,
-    CloseRoots,
-    Report,
     RootTable,
 )
-from hive.protocol.certified_log.application import RETRY, Application, Applied, Validation
+from hive.protocol.certified_log.application import Applied
 from hive.protocol.certified_log.entries import Command
 from hive.protocol.consensus.final_past.roots.index import Gap, RootIndex
 from hive.protocol.consensus.final_past.roots.replay import Replay
 from hive.protocol.consensus.final_past.roots.reports import Reports
 from hive.protocol.consensus.log import GovernanceLog
 from hive.protocol.machine import earliest
-from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, Now
-from hive.wire.ids import Inception, PeerId, RecordId
+from hive.wire.clock import MILLISECOND_US, Now
+from hive.wire.ids import PeerId
 
 RETIRE_GRACE_PERIODS: Final = 6
 """The least time for other owners to anchor a departed node's logs before its branches go."""
 
 
-class AnchorRoots(Application):
-    """Applies `anchor-root` and `close-roots`. `Anchoring` proposes them."""
-
-    name = "anchor-roots"
-    kinds = idempotent_kinds = (REPORT, CLOSE_ROOTS)
-    background_kinds = (REPORT,)
+class AnchorRoots(LiveRoots):
+    """Adds the index, and fetches the branches that it needs."""
 
     def __init__(
         self,
@@ -47,67 +39,29 @@ class AnchorRoots(Application):
         start_ms: Callable[[], int],
         on_uncovered: Callable[[], None] = lambda: None,
     ) -> None:
+        super().__init__(log.core, log.ledger, log.members, start_ms)
         self._on_uncovered = on_uncovered
-        self._log, self._core, self._start_ms = log, log.core, start_ms
+        self._log = log
         self.branches, self.index = branches, index
         self.reports = Reports(log.core, log.storage, branches, index)
-        self.table = self._replaced = RootTable()
+        self._replaced = self.table
         self.departed: dict[bytes, int] = {}
         """Nodes with live branches that are revoked or off the roster, and since when."""
         self._replay: Replay | None = None
         self._review_us = 0
 
-    @property
-    def is_enabled(self) -> bool:
-        """Whether nodes anchor with roots."""
-        return self._log.ledger.is_upgraded
-
-    # Replicated state.
-
-    def validate(self, command: Command, check: Validation) -> str:
-        if not self.is_enabled:
-            return "anchor roots need `hive upgrade`"
-        if command.kind == REPORT:
-            owned = owned_prefixes(check.trust, command.record)
-            added = Report.from_body_untrusted(command.payload).added
-            if not all(0 < each.root.count <= BRANCH_HEAD_COUNT_MAX for each in added):
-                return f"a branch must have 1 to {BRANCH_HEAD_COUNT_MAX} heads"
-            is_owner = all(each.scope in owned for each in added)
-            return "" if is_owner else "an anchor lies outside the organisation's namespaces"
-        if not any(each.node == command.node for each in self._log.ledger.voters.members):
-            return "only a voter moves the frontier"
-        close = CloseRoots.from_body_untrusted(command.payload)
-        for node in close.retired:
-            if member := self._log.members.nodes.get(Inception(node)):
-                check.record(member.record)
-        if not all(map(self.has_departed, close.retired)):
-            return RETRY if check.missing else "a retired node is still a member"
-        is_past = close.at_ms <= check.at_ms - HLC_AHEAD_MS_MAX
-        return "" if is_past else "the frontier must lie in the past"
-
-    def has_departed(self, node: bytes) -> bool:
-        """Whether a node is off the roster, or revoked according to the log."""
-        members, trust = self._log.members, self._core.trust
-        member = members.nodes.get(Inception(node))
-        chain = trust.chain_of(RecordId(member.record)) if member else None
-        ended = trust.ended_by(chain) if chain else None
-        return member is None or (ended is not None and ended.revocation in members.revocations)
-
-    def apply(self, command: Command, at: Applied) -> str:
-        if not self._log.ledger.is_recovering:
-            self._prepare_index()
-        changes = self.table.apply(command, at.at_ms, self._start_ms())
-        if changes is None:
-            return "the report is out of date, or the node has too many branches"
-        if not self._log.ledger.is_recovering:
+    def _apply(self, command: Command, at: Applied) -> Changes | None:
+        if self._ledger.is_recovering:
+            return super()._apply(command, at)
+        self._prepare_index()
+        changes = super()._apply(command, at)
+        if changes is not None:
             self._note(changes)
-        return ""
-
-    def snapshot(self) -> bytes:
-        return self.table.snapshot()
+        return changes
 
     def restore(self, state: bytes) -> None:
-        self._replaced, self.table, self._replay = self.table, RootTable(state), None
+        self._replaced, self._replay = self.table, None
+        super().restore(state)
 
     def snapshot_installed(self) -> None:
         before, self._replaced = self._replaced, RootTable()
