@@ -206,8 +206,6 @@ class Sources:
                 raise
             session.undecided.update(source.texts)
             return "unavailable"
-        if session.is_calm:  # `note_change` counts on this, and a restart can delay it
-            await session.world.node(node).standbys.flush()
         session.touch((write for write in before.readable if write.is_under(namespace)), "sync")
         self._check(node, source, before, known)
         if is_exact:

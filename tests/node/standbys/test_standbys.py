@@ -4,6 +4,7 @@ from base64 import b64encode
 from dataclasses import replace
 
 import pytest
+import trio
 
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.node.credentials.task_tokens import TaskClaims, TaskTokens
@@ -14,6 +15,7 @@ from hive.node.standbys.messages import Compare, Differences, Fetch, Hello, Issu
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.protocol.state.confirmation import Confirmation
 from hive.trust.crypto.boxes import DatagramKey
+from hive.wire.ids import DeltaId
 from tests.support.node.shared_agents_world import (
     FIRST,
     ORDINARY,
@@ -223,3 +225,21 @@ def test_a_standby_with_only_the_issuer_key_gets_no_agents_and_no_reports():
         assert "clerk" in await agents(world, FIRST, "other_agents")
         with pytest.raises(HiveError, match="takes no reports"):
             await world.node(FIRST).agent_reports._connect(route_to(world, ORDINARY))
+
+
+def test_a_restarted_node_pushes_its_first_write_to_the_standby_that_dialled_it():
+    """In some of these restarts, the stream opens before the standby's peer record arrives."""
+
+    @with_standby
+    async def scenario(world):
+        for restarted, other in [(FIRST, STANDBY), (STANDBY, FIRST)] * 6:
+            await world.crash(restarted)
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(world.node(other).standbys.catch_up)
+                await world.restart(restarted)
+            await world.settle()
+            await world.node(restarted).standbys.catch_up()  # this pins the link
+            written = await world.call(restarted, "remember", text="otters", namespace="commons")
+            await world.advance(0.1)
+            assert world.node(other).store.has(DeltaId(bytes.fromhex(written["id"])))
+            await world.settle()
