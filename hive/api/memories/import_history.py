@@ -24,6 +24,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
 from hive.node.memories.admission import require_rights
+from hive.node.network.start_up import START_UP_S, await_catch_up
 from hive.node.presentation.views import body_of, log_of
 from hive.node.runtime.followers.backlog import Need
 from hive.policy.decisions import ALLOW
@@ -132,8 +133,7 @@ async def import_history(
     name = _readable(call, namespace)
     call.disclose(name)
     if not cursor:
-        await call.node.standbys.settled()
-        await call.node.standbys.digests.settled()
+        await _await_other_imports(call)
     key = await call.shared.cursors.key(call.node, "import-history", call.agent, name)
     position = open_cursor(key, cursor) if cursor else b""
     own = call.node.own.peer  # each node of a pool has the blocks in its own order
@@ -153,6 +153,19 @@ async def import_history(
         "federation": call.node.federation.hex(),
         "regions": list(call.node.access.rules.regions(name)),
     }
+
+
+async def _await_other_imports(call: Call) -> None:
+    """Lets a node that has just returned fetch what its standbys imported meanwhile.
+
+    The history and the entries travel separately. An import writes an entry again if it is in the
+    history, but not in the store.
+    """
+    node = call.node
+    await node.standbys.settled()
+    await node.standbys.digests.settled()
+    if node.address and node.standbys.members():
+        await await_catch_up(node.facades, node.networking.listener.greeted_at_s, START_UP_S)
 
 
 def _has_other_writers(call: Call, namespace: str) -> bool:

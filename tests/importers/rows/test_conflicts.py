@@ -1,4 +1,4 @@
-"""Two standbys import one source while they are apart."""
+"""Two standbys import one source while they are apart, or just after a restart."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -126,6 +126,22 @@ def test_two_standbys_also_end_the_surplus_version_while_apart(tmp_path):
         await source.sync_apart("a2", "a2")
         await source.sync(STANDBY, "a2")
         await source.assert_settled("a2")
+
+
+@pytest.mark.parametrize("form", ["rows", "links"])
+@pytest.mark.parametrize("restarted", [FIRST, STANDBY])
+def test_a_sync_at_the_start_of_a_standby_waits_for_the_rows_it_missed(tmp_path, restarted, form):
+    other = STANDBY if restarted == FIRST else FIRST
+
+    @with_standby
+    async def scenario(world):
+        source = Source(world, tmp_path, form)
+        await source.start("a1 b1 c1")
+        await world.crash(restarted)
+        await source.sync(other, "a2 b1 d1")
+        await world.restart(restarted)
+        await source.sync(restarted, "a2 b1 d1")
+        await source.assert_settled("a2 b1 d1")
 
 
 def test_a_sync_keeps_the_edits_of_agents(tmp_path):
