@@ -216,6 +216,8 @@ class Clients:
             self._keys.allow(key, values)  # a reverted node wrote it without the orderer
         elif answer.is_partial:
             self._keys.allow(key, values + [ABSENT] * is_removal)
+            if not values and step.node in self._session.deployment.pool:
+                self._keys.allow_later(key, step.text)
         elif answer.outcome not in ("done", "queued"):
             self._observer.uncommitted.update(values)
         elif values or is_removal:

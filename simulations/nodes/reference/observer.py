@@ -43,6 +43,8 @@ class Observer:
         self.expired_before_restore: dict[str, set[Write]] = {}
         self.follows: Callable[[str], bool] = lambda namespace: not namespace.endswith(REQUESTS)
         """Whether the model has a namespace."""
+        self.on_write: list[Callable[[Write], None]] = []
+        """Called just before the first commit of each write."""
         self._world, self._federation = world, world.node(world.names[0]).federation
         self._holdings: dict[str, tuple[ports.StoreReader, Holdings]] = {}
         self._models: dict[str, Model] = {}
@@ -63,6 +65,8 @@ class Observer:
             if delta.id.hex() not in self.writes and (write := self._decode(node, delta)):
                 self.authored.append((node, write, self._read(node, store), self._world.now_ms))
                 self.writes[write.id] = write
+                for notify in self.on_write:
+                    notify(write)
         self._holdings.pop(node, None)
 
     def _decode(self, node: str, delta: Delta, *, is_provisional: bool = False) -> Write | None:

@@ -28,6 +28,9 @@ class OrderedKeys:
         self._undecided: set[Key] = set()
         """The keys with a version that may never have been committed."""
         self._changed: set[Key] = set()
+        self._in_flight: dict[str, Key] = {}
+        """By its text, each write that was not stored yet when its call failed."""
+        observer.on_write.append(self._note_write)
 
     def covers(self, namespace: str) -> bool:
         return any(f"{namespace}/".startswith(f"{each}/") for each in self.prefixes)
@@ -85,6 +88,14 @@ class OrderedKeys:
         self._candidates[key] = self.candidates(key) | (new := set(ids))
         if new - {ABSENT}:
             self._undecided.add(key)
+
+    def allow_later(self, key: Key, text: str) -> None:
+        """A call that a pool's node has forwarded can reach the primary after it has failed."""
+        self._in_flight[text] = key
+
+    def _note_write(self, write: Write) -> None:
+        if write.key is not None and (key := self._in_flight.pop(write.text, None)):
+            self.allow(key, [write.original])
 
     def doubt(self, writes: Iterable[Write]) -> None:
         """Lets the keys of these writes have any of their committed versions, or none."""
