@@ -61,6 +61,8 @@ class LostNode:
     at_ms: int
     held: frozenset[Write]
     """The writes whose text it had at the end."""
+    witnesses: set[str]
+    """The nodes that were members at the end, and have not lost their own identity since."""
 
     def has_departed(self, now_ms: int) -> bool:
         """Whether the log may have dropped it, so that a new or reverted node cannot know of it."""
@@ -120,8 +122,15 @@ class Session:
         """Call it just before a running node loses its identity. Returns that identity."""
         held = frozenset(self.observer.model(node).readable)
         identity = self.world.node(node).own.inception.hex()
-        self.lost[identity] = LostNode(node, self.world.now_ms, held)
+        self.lost[identity] = LostNode(node, self.world.now_ms, held, set(self.world.names))
+        for lost in self.lost.values():
+            lost.witnesses.discard(node)
         return identity
+
+    def must_know(self, node: str, lost: LostNode) -> bool:
+        """Without a governance log, a roster has only the nodes that its node has met."""
+        has_log = self.world.node(node).governance.is_enabled
+        return (has_log or node in lost.witnesses) and not lost.has_departed(self.world.now_ms)
 
     def expect(self, promise: str, node: str, check: str, found: object, expected: object) -> None:
         """Raises `Mismatch` unless the values are equal. Counts P11 only after an erasure."""

@@ -79,9 +79,8 @@ def _check_lost_nodes(
 ) -> None:
     """A certificate must name every lost node that had the text, and no running one as retired."""
     named = {each["node"] for each in certificate.get("retired_nodes", ())}
-    now_ms = session.world.now_ms
     holders = {
-        id for id, x in session.lost.items() if write in x.held and not x.has_departed(now_ms)
+        id for id, x in session.lost.items() if write in x.held and session.must_know(node, x)
     }
     wrong = sorted((holders - named) | (named - session.lost.keys()))
     session.expect("P11", node, f"retired nodes in a certificate: {write.id}", wrong, [])

@@ -62,9 +62,9 @@ class Settler:
                 lost.held = frozenset()
 
     def _is_in_every_history(self, node: Inception, lost: LostNode) -> bool:
-        histories = (self._world.node(each).roster.history() for each in self._world.running)
-        is_known = all(any(x.entry.member.node == node for x in each) for each in histories)
-        return is_known or lost.has_departed(self._world.now_ms)
+        names = (name for name in self._world.running if self._session.must_know(name, lost))
+        histories = (self._world.node(name).roster.history() for name in names)
+        return all(any(x.entry.member.node == node for x in each) for each in histories)
 
     async def retire(self, identity: str) -> None:
         """Retires a lost identity, if its issuer has its record. A restored node is kept."""

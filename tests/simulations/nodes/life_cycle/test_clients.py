@@ -267,6 +267,11 @@ FOUND = {
         4 acme-1 policy in=acme/shared approval=supersede
         5 acme-1 forget of=1
         6 acme-1 restore-backup""",
+    "a node joins without a governance log, after the node that it replaces was retired": """
+        0 acme-1 deploy shape=standby writer=yes
+        1 acme-1 remember in=acme/shared
+        2 acme-4 replace
+        3 acme-4 forget of=1""",
     "a node joins and is retired before the log can list it": """
         1 acme-1 remember in=commons/notes
         2 bell-1 partition
