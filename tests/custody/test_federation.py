@@ -157,6 +157,7 @@ def test_every_identity_of_a_home_moves_by_rotation(target, skew):
     shutil.copytree("home/keys", "keys")
     for kind in ("previous-issuer", "previous-org"):
         done(f"org revoke home --kind {kind} -o {kind}")
+        assert "the earlier " in done(f"org sign {kind} --dir keys -o {kind}.read").stderr
         done(f"org admit {ceremony(kind, ['keys'])}")
     done("remember beaver")
     skew.ms += 250 * 24 * HOUR_MS

@@ -280,7 +280,10 @@ def _proposal_writer(
     """Reads the trust state now, and returns the rest of the work, which a thread may do."""
     subject, voice = _subject_and_voice(node, name, kind, reason, by)
     seal = [*seal, *keeping(own_if_clone(node, subject, reason))]
-    evidence = what_rests_under(node.trust, [voice.record, _record_of(subject)])
+    cited = [voice.record, _record_of(subject)]
+    if kind.startswith(PREVIOUS):  # the successor shows a signer that only an earlier key ends
+        cited.append(_record_of(_FINDERS[kind.removeprefix(PREVIOUS)](node, name)))
+    evidence = what_rests_under(node.trust, cited)
     report = node.identity.head_collector.report(collected)
 
     def write() -> View:
