@@ -7,7 +7,7 @@ from contextlib import suppress
 from hive.api.admin.monitoring import becomes_fresh
 from hive.api.calls.arguments import ITEM_COUNT_MAX
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Capabilities
 from hive.api.memories.reading import RECALL_COUNT_MAX
 from hive.api.registry import operations
@@ -21,7 +21,7 @@ from hive.trust.capability import REMEMBER
 from hive.trust.identity.issuing import names_of
 
 
-@operation(agents=True, read_only=True, tool="memory_capabilities")
+@operation(agents=True, read_only=True, tool="memory_capabilities", cost=Cost.ANSWER)
 async def capabilities(call: Call) -> Capabilities:
     """Report who the caller is, where it may read and write, its operations and the limits."""
     node, chain = call.node, None

@@ -32,7 +32,7 @@ from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durab
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.idempotency import LOOK_BACK_COUNT
-from hive.api.calls.operation import Operation, operation
+from hive.api.calls.operation import Cost, Operation, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import QUEUED_WARNING
 from hive.api.calls.results import Receipts, WrittenIds
@@ -54,7 +54,7 @@ from hive.wire.ids import DeltaId
 RECENT_LOG_COUNT: Final = 64
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def wait_durable(
     call: Call,
     ids: Annotated[Sequence[Id], Range(1, ITEM_COUNT_MAX)],

@@ -11,7 +11,7 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.call import Call
 from hive.api.calls.member_names import Among, member_names
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.node import clocks
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
@@ -35,7 +35,7 @@ class Namesakes(TypedDict):
     members: list[Namesake]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def namesakes(call: Call, name: str, among: Among = "members") -> Namesakes:
     """List this organisation's unrevoked agents and nodes that a name fits."""
     return {"members": _members_named(call.node, name, among)}

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from typing import TypedDict
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.errors import StateError, StoreError, TransportError
 from hive.federation.file import holds_root
 from hive.memory.deltas.bodies import ForgetBody
@@ -33,7 +33,7 @@ class ClockJump(TypedDict):
     jump_ms: int
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def confirm_clock(call: Call, dry_run: bool = False) -> ClockJump:
     """State that this node's clock is right after a jump, so that what has expired is erased."""
     jump_ms, _ = call.node.retention.clock_jump()
@@ -42,7 +42,7 @@ async def confirm_clock(call: Call, dry_run: bool = False) -> ClockJump:
     return {"now_ms": call.now_ms, "jump_ms": jump_ms}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
     """Give a stopped node a new identity if its logs end in the future. Reopen it afterwards."""
     node, heads = call.node, logs_ahead(call.node)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, TypedDict
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.errors import StoreError
 from hive.node.monitoring.federation.recovery import unconfirmed_members
 from hive.protocol.commands import Done
@@ -20,7 +20,7 @@ class Unconfirmed(TypedDict):
     orgs: Annotated[list[str], "Other organisations, if this node holds a root key."]
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def confirm_revocations(call: Call, dry_run: bool = False) -> Unconfirmed:
     """State that this node lacks no revocation, so that it renews others again after a restore."""
     node = call.node

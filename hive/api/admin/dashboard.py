@@ -7,7 +7,7 @@ from typing import Annotated, Final, NotRequired, Protocol, TypedDict
 from hive.api.calls.arguments import Prefix
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import question
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Hit, NamespaceCount, Recollection
 from hive.api.calls.schema import Range
@@ -70,7 +70,7 @@ class Namespaces(TypedDict):
     truncated: bool
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def dashboard_open(
     call: Call,
     port: Annotated[int, Range(0, 65_535), "0 keeps the current port or picks a free one."] = 0,
@@ -82,13 +82,13 @@ async def dashboard_open(
     return await HOSTS[call.node].open(port, expires_in_s)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def dashboard_close(call: Call) -> View:
     """Stop serving the dashboard and revoke all of its tokens."""
     return {"closed": call.node in HOSTS and await HOSTS[call.node].close()}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def dashboard_summary(call: Call) -> View:
     """Report the node's state and its refusals. Unlike `status`, it is cheap enough to poll."""
     report, refused = status.status(call.node, Digest(b"")), call.node.metrics.refused
@@ -111,7 +111,7 @@ async def dashboard_summary(call: Call) -> View:
     }
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Count = 20) -> Found:
     """Search everything that this node stores. Unlike `recall`, it needs no agent."""
     text, namespaces = question(text), call.namespaces(prefix)
@@ -125,7 +125,7 @@ async def dashboard_search(call: Call, text: str, prefix: Prefix = "", count: Co
     return {"memories": found["hits"], "recall": {**found, "hits": []}}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def dashboard_namespaces(call: Call, prefix: Prefix = "") -> Namespaces:
     """List up to 1,000 namespaces with their counts, holders, regions and retention."""
     node, names, tree = call.node, org_names(call.node), await taxonomy(call, prefix)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any, Final, TypedDict
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.erasure.requests import SubjectRequest, request_view, stored_requests
 from hive.federation.file import newest
 from hive.federation.renewal import WARNING_MS, ends_of, is_ending
@@ -72,7 +72,7 @@ class RequestStates(TypedDict):
     request_count: int
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def dashboard_expiries(call: Call) -> Expiries:
     """List the next 100 expiries of the root, organisations, this node's issuer and tokens."""
     trust, now_ms = call.node.trust, call.now_ms
@@ -128,7 +128,7 @@ def _is_only_holder(row: dict[str, Any]) -> bool:
     return row["holders"] < 2 and not row["orgs_without_known_nodes"]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def dashboard_replication(call: Call) -> Replication:
     """Measure the replication lag, and list the 100 namespaces that are furthest behind."""
     rows = await replication_status(call.node.driver)
@@ -142,7 +142,7 @@ async def dashboard_replication(call: Call) -> Replication:
     }
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def dashboard_erasure(call: Call) -> Erasure:
     """Report how much forgotten text still awaits an erasure pass on this node."""
     eraser, report = call.node.storage.eraser, erasure.status(call.node)
@@ -156,7 +156,7 @@ async def dashboard_erasure(call: Call) -> Erasure:
     }
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def dashboard_subject_requests(call: Call) -> RequestStates:
     """List the states of up to 100 erasure requests, sent and received, without their terms."""
     rows = [await request_view(call, each) for each in await stored_requests(call)]

@@ -13,7 +13,7 @@ from hive.api.audit.recording import record_copy
 from hive.api.calls.arguments import Encoded, Id
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import from_base64, paced_map
 from hive.api.cut_off.recovering import may_import
 from hive.errors import ConfigError, HiveError, StateError
@@ -32,7 +32,7 @@ IMPORT_COUNT: Final = 256
 """Deltas of a bundle that go through ingress at a time."""
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.NAMESPACE)
 async def bundle(
     call: Call,
     ids: Sequence[Id] = (),
@@ -49,7 +49,7 @@ async def bundle(
     return await exports.export(call.node, named, wanted, place, call.quote)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def take_bundle(call: Call, bundle: Annotated[Encoded, "The bundle in base64."]) -> View:
     """Run a bundle's records and deltas through ingress, like those of a peer."""
     try:
@@ -109,7 +109,7 @@ def _batches(envelopes: Sequence[bytes]) -> Iterator[tuple[bytes, ...]]:
             first, size = end, 0
 
 
-@operation()
+@operation(cost=Cost.STORE)
 async def backup(
     call: Call,
     path: str,

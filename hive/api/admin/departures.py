@@ -15,7 +15,7 @@ from hive.api.admin.trust import Wait
 from hive.api.calls.arguments import ITEM_COUNT_MAX, DryRun, Encoded, Id, Prefix
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.erasure.forgetting import Reason
 from hive.api.erasure.leftovers import Leftovers
@@ -64,7 +64,7 @@ _NEW_LOG: Final = (
 )
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def org_expel(
     call: Call,
     name: str,
@@ -116,7 +116,7 @@ def _effects(node: Node, org: OrgRecord, reason: str) -> list[str]:
     return effects
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def org_leave(
     call: Call,
     dry_run: Annotated[bool, "Only check, and return the proposal for signing elsewhere."] = False,
@@ -247,7 +247,7 @@ def _require_dispensable(node: Node, org: OrgRecord) -> list[str]:
     return warnings
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.NAMESPACE)
 async def org_forget(
     call: Call,
     name: Annotated[str, "An organisation that left or was expelled."],

@@ -11,7 +11,7 @@ import trio
 from hive.api.admin.postgres import follow_archived_log
 from hive.api.calls.arguments import Encoded
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.past import ARCHIVE_HINT
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
@@ -133,7 +133,7 @@ async def _is_available(call: Call) -> bool:
     return False
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def governance_status(call: Call) -> GovernanceStatus:
     """Show the governance log's voters and position, and whether a quorum answers."""
     is_available, governance = await _is_available(call), call.node.governance
@@ -180,7 +180,7 @@ def _voter_view(call: Call, voter: Voter) -> VoterView:
     return view
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def governance_log(
     call: Call,
     count: Annotated[int, Range(1, 1_000)] = 20,
@@ -228,7 +228,7 @@ def _entry_view(
     }
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def governance_export(
     call: Call,
     after: Annotated[int, Range(0, 2**62)] = 0,
@@ -264,7 +264,7 @@ async def governance_export(
     }
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def governance_draft(
     call: Call,
     action: Literal["enable", "voters", "reset"],
@@ -295,7 +295,7 @@ async def _prepare_reset(call: Call) -> None:
         )
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def governance_apply(call: Call, charter: Encoded) -> Position:
     """Put a fully signed charter into effect."""
     signed = CharterFile.read(charter.encode(errors="replace")).signed
@@ -304,14 +304,14 @@ async def governance_apply(call: Call, charter: Encoded) -> Position:
     return {"generation": signed.charter.generation, "index": index}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def governance_probe(call: Call) -> Position:
     """Commit a command without effect, to check that the log works."""
     index = await propose(call.node, Probe.name, b"")
     return {"generation": call.node.governance.status().generation, "index": index}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def governance_transfer(call: Call, voter: str) -> VoterView:
     """Hand this node's leadership to another voter."""
     log = call.node.governance.status()

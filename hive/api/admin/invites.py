@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import Annotated, Literal, TypedDict
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.errors import NotFound
@@ -39,7 +39,7 @@ class CancelledInvites(Warned):
     cancelled: list[OpenInvite]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def invite_list(call: Call) -> OpenInvites:
     """List the invites of this node and its standbys that can still be used."""
     await call.node.standbys.settled()
@@ -63,7 +63,7 @@ async def invite_list(call: Call) -> OpenInvites:
     return {"invites": sorted(found, key=lambda invite: (invite["expires_ms"], invite["name"]))}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def invite_cancel(
     call: Call,
     name: str,

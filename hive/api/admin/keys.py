@@ -9,7 +9,7 @@ import trio
 from hive.api.admin.agents import admit_own
 from hive.api.admin.invites import cancel_exposed_invites
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.standby_delivery import deliver_to_standbys
 from hive.custody import device
 from hive.custody.file import FileKeyring
@@ -42,7 +42,7 @@ def changing_keys(call: Call, custody: str) -> trio.Lock:
     return call.node.identity.devices.changing_keys
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def keys(
     call: Call,
     with_missing: Annotated[
@@ -62,7 +62,7 @@ async def keys(
     return found
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def keys_unlock(call: Call, custody: str, secret: str) -> View:
     """Try a device's PIN or token once. If it is accepted, the node keeps it until it stops."""
     async with changing_keys(call, custody):
@@ -71,7 +71,7 @@ async def keys_unlock(call: Call, custody: str, secret: str) -> View:
     return {"devices": status(call.node)}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def keys_reseed(call: Call) -> View:
     """Derive new agent keys from a new seed. Two rotations move an existing agent to it."""
     async with changing_keys(call, ""), call.node.agents.creating:
@@ -102,7 +102,7 @@ async def _reseed_workloads(call: Call) -> None:
         await deliver_to_standbys(call, WorkloadRules.name, "new workloads get the old seed there")
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def org_rotate(
     call: Call, key: Literal["root", "org", "issuer"], custody: Custody = ""
 ) -> View:

@@ -7,7 +7,7 @@ from typing import Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.roster_gaps import may_have_other_nodes
 from hive.node.monitoring import (
     health,
@@ -43,7 +43,7 @@ async def becomes_fresh(call: Call) -> bool:
     return False
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def peers(call: Call) -> View:
     """List the known peers and their health, and the members that are absent."""
     return {
@@ -53,13 +53,13 @@ async def peers(call: Call) -> View:
     }
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def peer_tree(call: Call) -> View:
     """List regions, clusters and cells with their members and super-peers."""
     return topology.tree(call.node)
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def status(call: Call) -> View:
     """Report the node's identity, store, peers and policies."""
     held = await trio.to_thread.run_sync(reports.held, call.node)
@@ -70,13 +70,13 @@ async def status(call: Call) -> View:
     return {**reports.status(call.node, held), "shared_digest": shared.hex(), "replication": rows}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def metrics(call: Call) -> View:
     """Report every counter."""
     return reports.metrics(call.node)
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def exposition(call: Call) -> View:
     """Report every counter in the Prometheus text format."""
     await health.retry_disk(call.node)
@@ -84,14 +84,14 @@ async def exposition(call: Call) -> View:
     return {"text": prometheus.exposition(call.node)}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def arrivals(call: Call, count: int = ARRIVAL_COUNT_MAX) -> View:
     """Report when the newest deltas became durable here, in wall microseconds, newest last."""
     newest = list(call.node.metrics.arrivals)[-count:] if count > 0 else []
     return {"arrivals": [[delta.hex(), at_us] for delta, at_us in newest]}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def doctor(call: Call) -> View:
     """Diagnose problems and suggest a fix for each."""
     await becomes_fresh(call)
@@ -110,13 +110,13 @@ async def doctor(call: Call) -> View:
     return {**found, "advice": advice + await embedder_advice(call.node)}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def foreign_data(call: Call) -> View:
     """Count the stored deltas of each namespace that this organisation may not hold."""
     return {"namespaces": await trio.to_thread.run_sync(call.node.history.foreign_data)}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def stop(call: Call) -> View:
     """Shut the node down cleanly."""
     call.node.request_stop()

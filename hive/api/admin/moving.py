@@ -13,7 +13,7 @@ from hive.api.admin.agents import agent_page
 from hive.api.admin.own_entries import OwnEntries, read_own_entries
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map, to_base64
 from hive.api.cut_off.lookup import restorable
 from hive.api.cut_off.restoring import restored_as
@@ -61,7 +61,7 @@ class Survey(TypedDict):
     has_standbys: Annotated[NotRequired[bool], "The node is a full standby, or has invited one."]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def move_survey(call: Call) -> Survey:
     """Count what `hive join --move` would move. Fails if this home cannot be moved."""
     await require_movable(call)
@@ -136,7 +136,7 @@ async def require_movable(call: Call) -> None:
         )
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def originals_bundle(
     call: Call,
     ids: Annotated[Sequence[Id], "Only these, by their old or new ids."] = (),

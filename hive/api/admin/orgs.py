@@ -12,7 +12,7 @@ import trio
 
 from hive.api.admin.revocations import cut_off_count
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.charters import describe_change
 from hive.api.hosts.invites import warn_of_personal_memories
@@ -71,7 +71,7 @@ POLL_S: Final = 0.01
 At = Annotated[str, "Ask only the node at this host:port, or at RELAY_HOST:PORT/PEER_ID."]
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def org_invite(
     call: Call,
     name: str,
@@ -134,7 +134,7 @@ async def org_invite(
     }
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def org_list(call: Call, records: Annotated[bool, "Add their records."] = False) -> View:
     """List the federation's organisations and the root's holders."""
     founded, trust = call.node.identity.org_requests.ledger.founded, call.node.trust
@@ -166,7 +166,7 @@ async def org_list(call: Call, records: Annotated[bool, "Add their records."] = 
     return found
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
     """List pending requests to the root's holders and, if `closed`, this node's decided ones."""
     node = call.node
@@ -183,7 +183,7 @@ async def org_requests(call: Call, at: At = "", closed: bool = False) -> View:
     return {"requests": shown, "unanswered": silent}
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def org_request(call: Call, name: str, fingerprint: str = "", at: At = "") -> View:
     """Return one pending request with its proposal, for signing outside the node."""
     located = await _find(call.node, name, fingerprint, at)
@@ -194,7 +194,7 @@ async def org_request(call: Call, name: str, fingerprint: str = "", at: At = "")
     }
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def org_approve(
     call: Call,
     name: str,
@@ -224,7 +224,7 @@ async def org_approve(
     return _view(node, await _approve(node, located))
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def org_reject(
     call: Call, name: str, reason: str = "", fingerprint: str = "", at: At = ""
 ) -> View:
@@ -242,13 +242,13 @@ async def org_reject(
     return _view(node, located)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def org_extend(call: Call, name: str) -> View:
     """Ask the root's holders to renew an organisation's record, and approve if this node can."""
     return await open_request(call.node, call.node.identity.org_requests.ledger.draft(RENEW, name))
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def org_grant(
     call: Call,
     name: str,
@@ -277,7 +277,7 @@ async def org_grant(
     return await open_request(call.node, request)
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def org_holders(call: Call, holders: Sequence[str], threshold: int) -> View:
     """Ask for a new root with these holders, and approve if this node can."""
     draft = call.node.identity.org_requests.ledger.draft(ROOT, ROOT)

@@ -8,7 +8,7 @@ from typing import Annotated, Any, TypedDict
 
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Id, Offset, digits_of
 from hive.api.calls.call import Call, agent_name
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import state_of
 from hive.api.calls.schema import Range
@@ -42,7 +42,7 @@ class OutboxChanged(TypedDict):
     ids: list[str]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def outbox_list(
     call: Call, count: Annotated[int, Range(1, 100)] = 100, offset: Offset = 0
 ) -> OutboxPage:
@@ -73,7 +73,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
     }
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def outbox_retry(
     call: Call,
     ids: Ids | None = None,
@@ -89,7 +89,7 @@ async def outbox_retry(
     return {"ids": [each.id.hex() for each in refused]}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def outbox_discard(call: Call, ids: Ids) -> OutboxChanged:
     """Erase queued writes and their later versions. Stored versions stay."""
     async with call.shared.editing:

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Annotated
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.cut_off.recovering import Recovered, decoded, excluded_namespaces, recover
 from hive.api.governance import decide
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from hive.store.postgres.mirror import Mirror, Position
 
 
-@operation()
+@operation(cost=Cost.STORE)
 async def postgres_sync(
     call: Call, wait_s: Annotated[int, Range(1, 3_600), "When to return with the progress."] = 60
 ) -> View:
@@ -42,7 +42,7 @@ async def postgres_sync(
     return {**(status(call.node) or {}), "is_synced": not scope.cancelled_caught}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def postgres_restore(
     call: Call,
     discard_refused: Annotated[bool, "Take over even if that deletes refused deltas."] = False,
@@ -77,7 +77,7 @@ async def postgres_restore(
     return result
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def postgres_detach(call: Call) -> View:
     """Declare that the node's database was dropped, so that erasure stops waiting for it."""
     if call.node.storage.postgres is not None:

@@ -11,7 +11,7 @@ from typing import Annotated, Final
 import trio
 
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.cut_off.recovering import Recovered, is_excluded, is_wanted, recover
 from hive.errors import ConfigError
 from hive.memory.deltas.delta import Delta
@@ -36,7 +36,7 @@ QUIET_S: Final = 2
 _NOTHING: Final = Recovered(0, 0, 0)
 
 
-@operation()
+@operation(cost=Cost.STORE)
 async def repair(
     call: Call,
     dry_run: bool = False,

@@ -16,7 +16,7 @@ from hive.api.admin.orgs import GOSSIP_WAIT_S, open_request, org_invite
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.later_rights import can_grant, extend_agents
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.hosts.offers import cancel_offers, has_unused_invite, invited_servers, invitees
 from hive.api.hosts.preview import Preview, preview_of, private_contents
@@ -127,13 +127,13 @@ class Invitation(Binding):
     relays: NotRequired[Annotated[list[str], "Those of `addresses` that are other members'."]]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def project_status(call: Call, repository: RepositoryId) -> ProjectStatus:
     """Report where a repository's project is, and who receives its memories."""
     return await _status(call, (await open_entry(call, repository)).name)
 
 
-@operation()
+@operation(cost=Cost.NAMESPACE)
 async def project_invite(
     call: Call,
     repository: RepositoryId,
@@ -245,7 +245,7 @@ async def _namespace_to_offer(call: Call, entry: ProjectEntry) -> str:
     return namespace
 
 
-@operation()
+@operation(cost=Cost.NAMESPACE)
 async def project_bind(
     call: Call,
     repository: RepositoryId,
@@ -292,7 +292,7 @@ async def project_bind(
     return status
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.NAMESPACE)
 async def project_unshare(call: Call, repository: RepositoryId) -> ProjectStatus:
     """Cancel a project's open invites, and bind it to a private namespace if it is shared."""
     node = call.node
@@ -352,7 +352,7 @@ async def _withdrawable(call: Call, entry: ProjectEntry) -> list[str]:
     ]
 
 
-@operation()
+@operation(cost=Cost.NAMESPACE)
 async def project_copied(call: Call, repository: RepositoryId) -> ProjectStatus:
     """Retry a project's unfinished relocation now. The node also does that by itself."""
     entry = await open_entry(call, repository)

@@ -7,7 +7,7 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Offset
 from hive.api.calls.call import Call, Caller, find_agent
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.standby_delivery import find_with_standbys, not_stored
 from hive.errors import StoreError
@@ -48,7 +48,7 @@ class TokenList(TypedDict):
     has_more: bool
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def token_create(
     call: Call,
     agent: Annotated[str | None, "The agent that it names. Default: the node's own."] = None,
@@ -89,7 +89,7 @@ async def create_tokens(
     return [{**_info(each), "token": secret} for each, secret in zip(stored, secrets, strict=True)]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def token_list(
     call: Call,
     agent: Annotated[str | None, "Only the tokens of this agent."] = None,
@@ -105,7 +105,7 @@ async def token_list(
     return {"tokens": [_info(each) for each in found[:limit]], "has_more": len(found) > limit}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) -> RevokedToken:
     """Revoke a token. Open connections and waiting calls that use it fail too."""
     tokens = call.shared.tokens

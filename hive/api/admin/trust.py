@@ -14,7 +14,7 @@ from hive.api.admin.revocation_warnings import remaining_access, require_current
 from hive.api.admin.tokens import LIFETIME_S_MAX, create_tokens
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Encoded
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Pattern, Range
 from hive.api.governance import require_listed_key
@@ -73,7 +73,7 @@ class IssuedAgents(TypedDict):
     agents: list[IssuedAgent]
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def invite(
     call: Call,
     name: str,
@@ -139,7 +139,7 @@ def _default_region(call: Call, name: str) -> str:
     return region
 
 
-@operation(name="agents", read_only=True)
+@operation(name="agents", read_only=True, cost=Cost.ANSWER)
 async def list_agents(
     call: Call,
     prefix: Annotated[Name, "Only names that start with this text."] = "",
@@ -160,7 +160,7 @@ async def list_agents(
     return await agents.agent_page(call.node, wanted, limit)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def agent_issue_many(
     call: Call,
     items: Annotated[Sequence[AgentItem], Range(1, BATCH_COUNT_MAX)],
@@ -179,7 +179,7 @@ async def agent_issue_many(
     return {"agents": issued}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def agent_issue(
     call: Call,
     name: str,
@@ -198,19 +198,19 @@ async def agent_issue(
         return await agents.issue_agent(call.node, name, capabilities, hours, ssh_keys, custody)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def agent_session(call: Call, name: str) -> View:
     """Create a one-hour software key that signs in place of an agent's own."""
     return await agents.open_session(call.node, name)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def agent_renew(call: Call, name: str) -> View:
     """Renew an agent's record now."""
     return await agents.renew_agent(call.node, name)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def agent_join(call: Call, invite: str, custody: Custody = "") -> View:
     """Enrol an agent of this node with an invite from a node that can issue."""
     async with changing_keys(call, custody):
@@ -218,7 +218,7 @@ async def agent_join(call: Call, invite: str, custody: Custody = "") -> View:
     return agents.agent_view(call.node, made.name, agents.own_agent(call.node, made.name))
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def org_records(call: Call) -> View:
     """Return the records that a renewal starts from: roots, this organisation, its issuers."""
     node = call.node
@@ -228,7 +228,7 @@ async def org_records(call: Call) -> View:
     return {"federation": node.federation.hex(), "records": records, "revoked": revoked}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def admit_records(call: Call, records: Sequence[Encoded]) -> View:
     """Admit and gossip trust records, then renew whatever they make renewable."""
     if len(records) > ITEM_COUNT_MAX:
@@ -244,7 +244,7 @@ async def admit_records(call: Call, records: Sequence[Encoded]) -> View:
     return {"outcomes": list(outcomes), "new": new, "warnings": warnings}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
     """Replace the post-dated issuer records that this node admits when they are due."""
     write = call.node.identity.renewal.check_issuer_schedule(
@@ -254,7 +254,7 @@ async def issuer_schedule(call: Call, records: Sequence[str]) -> View:
     return {"scheduled": len(records)}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def issuer_standby(
     call: Call, key: str = "", custody: Custody = "", label: str = "", invite: str = ""
 ) -> View:
@@ -295,7 +295,7 @@ def _decoded(text: str, what: str) -> bytes:
         raise ConfigError(f"{what} is not base64", hint="see `hive --help`") from None
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def rotate(call: Call, name: str, ssh_key: str = "", custody: Custody = "") -> View:
     """Rotate the key of the node or of an agent, and seal the old generation."""
     if name == NODE:
@@ -304,7 +304,7 @@ async def rotate(call: Call, name: str, ssh_key: str = "", custody: Custody = ""
         return await identities.rotate(call.node, name, ssh_key, custody)
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def propose_revocation(
     call: Call,
     name: str,

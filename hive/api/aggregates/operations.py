@@ -14,7 +14,7 @@ from hive.api.calls.arguments import Time, require_namespace
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import refused
 from hive.api.calls.filters import parse_filter
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.governance import read_index
 from hive.api.policy.actions import REFRESH_S, concerns
@@ -48,7 +48,7 @@ from hive.wire.clock import SECOND_US
 CONFIDENCE: Final = 0.95
 
 
-@operation(agents=True, needs=RECALL)
+@operation(agents=True, needs=RECALL, cost=Cost.NAMESPACE)
 async def aggregate(
     call: Call,
     namespace: Annotated[str, "A namespace that another organisation granted, or one below it."],
@@ -133,7 +133,7 @@ async def aggregate(
     }
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def aggregate_budget(
     call: Call, namespace: Annotated[str, "Only grants at, above or below this namespace."] = ""
 ) -> Budgets:

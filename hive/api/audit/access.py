@@ -6,7 +6,7 @@ from typing import Annotated, Final, TypedDict
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.charters import org_names
@@ -70,7 +70,7 @@ class Access(Warned):
     truncated: bool
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def audit_access(call: Call, namespace: str) -> Access:
     """List the organisations, nodes and agents that can read a namespace or a part of it."""
     require_namespace(namespace)

@@ -17,7 +17,7 @@ from hive.api.audit.entries import Found, Position, cut_off_records, newest_firs
 from hive.api.calls.arguments import Cursor, HistoryFilters, Id, Prefix, Time
 from hive.api.calls.call import Call
 from hive.api.calls.filters import parse_filter
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map, to_base64
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
@@ -84,7 +84,7 @@ class ExportedReadLog(TypedDict):
     residency: dict[str, list[str]]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def audit_log(
     call: Call,
     prefix: Prefix = "",
@@ -125,7 +125,7 @@ async def audit_log(
     return page
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def audit_reads(call: Call, id: Id, count: Count = 100, cursor: Cursor = "") -> ReadEntries:
     """List who read or was denied any version of a memory, also if it has been forgotten."""
     node, held = call.node, call.find(id)
@@ -146,7 +146,7 @@ async def audit_reads(call: Call, id: Id, count: Count = 100, cursor: Cursor = "
     return await _page(call, [header.namespace], is_wanted, written_ms, count, cursor)
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.STORE)
 async def audit_export(
     call: Call,
     prefix: Prefix = "",

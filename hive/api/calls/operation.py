@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, replace
+from enum import Enum
 from functools import cached_property
 from types import new_class
 from typing import Annotated, Any, Final, TypeVar, get_args, get_type_hints, is_typeddict
@@ -35,6 +36,17 @@ _REPORTS: Final = frozenset(
 """Besides reads, the operations whose answer is stored data."""
 
 
+class Cost(Enum):
+    """What the work of one call may grow with. `tests/architecture/test_costs.py` counts it."""
+
+    ANSWER = "answer"
+    """Only its arguments and its answer."""
+    NAMESPACE = "namespace"
+    """Also the entries of each namespace that it works on, including the forgotten ones."""
+    STORE = "store"
+    """Also the other namespaces and their entries."""
+
+
 @dataclass(frozen=True)
 class Operation:
     """One operation. Its types are compiled once, on first use."""
@@ -55,6 +67,8 @@ class Operation:
     """False if it `needs` a right to write, but changes something else."""
     is_tool: bool = True
     """False if MCP does not offer it, because only hive's own commands have a use for it."""
+    cost: Cost | None = None
+    """Each of hive's own operations declares it. A program's operation need not."""
 
     @property
     def description(self) -> str:
@@ -193,6 +207,7 @@ def operation(
     outbox: bool = False,
     stores_deltas: bool = True,
     is_tool: bool = True,
+    cost: Cost | None = None,
 ) -> Callable[[H], H]:
     """Registers `async def handler(call: Call, ...)`. See `Operation` for the options."""
 
@@ -210,6 +225,7 @@ def operation(
             outbox,
             stores_deltas,
             is_tool,
+            cost,
         )
         return handler
 

@@ -11,7 +11,7 @@ import trio
 from hive.api.calls.arguments import Namespace, Prefix
 from hive.api.calls.call import Call, agent_name
 from hive.api.calls.drafts import checked_key, refused
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Claim, Warned
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import Conflict, QuorumNotMet, StateError
@@ -54,13 +54,13 @@ class ClaimList(Warned):
     claims: list[HeldClaim]
 
 
-@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+@operation(agents=True, needs=REMEMBER, stores_deltas=False, cost=Cost.ANSWER)
 async def claim(call: Call, name: _Name, namespace: Namespace = None, ttl_s: _Ttl = TTL_S) -> Claim:
     """Claim a name for a time, so that no other worker takes the same task. Fails if it is held."""
     return await _change(call, name, call.namespace(namespace), 0, ttl_s)
 
 
-@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+@operation(agents=True, needs=REMEMBER, stores_deltas=False, cost=Cost.ANSWER)
 async def claim_renew(
     call: Call, name: _Name, fence: _Fence, namespace: Namespace = None, ttl_s: _Ttl = TTL_S
 ) -> Claim:
@@ -68,7 +68,7 @@ async def claim_renew(
     return await _change(call, name, call.namespace(namespace), fence, ttl_s)
 
 
-@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+@operation(agents=True, needs=REMEMBER, stores_deltas=False, cost=Cost.ANSWER)
 async def claim_release(
     call: Call, name: _Name, fence: _Fence, namespace: Namespace = None
 ) -> Claim:
@@ -76,7 +76,7 @@ async def claim_release(
     return await _change(call, name, call.namespace(namespace), fence, 0)
 
 
-@operation(agents=True, needs=REMEMBER, stores_deltas=False)
+@operation(agents=True, needs=REMEMBER, stores_deltas=False, cost=Cost.ANSWER)
 async def claim_end(call: Call, name: _Name, namespace: Namespace = None) -> Claim:
     """End a claim whose fencing number is lost: the caller's, or for the operator any agent's."""
     namespace = call.namespace(namespace)
@@ -95,7 +95,7 @@ async def claim_end(call: Call, name: _Name, namespace: Namespace = None) -> Cla
     )
 
 
-@operation(agents=True, read_only=True, needs=REMEMBER)
+@operation(agents=True, read_only=True, needs=REMEMBER, cost=Cost.ANSWER)
 async def claim_list(call: Call, prefix: Prefix = "") -> ClaimList:
     """List the live claims made through this node: the caller's, or for the operator all."""
     names = (x for x in call.node.claim_names.live(call.now_ms) if covers_namespace(prefix, x[0]))

@@ -19,7 +19,7 @@ from typing import Annotated, Any, Final, TypedDict
 
 from hive.api.calls.arguments import DURABILITY_TIMEOUT_S, ITEM_COUNT_MAX, Durability, Timeout
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import WrittenIds
 from hive.api.calls.schema import ECHO_MAX, Range
@@ -73,7 +73,7 @@ class OwnRecord(TypedDict):
     default_namespace: str
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def signing_prepare(
     call: Call,
     operation: Annotated[str, "The name of a write operation."],
@@ -143,7 +143,7 @@ async def _ticket(call: Call, batch: Unsigned) -> bytes:
     return await call.shared.cursors.own_key(call.node, "prepared", call.agent, batch.subject)
 
 
-@operation(agents=True)
+@operation(agents=True, cost=Cost.ANSWER)
 async def signing_commit(
     call: Call,
     batches: Annotated[Sequence[SignedBatch], Range(1, ITEM_COUNT_MAX)],
@@ -174,7 +174,7 @@ async def _checked(call: Call, given: SignedBatch) -> tuple[Unsigned, bytes]:
     return batch, _signature(given["signature"])
 
 
-@operation(agents=True)
+@operation(agents=True, cost=Cost.ANSWER)
 async def signing_renew(
     call: Call,
     signature: Annotated[str, "Base64, over the renewal request. Empty only reads."] = "",

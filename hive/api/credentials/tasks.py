@@ -7,7 +7,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.errors import ConfigError, NotPermitted
 from hive.memory.deltas.tasks import TASK_NAME
@@ -29,7 +29,7 @@ class TaskToken(TypedDict):
 
 
 # Read-only, because it stores nothing. An Idempotency-Key must not put the token on disk either.
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def task_token(
     call: Call,
     task: Annotated[str, "The task's name or run id. It is recorded on what the task writes."],

@@ -8,7 +8,7 @@ from typing import Annotated, Any
 
 from hive.api.admin.agents import capabilities_of
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import ECHO_MAX, Range
 from hive.api.standby_delivery import deliver_to_standbys, not_stored
@@ -56,7 +56,7 @@ class RuleList(Warned):
     rules: list[RuleInfo]
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def workload_add(
     call: Call,
     name: str,
@@ -122,7 +122,7 @@ async def workload_add(
     return _info(call, rule)
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def workload_list(call: Call) -> RuleList:
     """List the organisation's workload rules, after asking its other nodes for newer ones."""
     workloads, rules = call.node.workloads, call.node.workloads.rules
@@ -140,7 +140,7 @@ async def workload_list(call: Call) -> RuleList:
     return {"rules": [_info(call, each) for each in listed]}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def workload_remove(call: Call, name: str) -> RuleInfo:
     """Stop accepting a rule's JWTs. Its agents and their memories stay."""
     workloads = call.node.workloads

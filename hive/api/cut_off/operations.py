@@ -24,7 +24,7 @@ from hive.api.calls.call import Call, find_agent
 from hive.api.calls.cursors import open_cursor, seal_cursor
 from hive.api.calls.drafts import forgetting, require_forgettable
 from hive.api.calls.later_rights import can_grant, extend_agents
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.cut_off.lookup import as_held, find_cut_off, is_adoptable, restorable
@@ -73,7 +73,7 @@ class CutOffPage(TypedDict):
     cursor: str
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def cut_off_list(
     call: Call,
     prefix: Prefix = "",
@@ -96,7 +96,7 @@ async def cut_off_list(
     return {"entries": await paced_map(lambda kept: _entry(call, kept), page), "cursor": cursor}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def cut_off_restore(
     call: Call,
     ids: Ids = (),
@@ -162,7 +162,7 @@ async def _extend_default_agent(call: Call, selected: Sequence[CutOff]) -> None:
             )
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def cut_off_drop(
     call: Call,
     ids: Ids = (),

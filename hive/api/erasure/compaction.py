@@ -8,7 +8,7 @@ import trio
 
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.cut_off.lookup import find_to_forget
 from hive.api.erasure.certificates import report_digest
 from hive.api.erasure.receipts import (
@@ -34,7 +34,7 @@ HIDDEN_WAIT_S: Final = 5
 POLL_S: Final = 0.1
 
 
-@operation()
+@operation(cost=Cost.STORE)
 async def compact(call: Call) -> View:
     """Remove forgotten and expired text from this node's files now, while it keeps running."""
     eraser = call.node.storage.eraser
@@ -64,7 +64,7 @@ def _stores_hidden_text(call: Call) -> bool:
     return any(held and held.delta.body for held in hidden)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def forget_status(call: Call, id: Id, wait_s: Wait = 5) -> View:
     """List the holders that have signed a receipt for erasing a delta, and those that have not."""
     named, store = find_to_forget(call, id), call.node.store

@@ -30,7 +30,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.mistakes import null_warnings
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.queueing import STALE_WARNING, is_offline
 from hive.api.calls.results import Forgotten, ForgottenMatches, Written
@@ -110,7 +110,12 @@ class _Plan:
 
 
 @operation(
-    agents=True, destructive=True, tool="memory_delete", outbox=True, needs=FORGET_OWN | FORGET_ANY
+    agents=True,
+    destructive=True,
+    tool="memory_delete",
+    outbox=True,
+    needs=FORGET_OWN | FORGET_ANY,
+    cost=Cost.ANSWER,
 )
 async def forget(
     call: Call,
@@ -236,7 +241,12 @@ def _plan_removal(call: Call, ordered: OrderedKeys, namespace: str, key: str, pl
 
 
 @operation(
-    agents=True, destructive=True, tool="memory_forget", outbox=True, needs=FORGET_OWN | FORGET_ANY
+    agents=True,
+    destructive=True,
+    tool="memory_forget",
+    outbox=True,
+    needs=FORGET_OWN | FORGET_ANY,
+    cost=Cost.NAMESPACE,
 )
 async def forget_matching(
     call: Call,

@@ -11,7 +11,7 @@ import trio
 from hive.api.calls.arguments import DryRun, Id, Prefix, digits_of
 from hive.api.calls.call import Call, find_agent
 from hive.api.calls.drafts import bounded_text
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import SubjectEntry, Warned
 from hive.api.calls.schema import Range
@@ -136,14 +136,14 @@ class Certified(Warned):
     outstanding: Annotated[list[str], "What keeps it from being complete."]
 
 
-@operation(read_only=True, outbox=True)
+@operation(read_only=True, outbox=True, cost=Cost.STORE)
 async def subject_find(call: Call, term: TermText, prefix: Prefix = "") -> SubjectFound:
     """List every stored version, link and entity that concerns a term, of any organisation."""
     selection, about = await _select(call, Term(term), prefix)
     return {**about, "entries": await _entries(call, selection, lambda _, entry: entry)}
 
 
-@operation(read_only=True, outbox=True)
+@operation(read_only=True, outbox=True, cost=Cost.STORE)
 async def subject_export(
     call: Call,
     term: TermText,
@@ -181,7 +181,7 @@ def _exported(match: Match, entry: SubjectEntry) -> ExportedEntry:
     return {**entry, "content": content or None}
 
 
-@operation(destructive=True, outbox=True)
+@operation(destructive=True, outbox=True, cost=Cost.STORE)
 async def subject_erase(
     call: Call,
     term: TermText | None = None,
@@ -252,7 +252,7 @@ async def _accept(call: Call, request: Request, reason: str) -> None:
         call.warnings.append(f"no reply was sent: {error}; {error.hint}")
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def subject_requests(
     call: Call, id: Annotated[Id | None, "Only this request, with its term."] = None
 ) -> SubjectRequests:
@@ -267,7 +267,7 @@ async def subject_requests(
     return {"requests": [view]}
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def subject_decline(
     call: Call,
     id: Id,
@@ -285,7 +285,7 @@ async def subject_decline(
     return await request_view(call, await _incoming(call, id))
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def subject_cases(call: Call) -> Cases:
     """List the cases that `subject_erase` opened on this node or its standbys, oldest first."""
     await call.node.standbys.settled()
@@ -320,7 +320,7 @@ async def _read_case(call: Call, id: str) -> tuple[Case, dict[str, SearchMark], 
         return found, marks_of(call, found.number), CaseNotes.load(store, found.number).is_partial
 
 
-@operation()
+@operation(cost=Cost.STORE)
 async def subject_certificate(call: Call, case: Id, wait_s: Wait = 5) -> Certified:
     """Collect every holder's erasure receipts for a case, in one signed certificate."""
     store, eraser = call.node.store, call.node.storage.eraser

@@ -9,7 +9,7 @@ import trio
 
 from hive.api.calls.arguments import Namespace, Prefix
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned, Written
 from hive.api.calls.schema import Range
 from hive.api.graph.arguments import BATCH_COUNT_MAX, AsOf, require_citable, scope_of, write_lock
@@ -56,7 +56,7 @@ class EntitiesFound(Warned):
     suggestions: NotRequired[list[Suggestion]]
 
 
-@operation(agents=True, tool="memory_entity_register", needs=ENTITY)
+@operation(agents=True, tool="memory_entity_register", needs=ENTITY, cost=Cost.ANSWER)
 async def entity_register(
     call: Call, name: str, aliases: Aliases = (), namespace: Namespace | None = None
 ) -> Written:
@@ -65,7 +65,7 @@ async def entity_register(
     return call.written(DeltaId(bytes.fromhex(done["ids"][0])))
 
 
-@operation(agents=True, needs=ENTITY)
+@operation(agents=True, needs=ENTITY, cost=Cost.ANSWER)
 async def entity_register_many(
     call: Call,
     entities: Annotated[Sequence[EntityItem], Range(0, BATCH_COUNT_MAX)],
@@ -124,7 +124,7 @@ def _alias_taken(alias: str, owner: str) -> ConfigError:
     )
 
 
-@operation(agents=True, tool="memory_entity_merge", needs=ENTITY)
+@operation(agents=True, tool="memory_entity_merge", needs=ENTITY, cost=Cost.ANSWER)
 async def entity_merge(
     call: Call,
     name: Annotated[str, "The entity whose names become aliases."],
@@ -151,7 +151,7 @@ async def entity_merge(
     return call.written(id)
 
 
-@operation(agents=True, tool="memory_entity_split", needs=ENTITY)
+@operation(agents=True, tool="memory_entity_split", needs=ENTITY, cost=Cost.ANSWER)
 async def entity_split(call: Call, name: str, namespace: Namespace | None = None) -> Written:
     """Make an alias or merged name a separate entity again."""
     if earlier := call.earlier.id_of():
@@ -169,7 +169,9 @@ async def entity_split(call: Call, name: str, namespace: Namespace | None = None
     return call.written(id)
 
 
-@operation(agents=True, read_only=True, tool="memory_entity_get_by_alias", needs=RECALL)
+@operation(
+    agents=True, read_only=True, tool="memory_entity_get_by_alias", needs=RECALL, cost=Cost.ANSWER
+)
 async def entity_get_by_alias(
     call: Call, alias: str, prefix: Prefix = "", as_of: AsOf = None, follow: Follow = False
 ) -> EntitiesFound:

@@ -12,7 +12,7 @@ import trio
 from hive.api import exports
 from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import from_base64, paced_map, to_base64
 from hive.api.calls.results import Stance
 from hive.api.calls.schema import Range
@@ -89,7 +89,7 @@ class LineageBundle(TypedDict):
     residency: dict[str, list[str]]
 
 
-@operation(agents=True, read_only=True, needs=RECALL, tool="memory_lineage")
+@operation(agents=True, read_only=True, needs=RECALL, tool="memory_lineage", cost=Cost.ANSWER)
 async def lineage(
     call: Call,
     id: Id,
@@ -121,7 +121,7 @@ async def lineage(
     }
 
 
-@operation(agents=True, read_only=True, needs=RECALL, tool="memory_dependents")
+@operation(agents=True, read_only=True, needs=RECALL, tool="memory_dependents", cost=Cost.ANSWER)
 async def dependents(
     call: Call,
     id: Id | None = None,
@@ -238,7 +238,7 @@ def _traced_item(call: Call, traced: Traced) -> LineageItem:
     return item
 
 
-@operation(agents=True, read_only=True, needs=RECALL)
+@operation(agents=True, read_only=True, needs=RECALL, cost=Cost.ANSWER)
 async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     """Export a delta with all of its ancestors and their proofs, for offline verification."""
     held, readable = call.find(id), frozenset(call.namespaces())

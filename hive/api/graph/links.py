@@ -11,7 +11,7 @@ import trio
 
 from hive.api.calls.arguments import DryRun, Id, Namespace
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Acknowledged, Written
 from hive.api.calls.schema import Range
@@ -61,7 +61,7 @@ class BatchWritten(Acknowledged):
     body_bytes: NotRequired[Annotated[int, "Of the new links, in a dry run. It has no ids."]]
 
 
-@operation(agents=True, tool="memory_link", outbox=True, needs=LINK)
+@operation(agents=True, tool="memory_link", outbox=True, needs=LINK, cost=Cost.ANSWER)
 async def link(
     call: Call,
     subject: Name,
@@ -92,7 +92,7 @@ async def link(
     return call.written(id)
 
 
-@operation(agents=True, needs=LINK)
+@operation(agents=True, needs=LINK, cost=Cost.ANSWER)
 async def link_many(
     call: Call,
     links: Annotated[Sequence[LinkItem], Range(0, BATCH_COUNT_MAX)],
@@ -196,7 +196,9 @@ async def _to_invalidate(call: Call, named: Held) -> Held:
     return named if is_kept and life.is_readable(version) else current
 
 
-@operation(agents=True, tool="memory_kg_invalidate", outbox=True, needs=INVALIDATE)
+@operation(
+    agents=True, tool="memory_kg_invalidate", outbox=True, needs=INVALIDATE, cost=Cost.ANSWER
+)
 async def kg_invalidate(
     call: Call,
     id: Id,

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from hive.api.calls.arguments import Id, Namespace
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Written
 from hive.api.calls.schema import Range
 from hive.api.graph.arguments import scope_of
@@ -30,7 +30,7 @@ Because = Annotated[str, "Why, in up to 1,024 bytes. Every reader of the memory 
 Grounds = Annotated[Sequence[Id], Range(0, 32), "Ids of the memories that support this."]
 
 
-@operation(agents=True, tool="memory_dispute", outbox=True, needs=LINK)
+@operation(agents=True, tool="memory_dispute", outbox=True, needs=LINK, cost=Cost.ANSWER)
 async def dispute(
     call: Call,
     id: Id,
@@ -48,7 +48,7 @@ async def dispute(
     return await _write(call, target, CONTRADICTS, reason, parents, namespace)
 
 
-@operation(agents=True, tool="memory_confirm", outbox=True, needs=LINK)
+@operation(agents=True, tool="memory_confirm", outbox=True, needs=LINK, cost=Cost.ANSWER)
 async def confirm(
     call: Call,
     id: Id,

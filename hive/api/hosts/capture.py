@@ -14,7 +14,7 @@ import trio
 from hive.api.calls.arguments import ITEM_COUNT_MAX, Item
 from hive.api.calls.call import Call, Caller, find_agent
 from hive.api.calls.content import checked_content
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
 from hive.api.memories.scoping import project_named
@@ -56,7 +56,7 @@ class _OwnCaptures(NamedTuple):
         return is_same_host and header.namespace in self.namespaces
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def capture(
     call: Call,
     items: Annotated[Sequence[Item], Range(0, ITEM_COUNT_MAX), "Messages, tagged by role."] = (),

@@ -9,7 +9,7 @@ import trio
 
 from hive.api.calls.call import OPERATOR, Call
 from hive.api.calls.later_rights import follow_first_machine
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.queueing import OutboxUse
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
@@ -82,7 +82,7 @@ class Reconnection(TypedDict):
     ]
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def project(
     call: Call,
     repository: RepositoryId | None = None,
@@ -105,7 +105,7 @@ async def project(
     return project_view(call, entry.name)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> ProjectView:
     """Turn hosts' tools, hooks and capture off or on for a repository, here and on standbys."""
     entry = await open_entry(call, repository)
@@ -117,7 +117,7 @@ async def project_switch(call: Call, repository: RepositoryId, is_off: bool) -> 
     return project_view(call, entry.name)
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def project_reconnect(
     call: Call,
     org: str,

@@ -23,7 +23,7 @@ import trio
 from hive.api.calls.admission import decide
 from hive.api.calls.arguments import Id, MemoryChanges
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.results import WrittenIds
 from hive.api.calls.schema import Range
 from hive.api.graph.links import invalidation_draft
@@ -70,7 +70,7 @@ class _Targets(NamedTuple):
     named: list[Held]
 
 
-@operation(agents=True, needs=SUPERSEDE, is_tool=False)
+@operation(agents=True, needs=SUPERSEDE, is_tool=False, cost=Cost.ANSWER)
 async def import_updates(
     call: Call, items: Annotated[Sequence[UpdateItem], Range(0, EDIT_COUNT_MAX)]
 ) -> WrittenIds:
@@ -78,7 +78,7 @@ async def import_updates(
     return await _edit_first(call, Kind.SUPERSEDE, items, _update)
 
 
-@operation(agents=True, needs=INVALIDATE, is_tool=False)
+@operation(agents=True, needs=INVALIDATE, is_tool=False, cost=Cost.ANSWER)
 async def import_invalidations(
     call: Call, items: Annotated[Sequence[InvalidationItem], Range(0, EDIT_COUNT_MAX)]
 ) -> WrittenIds:

@@ -14,7 +14,7 @@ from hive.api.calls.admission import decide
 from hive.api.calls.arguments import VERSION_ID_COUNT_MAX, Cursor, Namespace
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
@@ -125,7 +125,7 @@ def _readable(call: Call, namespace: str | None) -> str:
     return name
 
 
-@operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False, cost=Cost.NAMESPACE)
 async def import_history(
     call: Call, namespace: Namespace = None, cursor: Cursor = ""
 ) -> HistoryPage:
@@ -187,7 +187,7 @@ def _page_of(blocks: Iterable[tuple[Block, int]]) -> tuple[list[tuple[Block, int
     return page, room <= 0
 
 
-@operation(agents=True, needs=REMEMBER | LINK, stores_deltas=False, is_tool=False)
+@operation(agents=True, needs=REMEMBER | LINK, stores_deltas=False, is_tool=False, cost=Cost.ANSWER)
 async def import_history_add(
     call: Call,
     blocks: Annotated[Sequence[str], Range(0, BLOCKS_PER_CALL_MAX)] = (),
@@ -242,7 +242,7 @@ async def _wait_for_index(call: Call) -> None:
             indexer.note_failure(error)
 
 
-@operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False, cost=Cost.ANSWER)
 async def import_states(
     call: Call,
     namespace: Namespace = None,
@@ -316,7 +316,7 @@ def _is_of_own_org(call: Call, held: Held) -> bool:
     return call.node.trust.org_of(RecordId(held.delta.header.leaf)) == call.node.own.org
 
 
-@operation(agents=True, read_only=True, needs=RECALL, is_tool=False)
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False, cost=Cost.ANSWER)
 async def import_links(
     call: Call,
     namespace: Namespace = None,

@@ -11,7 +11,7 @@ import trio
 from hive.api.calls.arguments import SUBSTRING_COUNT_MAX, VERSION_ID_COUNT_MAX
 from hive.api.calls.call import Call
 from hive.api.calls.cursors import open_cursor, seal_cursor
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
 from hive.errors import ConfigError
@@ -48,7 +48,7 @@ class Gone(TypedDict):
     versions: list[str]
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def versions_gone(call: Call, namespace: str, versions: VersionIds) -> Gone:
     """Report which versions of a namespace are erased, absent or past its retention period."""
     node, ids = call.node, parse_ids(versions)

@@ -13,7 +13,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.cursors import issuing_founder, open_cursor
 from hive.api.calls.drafts import question
 from hive.api.calls.filters import parse_filter
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Changes, Entry, Provenance, Warned
 from hive.api.calls.schema import Range
@@ -89,7 +89,7 @@ class Log(Warned):
     healed_forks: list[Fork]
 
 
-@operation(agents=True, read_only=True, needs=RECALL)
+@operation(agents=True, read_only=True, needs=RECALL, cost=Cost.ANSWER)
 async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
     held = call.find(id)
@@ -99,7 +99,7 @@ async def show(call: Call, id: Id) -> Shown:
     return shown
 
 
-@operation(agents=True, read_only=True, needs=RECALL)
+@operation(agents=True, read_only=True, needs=RECALL, cost=Cost.ANSWER)
 async def log(
     call: Call,
     namespace: Prefix | None = None,
@@ -127,7 +127,7 @@ async def log(
     }
 
 
-@operation(agents=True, read_only=True, needs=RECALL, tool="memory_changes")
+@operation(agents=True, read_only=True, needs=RECALL, tool="memory_changes", cost=Cost.ANSWER)
 async def changes(
     call: Call,
     cursor: Cursor = "",

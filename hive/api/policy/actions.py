@@ -12,7 +12,7 @@ import trio
 from hive.api.calls.arguments import digits_of
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import bounded_text
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.results import Warned
 from hive.api.calls.schema import Range
@@ -109,7 +109,7 @@ class Actions(TypedDict):
     actions: list[ActionView]
 
 
-@operation(agents=True, read_only=True, tool="memory_pending_list")
+@operation(agents=True, read_only=True, tool="memory_pending_list", cost=Cost.ANSWER)
 async def policy_pending(call: Call) -> Actions:
     """List the policy changes and writes that wait for approval or are taking effect."""
     await refresh(call)
@@ -117,7 +117,7 @@ async def policy_pending(call: Call) -> Actions:
     return {"actions": [each for each in found if each["state"] not in _DROPPED_STATES.values()]}
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def policy_history(
     call: Call, namespace: Annotated[str, "Only at, above or below this namespace."] = ""
 ) -> Actions:
@@ -127,7 +127,7 @@ async def policy_history(
     return {"actions": [view(call, each) for each in found]}
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def policy_action(call: Call, id: ActionId) -> ActionView:
     """Show one action with its policy text or content, and what a forget would erase.
 
@@ -172,7 +172,7 @@ def _target(call: Call, id: bytes) -> Target:
     return {"id": id.hex(), "kind": shown["kind"], "author": author, "body": shown["body"]}
 
 
-@operation(agents=True, destructive=True, tool="memory_pending_approve")
+@operation(agents=True, destructive=True, tool="memory_pending_approve", cost=Cost.ANSWER)
 async def policy_approve(
     call: Call, id: ActionId, comment: Comment = "", wait_s: Wait = WAIT_S
 ) -> ActionView:
@@ -206,13 +206,13 @@ def _remote_warnings(call: Call, action: Action, found: ActionView) -> Iterator[
             yield f"action {each.id.hex()[:16]} may cover versions that this forget left: {hint}"
 
 
-@operation(agents=True, tool="memory_pending_reject")
+@operation(agents=True, tool="memory_pending_reject", cost=Cost.ANSWER)
 async def policy_reject(call: Call, id: ActionId, comment: Comment = "") -> ActionView:
     """Sign a rejection. The action is rejected once too few approvers are left."""
     return view(call, await _vote(call, id, comment, approves=False))
 
 
-@operation(agents=True)
+@operation(agents=True, cost=Cost.ANSWER)
 async def policy_withdraw(call: Call, id: ActionId) -> ActionView:
     """Withdraw a pending action on the node that proposed it. Agents withdraw only their writes."""
     action = _find(call, id)

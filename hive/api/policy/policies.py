@@ -6,7 +6,7 @@ from typing import Annotated, Any, TypedDict
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.governance import enable_solo, propose, require_protocol
 from hive.api.policy import actions
 from hive.api.policy.actions import WAIT_S, ActionView, Wait, concerns, refresh
@@ -60,7 +60,7 @@ class Sources(TypedDict):
     sources: list[str]
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def policy_show(
     call: Call, namespace: Annotated[str, "Only the policies that apply here."] = ""
 ) -> Policies:
@@ -97,7 +97,7 @@ async def policy_show(
     return {"policies": shown, "effective": effective}
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def policy_explain(
     call: Call,
     namespace: Annotated[str, "The namespace to ask about."],
@@ -137,14 +137,14 @@ async def policy_explain(
     }
 
 
-@operation(agents=True, read_only=True)
+@operation(agents=True, read_only=True, cost=Cost.ANSWER)
 async def policy_diff(call: Call, source: Source) -> Changes:
     """Check a policy as the voters would, and show what it would change."""
     await refresh(call)
     return changes(call, _checked(call, source).proposal)
 
 
-@operation(agents=True)
+@operation(agents=True, cost=Cost.ANSWER)
 async def policy_propose(
     call: Call,
     source: Source,
@@ -173,7 +173,7 @@ async def policy_propose(
     return found
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def policy_from_settings(call: Call) -> Sources:
     """Convert this node's `residency` and `retention` settings, where no policy exists yet."""
     settings, existing = call.node.settings, call.node.access.policies.prefixes

@@ -7,7 +7,7 @@ from typing import Annotated, NotRequired, TypedDict
 
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.policy.actions import WAIT_S, ActionView, Wait
 from hive.api.policy.policies import policy_diff, policy_propose
 
@@ -22,7 +22,7 @@ class Retiring(TypedDict):
     action: NotRequired[ActionView]
 
 
-@operation()
+@operation(cost=Cost.NAMESPACE)
 async def policy_retire(
     call: Call,
     namespace: Annotated[str, "The namespace to delete for ever, with all below it."],

@@ -9,7 +9,7 @@ import trio
 
 from hive.api.calls.arguments import Encoded
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.charters import draft_upgrade, org_names
 from hive.api.governance import decide, propose, read_index
@@ -59,7 +59,7 @@ class UpgradeCharter(TypedDict):
     charter: str
 
 
-@operation(read_only=True)
+@operation(read_only=True, cost=Cost.ANSWER)
 async def upgrade_status(call: Call, wait_s: _Wait = WAIT_S) -> UpgradeStatus:
     """Ask every node whether it can read the new formats."""
     node, ends_at = call.node, trio.current_time() + wait_s
@@ -89,13 +89,13 @@ async def upgrade_status(call: Call, wait_s: _Wait = WAIT_S) -> UpgradeStatus:
     }
 
 
-@operation()
+@operation(cost=Cost.ANSWER)
 async def upgrade_draft(call: Call) -> UpgradeCharter:
     """Draft the upgrade for the root's holders. It is signed if this node holds a root key."""
     return {"charter": (await signing.run(draft_upgrade, call.node)).to_text().decode()}
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.ANSWER)
 async def upgrade(
     call: Call,
     charter: Annotated[Encoded, "The signed charter, if there is no governance log."] = "",

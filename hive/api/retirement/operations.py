@@ -11,7 +11,7 @@ from hive.api.admin.invites import cancel_exposed_invites
 from hive.api.admin.revocation_warnings import remaining_access
 from hive.api.admin.trust import Wait
 from hive.api.calls.call import Call
-from hive.api.calls.operation import operation
+from hive.api.calls.operation import Cost, operation
 from hive.api.calls.schema import Range
 from hive.api.retirement import handover
 from hive.api.retirement.collecting import Sources
@@ -54,7 +54,7 @@ class Retirement(TypedDict):
     warnings: NotRequired[list[str]]
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def retire(
     call: Call,
     name: str,
@@ -221,7 +221,7 @@ def _already_retired(member: Member, actions: list[str]) -> Retirement:
     )
 
 
-@operation(destructive=True)
+@operation(destructive=True, cost=Cost.STORE)
 async def revoke(
     call: Call,
     name: str,
