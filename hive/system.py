@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from typing import Final
 
-VERSION: Final = "0.12.0"
+VERSION: Final = "0.13.0"
 _UNSUPPORTED: Final = (errno.ENOTSUP, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOTTY)
 _AT_FDCWD: Final = -100
 _STATX_BTIME: Final = 0x800

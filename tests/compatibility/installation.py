@@ -14,6 +14,7 @@ from tests.compatibility.release import (
     PROTOCOL_13,
     RELEASE_0_10,
     RELEASE_0_11,
+    RELEASE_0_12,
     Build,
     Federation,
     eventually,
@@ -23,6 +24,7 @@ from_0_8 = pytest.mark.parametrize("release", [PROTOCOL_12], indirect=True)
 from_0_9 = pytest.mark.parametrize("release", [PROTOCOL_13], indirect=True)
 from_0_10 = pytest.mark.parametrize("release", [RELEASE_0_10], indirect=True)
 from_0_11 = pytest.mark.parametrize("release", [RELEASE_0_11], indirect=True)
+from_0_12 = pytest.mark.parametrize("release", [RELEASE_0_12], indirect=True)
 
 
 @dataclass

@@ -3,7 +3,7 @@
 Usage: python -m tests.compatibility.make_fixtures COMMIT [PART...]
 
 The parts are files (the default), adapters, life_cycle, outbox, keys, hosts, tables, projects,
-team, standbys, pool, sources, in_place and hidden.
+team, standbys, pool, sources, in_place, hidden and erased.
 
 It needs a Postgres with pgvector on PATH, and a package index for the agent frameworks. The keys in
 the archives are made here and protect nothing.
@@ -26,6 +26,7 @@ from hive.client.client import connect
 from hive.node.home import Home
 from hive.testbed.loopback import free_addresses
 from tests.compatibility import (
+    erased_states,
     hidden_states,
     host_states,
     in_place_states,
@@ -194,6 +195,7 @@ PARTS = {
     "sources": lambda commit, code: source_states.store(),
     "in_place": lambda commit, code: in_place_states.store(),
     "hidden": lambda commit, code: hidden_states.store(),
+    "erased": lambda commit, code: erased_states.store(),
 }
 
 

@@ -33,6 +33,7 @@ PROTOCOL_12 = "ce3a4c55"
 PROTOCOL_13 = "e6d2c3bb"
 RELEASE_0_10 = "fac83305"
 RELEASE_0_11 = "a7b40134"
+RELEASE_0_12 = "99734f41"
 RELEASES = {
     PROTOCOL_4: 4,
     PROTOCOL_6: 6,
@@ -45,6 +46,7 @@ RELEASES = {
     PROTOCOL_13: 13,
     RELEASE_0_10: 13,
     RELEASE_0_11: 14,
+    RELEASE_0_12: 15,
 }
 """The pinned commits, oldest first, with the newest wire protocol of each."""
 ROOT = Path(__file__).parents[2]

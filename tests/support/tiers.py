@@ -22,6 +22,7 @@ RELEASE_CASES = {
         "ce3a4c55",
         "e6d2c3bb",
         "fac83305",
+        "a7b40134",
     ],
     "test_a_lookup_finds_the_true_k_nearest_within_its_latency_bound": ["0-", "5-"],
     "test_a_mutant_is_caught": [
@@ -41,6 +42,7 @@ RELEASE_CASES = {
         "ce3a4c55",
         "e6d2c3bb",
         "fac83305",
+        "a7b40134",
     ],
     "test_a_restricted_namespace_is_found_within_its_set_and_named_nowhere_else": [
         "eu-commons-",
@@ -71,6 +73,7 @@ RELEASE_CASES = {
         "ce3a4c55",
         "e6d2c3bb",
         "fac83305",
+        "a7b40134",
     ],
     "test_released_example_runs_unchanged": [
         "dcc2cc0-share_over_mcp",
@@ -87,6 +90,7 @@ RELEASE_CASES = {
         "ce3a4c55",
         "e6d2c3bb",
         "fac83305",
+        "a7b40134",
     ],
     "test_similar_meanings_are_close": ["multilingual"],
     "test_sybils_around_a_key_block_under_one_percent_of_reads": ["150-"],
@@ -99,6 +103,7 @@ RELEASE_CASES = {
         "ce3a4c55",
         "e6d2c3bb",
         "fac83305",
+        "a7b40134",
     ],
     "test_the_founder_administers_the_federation_after_a_start_with_a_wrong_clock": ["60"],
 }
