@@ -42,6 +42,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.version_hints import FIRST_BYTES, NO_HINTS, TEXT_BYTES, Hints, hints_in
 from hive.memory.queries.filters import RecallFilter
 from hive.memory.reissue import cited_parents, first_signed_ms, is_relocated, origins_of
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, digest
 
 VERSION_KINDS: Final = (Kind.MEMORY, Kind.SUPERSEDE)
@@ -106,7 +107,7 @@ class Version(NamedTuple):
     @property
     def precedence(self) -> tuple[int, int, bytes]:
         """Orders concurrent versions. A relocation does not make a value any newer."""
-        return self.signed_ms if self.is_relocated else self.hlc >> 16, self.hlc, self.id
+        return self.signed_ms if self.is_relocated else hlc_wall_ms(self.hlc), self.hlc, self.id
 
     @property
     def family_names(self) -> list[bytes]:
@@ -138,7 +139,7 @@ class Invalidation(NamedTuple):
 
     def is_in_force(self, now_ms: int) -> bool:
         """An immediate invalidation holds even if its author's clock is ahead."""
-        return self.until_ms <= max(now_ms, self.hlc >> 16)
+        return self.until_ms <= max(now_ms, hlc_wall_ms(self.hlc))
 
 
 def key_digest(namespace: str, org: str, key: str) -> bytes:
@@ -190,7 +191,7 @@ def only_version(held: Held) -> Version | None:
         header.hlc,
         id,
         body=BodyState.STORED if held.delta.body else BodyState.ABSENT,
-        signed_ms=header.hlc >> 16,
+        signed_ms=hlc_wall_ms(header.hlc),
         expires_at_ms=expires_at_ms(header),
         text_id=id,
         text_hlc=header.hlc,
@@ -624,7 +625,7 @@ def is_overtaken(current: Version | None, base: Version | None, overwrites_until
         return not is_expected and current.signed_ms > overwrites_until_ms
     if base and base.is_forgotten:
         return not may_follow_ended(overwrites_until_ms)
-    return base is not None and base.replaced_hlc >> 16 > overwrites_until_ms
+    return base is not None and hlc_wall_ms(base.replaced_hlc) > overwrites_until_ms
 
 
 def with_provisional(

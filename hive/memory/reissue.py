@@ -31,6 +31,7 @@ from hive.memory.deltas.expiry import markers_of, without_marker
 from hive.memory.deltas.joined import Joined
 from hive.memory.deltas.run import Run
 from hive.memory.deltas.version_hints import hints_in, with_hints
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, digest
 
 ORIGIN_COUNT_MAX: Final = 4
@@ -108,7 +109,7 @@ def cited_parents(header: Header) -> tuple[bytes, ...]:
 
 def first_signed_ms(header: Header) -> int:
     """When the content was first signed. Retention counts from this time."""
-    return min([header.hlc >> 16, *(each.signed_at_ms for each in origins_of(header))])
+    return min([hlc_wall_ms(header.hlc), *(each.signed_at_ms for each in origins_of(header))])
 
 
 def reissue_draft(
@@ -122,7 +123,7 @@ def reissue_draft(
     further ids that should lead to the reissue. Raises `MalformedFrame` for an invalid body.
     """
     header = original.header
-    own = Origin(original.id, header.hlc >> 16, header.author)
+    own = Origin(original.id, hlc_wall_ms(header.hlc), header.author)
     origins = (*origins_of(header), *(own._replace(id=id) for id in absorbed), own)
     origins = (origins[0], *origins[1:][1 - ORIGIN_COUNT_MAX :])
     cited = [current_id(DeltaId(each)) for each in cited_parents(header)]

@@ -39,6 +39,7 @@ from hive.policy.decisions import ALLOW
 from hive.protocol import refusals
 from hive.trust.capability import covers_namespace
 from hive.trust.revocation import RETIRED
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, Inception
 
 BATCH_COUNT: Final = 256
@@ -238,7 +239,9 @@ class Copier:
         name = self._plan.namespace(delta.header.namespace)
         (life,) = await self._new.lives.keyed(name, self._new.own.org, [content.key])
         base = life.get(self._new_ids.get(_previous(delta.header), b""))
-        return bool(life.current) and is_overtaken(life.current, base, delta.header.hlc >> 16)
+        return bool(life.current) and is_overtaken(
+            life.current, base, hlc_wall_ms(delta.header.hlc)
+        )
 
     async def wait_until_durable(self) -> None:
         """Waits until the re-issues, also those of an earlier run, meet their durability class.

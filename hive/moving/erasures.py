@@ -41,6 +41,7 @@ from hive.node.presentation import views
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 ERASED_DURING_MOVE: Final = "erased during a move"
@@ -200,7 +201,7 @@ class Erasures:
 
     def _retired_reissues(self) -> Iterator[Held]:
         """This node has purged their originals. Anything newer than its store is left alone."""
-        store, last_ms = self._new.store, self._old.store.newest_hlc() >> 16
+        store, last_ms = self._new.store, hlc_wall_ms(self._old.store.newest_hlc())
         prefixes = [self._plan.namespace(each) for each in self._retired_here()]
         for name in sorted(set(store.namespaces()).difference(self._plan.destinations)):
             if any(covers_namespace(each, name) for each in prefixes):

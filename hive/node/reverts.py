@@ -27,6 +27,7 @@ from hive.node.identity.restore import Copy, restore_marks
 from hive.node.trust import signing
 from hive.protocol.events import Admitted
 from hive.protocol.ports import PutMeta
+from hive.wire.clock import hlc_wall_ms
 
 if TYPE_CHECKING:
     from hive.node.standbys.service import Standbys
@@ -62,7 +63,7 @@ class RevertWatch:
             reason="this node lacked entries that it had written, so its disk was reverted",
             hint="see `hive doctor`",
         )
-        newest_ms = max(run.stamps[-1] >> 16 for run in admitted.runs)
+        newest_ms = max(hlc_wall_ms(run.stamps[-1]) for run in admitted.runs)
         now_ms = max(signing.record_time_ms(), newest_ms + 1)
         node.projects.reverted_ms = now_ms
         node.standbys.revocations.doubt(now_ms)
@@ -74,7 +75,7 @@ class RevertWatch:
             return False
         last_sequence = run.first.sequence + run.count - 1
         was_erased = last_sequence <= node.history.erased_length(run.chain)
-        return not was_erased and run.stamps[-1] >> 16 >= node.projects.restored_ms
+        return not was_erased and hlc_wall_ms(run.stamps[-1]) >= node.projects.restored_ms
 
     async def _save(self, marks: list[PutMeta]) -> None:
         """Retries until the disk takes the marks, because the same entries will not come again."""

@@ -31,6 +31,7 @@ from hive.protocol.aggregates.messages import END_MS, RELATION, TAG, TIME, Query
 from hive.search.backend import split_source
 from hive.search.storage.catalogue import Integers, Mask, label_hash
 from hive.search.text.analysis import analyse_query, terms
+from hive.wire.clock import hlc_wall_ms
 
 TERM_COUNT_MAX: Final = 32
 _NO_UNIT: Final = 0
@@ -99,8 +100,8 @@ class RecordTable:
         self._keys.append(key)
         self._namespaces.append(numbers.setdefault(header.namespace, len(numbers)))
         self._roles.append(role)
-        self._stamps_ms.append(header.hlc >> 16)
-        self._created_ms.append(min(content.created_at_ms or header.hlc >> 16, END_MS - 1))
+        self._stamps_ms.append(hlc_wall_ms(header.hlc))
+        self._created_ms.append(min(content.created_at_ms or hlc_wall_ms(header.hlc), END_MS - 1))
         self._units.append(key if self._unit == MEMORY else self._unit_of(held.delta, content))
         self._kinds.append(label_hash("kind", content.kind))
         text = searchable_text(body) if content.indexed else ""

@@ -55,6 +55,7 @@ from hive.wire.clock import (
     SECOND_US,
     Hlc,
     Now,
+    hlc_wall_ms,
     hlc_wall_us,
     iso_time,
 )
@@ -314,7 +315,7 @@ class Authoring(Component):
             for id in draft.parents:
                 parent = self.core.pending.delta(id)
                 if parent and _is_ahead(parent.header.hlc, now):
-                    detail = f"{id.hex()[:12]} is dated {iso_time(parent.header.hlc >> 16)}"
+                    detail = f"{id.hex()[:12]} is dated {iso_time(hlc_wall_ms(parent.header.hlc))}"
                     return Refusal(refusals.PARENT_AHEAD, detail)
         return self._policy_refusal(command, leaf, now)
 
@@ -602,7 +603,7 @@ class Authoring(Component):
 def log_ahead(head: Head) -> Refusal:
     """The refusal for a write to a log whose last delta is dated in the future."""
     return Refusal(
-        refusals.LOG_AHEAD, f"{head.namespace} is blocked until {iso_time(head.hlc >> 16)}"
+        refusals.LOG_AHEAD, f"{head.namespace} is blocked until {iso_time(hlc_wall_ms(head.hlc))}"
     )
 
 

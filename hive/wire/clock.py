@@ -9,9 +9,12 @@ that a remote stamp is merged only after its signature verified and never from m
 from __future__ import annotations
 
 from datetime import UTC, datetime
-from typing import NewType
+from typing import TYPE_CHECKING, Any, NewType, overload
 
 from hive.lazy_dataclass import dataclass
+
+if TYPE_CHECKING:
+    from numpy.typing import NDArray
 
 MonotonicUs = NewType("MonotonicUs", int)
 WallUs = NewType("WallUs", int)
@@ -21,6 +24,7 @@ SECOND_US = 1_000_000
 MILLISECOND_US = 1_000
 HOUR_US = 3_600 * SECOND_US
 
+COUNTER_BITS = 16
 HLC_MAX = 2**64 - 1
 HLC_AHEAD_MS_MAX = 5_000
 """A stamp at most this far ahead is deferred or merged; further ahead it is refused."""
@@ -36,12 +40,30 @@ class Now:
 
 def hlc_at(wall_us: int, counter: int = 0) -> Hlc:
     """The stamp of a wall time in microseconds."""
-    return Hlc((wall_us // MILLISECOND_US) << 16 | counter)
+    return Hlc((wall_us // MILLISECOND_US) << COUNTER_BITS | counter)
+
+
+@overload
+def hlc_wall_ms(stamp: int) -> int: ...
+
+
+@overload
+def hlc_wall_ms(stamp: NDArray[Any]) -> NDArray[Any]: ...
+
+
+def hlc_wall_ms(stamp: int | NDArray[Any]) -> int | NDArray[Any]:
+    """Returns the wall time of a stamp, or of each stamp in an array, in milliseconds."""
+    return stamp >> COUNTER_BITS
+
+
+def hlc_wall_ms_sql(column: str) -> str:
+    """Returns the SQL expression that applies `hlc_wall_ms` to a column of stamps."""
+    return f"({column} >> {COUNTER_BITS})"
 
 
 def hlc_wall_us(stamp: Hlc) -> WallUs:
     """The wall time of a stamp in microseconds, its counter dropped."""
-    return WallUs((stamp >> 16) * MILLISECOND_US)
+    return WallUs(hlc_wall_ms(stamp) * MILLISECOND_US)
 
 
 def iso_time(wall_ms: int) -> str:
@@ -58,4 +80,4 @@ def next_hlc(newest: Hlc, wall_us: int) -> Hlc:
 
 def is_too_far_ahead(stamp: Hlc, wall_us: int) -> bool:
     """Whether the stamp lies more than `HLC_AHEAD_MS_MAX` beyond the wall clock."""
-    return (stamp >> 16) > wall_us // MILLISECOND_US + HLC_AHEAD_MS_MAX
+    return hlc_wall_ms(stamp) > wall_us // MILLISECOND_US + HLC_AHEAD_MS_MAX

@@ -23,7 +23,7 @@ from hive.node.node import Node
 from hive.node.presentation import views
 from hive.protocol.commands import Done
 from hive.protocol.recovery.clock_check import ConfirmClock
-from hive.wire.clock import Hlc, is_too_far_ahead
+from hive.wire.clock import Hlc, hlc_wall_ms, is_too_far_ahead
 
 
 class ClockJump(TypedDict):
@@ -51,7 +51,7 @@ async def resume_writes(call: Call, dry_run: bool = False) -> views.View:
     bodies = (views.body_of(held.delta) for head in heads for held in _future_deltas(node, head))
     report = {
         "namespaces": sorted({head.namespace for head in heads}),
-        "latest_write_ms": max((head.hlc >> 16 for head in heads), default=0),
+        "latest_write_ms": max((hlc_wall_ms(head.hlc) for head in heads), default=0),
         "forgotten": [id.hex() for b in bodies if isinstance(b, ForgetBody) for id in b.targets],
         "old_identity": call.node.own.inception.hex(),
         "is_voter": is_voter,

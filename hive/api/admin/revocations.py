@@ -52,7 +52,7 @@ from hive.trust.records import (
     sealed_count,
 )
 from hive.trust.revocation import make_revocation
-from hive.wire.clock import iso_time
+from hive.wire.clock import hlc_wall_ms, iso_time
 from hive.wire.ids import Inception, RecordId
 
 REASONS: Final = ("compromised", "retired", "forked")
@@ -146,7 +146,7 @@ def _unreplicated(
     if isinstance(subject, AgentRecord) or subject.inception == node.own.inception:
         return []
     stamps = [head.hlc for head in (*heads_signed_by(node.store, subject), *collected.heads)]
-    newest = iso_time(max(stamps) >> 16) if stamps else "none"
+    newest = iso_time(hlc_wall_ms(max(stamps))) if stamps else "none"
     label = NodeLabels(node.trust).label(subject.org, subject.name, subject.inception)
     return [
         f"the writes of {label} that no other node has received are cut off "

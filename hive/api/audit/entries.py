@@ -12,6 +12,7 @@ from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Head
 from hive.node.presentation import views
 from hive.protocol.ports import StoreReader, all_cut_offs
+from hive.wire.clock import hlc_wall_ms
 
 PAGE_COUNT_MAX: Final = 256
 
@@ -51,7 +52,7 @@ def newest_first(
     cut_ids = {each.id for each in cut_off}
     merged = heapq.merge(*logs, sorted(cut_off, key=_order, reverse=True), key=_order, reverse=True)
     for delta in merged:
-        if delta.header.hlc >> 16 < since_ms:
+        if hlc_wall_ms(delta.header.hlc) < since_ms:
             return
         body = views.body_of(delta)
         reads = body.reads if isinstance(body, ReadsBody) else ()

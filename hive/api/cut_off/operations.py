@@ -37,6 +37,7 @@ from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes
 from hive.protocol.ports import CutOff, DropCutOff, Position, Write
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
 LIST_COUNT_MAX: Final = 1_000
@@ -278,7 +279,7 @@ def _entry(call: Call, kept: CutOff, made: Mapping[DeltaId, DeltaId] | None = No
         "author": header.author.hex(),
         "author_name": leaf.name if leaf else "",
         "expelled_org": leaf.org_name if leaf and leaf.org != call.node.own.org else "",
-        "hlc_ms": header.hlc >> 16,
+        "hlc_ms": hlc_wall_ms(header.hlc),
         "text": views.text_of(delta),
         "body": views.body_view(views.body_of(delta)),
         "cause": call.node.history.cause(kept),

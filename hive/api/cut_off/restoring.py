@@ -62,6 +62,7 @@ from hive.policy.actions import WRITE_COUNT_MAX
 from hive.policy.regions import admits
 from hive.protocol.ports import CutOff
 from hive.protocol.refusals import APPROVAL_REQUIRED
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 BATCH_COUNT: Final = 256
@@ -309,7 +310,11 @@ class Restoration:
         current = current_in(call, life)
         if current is None or current.delta.id in self.reissues.values():
             return None
-        return current if first_signed_ms(current.delta.header) > delta.header.hlc >> 16 else None
+        return (
+            current
+            if first_signed_ms(current.delta.header) > hlc_wall_ms(delta.header.hlc)
+            else None
+        )
 
     async def _insert_below(self, newer: Held, delta: Delta, draft: Draft) -> None:
         """Adds the restored version to the history, then repeats the newer one on top of it."""

@@ -33,7 +33,7 @@ from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.actions import Action
 from hive.protocol.policy.queued_writes import Queued
 from hive.trust.capability import covers_namespace
-from hive.wire.clock import hlc_wall_us
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 SCAN_COUNT: Final = 512
@@ -172,7 +172,7 @@ class ForgetFilter:
         return is_link and self._wanted.source is None and self._is_in_period(held)
 
     def _is_in_period(self, held: Held) -> bool:
-        written_ms = hlc_wall_us(held.delta.header.stamp) // 1_000
+        written_ms = hlc_wall_ms(held.delta.header.stamp)
         since_ms = self._wanted.since_ms
         until_ms = self._wanted.until_ms
         is_early = since_ms is not None and written_ms < since_ms

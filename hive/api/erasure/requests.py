@@ -53,6 +53,7 @@ from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import REMEMBER
 from hive.trust.crypto.secrets_at_rest import NONCE_BYTES, open_secret, seal_secret
 from hive.trust.identity.departures import departures
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import RecordId, digest
 from hive.wire.schema import Record
 
@@ -213,7 +214,7 @@ async def request_view(call: Call, request: Request) -> SubjectRequest:
         "is_incoming": request.to == call.node.own.org,
         "from_org": names.get(request.sender, request.sender.hex()),
         "to_org": names.get(request.to, request.to.hex()),
-        "sent_at_ms": request.first.header.hlc >> 16,
+        "sent_at_ms": hlc_wall_ms(request.first.header.hlc),
         "state": state,
         "reason": reason,
         "ids": [held.delta.id.hex() for held in stored],

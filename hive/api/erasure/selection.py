@@ -49,7 +49,7 @@ from hive.store.errors import DAMAGED_HINT
 from hive.store.lmdb.erasure.body_scan import scan_bodies
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import covers_namespace
-from hive.wire.clock import HLC_MAX, Hlc
+from hive.wire.clock import HLC_MAX, Hlc, hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
 MATCH_COUNT_MAX: Final = 10_000
@@ -380,7 +380,7 @@ def entry_of(call: Call, match: Match, *, is_replaced: bool) -> SubjectEntry:
         "author_name": author_name,
         "org_name": org_name,
         "foreign": match.org != call.node.own.org,
-        "hlc_ms": header.hlc >> 16,
+        "hlc_ms": hlc_wall_ms(header.hlc),
         "fields": list(match.fields),
     }
 

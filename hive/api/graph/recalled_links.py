@@ -18,6 +18,7 @@ from hive.graph.storage.index import Lane
 from hive.protocol.commands import Recall
 from hive.search.embedders.single_words import WORD_MODEL
 from hive.trust.capability import covers_namespace
+from hive.wire.clock import hlc_wall_ms
 
 DUPLICATE_COUNT_MAX: Final = 24
 
@@ -108,5 +109,5 @@ def _statement(link: Link, own_org: str) -> Statement:
         "author_name": origin.author_name,
         "org_name": origin.org_name,
         "foreign": origin.org != own_org,
-        "created_at_ms": link.hlc >> 16,
+        "created_at_ms": hlc_wall_ms(link.hlc),
     }

@@ -33,6 +33,7 @@ from hive.memory.queries.filters import UNBOUNDED, RecallFilter, Snapshot
 from hive.node.coordination.requests import is_coordinated
 from hive.node.runtime.followers.backlog import Need
 from hive.node.storage.memory_reader import MemoryReader, Position, Window
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
 
 _NODE_BYTES: Final = 4
@@ -182,7 +183,9 @@ class Listing:
         latest: dict[Position, Version] = {}
         replaced: set[bytes] = set()
         for memory in sorted(await self._changed(start, (oldest[0], before[0]))):
-            sent = [one for one in memory.sent if one.signed_ms <= start.last_queued_hlc >> 16]
+            sent = [
+                one for one in memory.sent if one.signed_ms <= hlc_wall_ms(start.last_queued_hlc)
+            ]
             replaced.update(id for version in sent for id in version.replaces)
             if sent:
                 if oldest <= (position := _position_of_sent(max(sent))) < sent_before:

@@ -19,6 +19,7 @@ from hive.memory.deltas.version_hints import hints_in, with_hints
 from hive.memory.life_cycle import Life, Version
 from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import VERSION_COUNT_MAX
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 _MARKER_COUNT_MAX: Final = 4
@@ -122,7 +123,7 @@ def _following(old: Content, new: Content) -> Content:
 def _dated(current: Held) -> Content:
     old = views.content_in(current.delta)
     assert old is not None
-    written_ms = current.delta.header.hlc >> 16
+    written_ms = hlc_wall_ms(current.delta.header.hlc)
     return replace(old, supersedes=None, created_at_ms=old.created_at_ms or written_ms)
 
 

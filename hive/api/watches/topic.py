@@ -35,6 +35,7 @@ from hive.memory.deltas.log import Held, State
 from hive.node.concurrency.turns import LaneKey
 from hive.protocol.reach.kinds import RecallQuestion, pack_time
 from hive.search.backend import Query
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 if TYPE_CHECKING:
@@ -192,7 +193,7 @@ class Topic(EventReader):
         new = [
             Held(0, delta, State.LIVE)
             for delta in sorted(everywhere.fetched.values(), key=lambda x: (x.header.hlc, x.id))
-            if delta.header.hlc >> 16 >= since_ms and not store.has(delta.id)
+            if hlc_wall_ms(delta.header.hlc) >= since_ms and not store.has(delta.id)
         ]
         report["complete"] &= not everywhere.gap
         return await self.relevant(new), report

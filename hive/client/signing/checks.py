@@ -35,6 +35,7 @@ from hive.memory.reissue import origins_of
 from hive.memory.scopes import segment_of
 from hive.node import clocks
 from hive.node.presentation.views import body_of, content_in
+from hive.wire.clock import hlc_wall_ms
 
 CLOCK_SKEW_MS_MAX: Final = 300_000
 """How far a timestamp, or a time derived from `now` or `ttl_s`, may be from the client's clock."""
@@ -78,7 +79,7 @@ class RequestCheck:
         items = iter(self._arguments[list_name] if list_name else [self._arguments])
         now_ms = clocks.read().wall_us // 1_000
         for delta in deltas:
-            if abs((delta.header.hlc >> 16) - now_ms) > CLOCK_SKEW_MS_MAX:
+            if abs(hlc_wall_ms(delta.header.hlc) - now_ms) > CLOCK_SKEW_MS_MAX:
                 raise mismatch("a timestamp more than five minutes from this machine's clock")
             # A forget takes as many deltas as its targets need. `once` skips items of a list.
             candidates = [self._arguments] if operation == "forget" else items
@@ -172,7 +173,7 @@ class RequestCheck:
             return False
         if found.supersedes and not wanted.created_at_ms:  # it may keep the earlier date
             old = self._cited[found.supersedes]
-            dates = old.header.hlc >> 16, getattr(content_in(old), "created_at_ms", 0)
+            dates = hlc_wall_ms(old.header.hlc), getattr(content_in(old), "created_at_ms", 0)
             found = replace(found, created_at_ms=0) if found.created_at_ms in dates else found
         cited = cited[:-1] if found.expires_at_ms else cited
         return replace(found, supersedes=None) == wanted and self._cites(cited, requested)

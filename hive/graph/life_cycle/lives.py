@@ -18,6 +18,7 @@ from hive.memory.life_cycle import (
     without_uncommitted,
 )
 from hive.memory.reissue import origins_of
+from hive.wire.clock import hlc_wall_ms, hlc_wall_ms_sql
 from hive.wire.ids import DeltaId
 
 ALL: Final = -1
@@ -125,8 +126,8 @@ class LifeReader:
         """Those of a memory's own organisation and namespace; no other has authority."""
         index, found = self._index, []
         owner = index.orgs.get(org), index.spaces.get(namespace)
-        sql = """SELECT valid_until, hlc, id, target FROM invalidations
-            WHERE target = ? AND org = ? AND space = ? AND hlc >> 16 > ?
+        sql = f"""SELECT valid_until, hlc, id, target FROM invalidations
+            WHERE target = ? AND org = ? AND space = ? AND {hlc_wall_ms_sql("hlc")} > ?
             ORDER BY valid_until, hlc, id LIMIT 256"""
         for version in life.versions:
             values = version.id, *owner, self._expired_up_to_ms(namespace)
@@ -177,7 +178,8 @@ class LifeReader:
         return list(without_uncommitted([*found.values()], found.get, self._table.uncommitted))
 
     def _is_written(self, hlc: int, id: bytes) -> bool:
-        return (self._as_of_ms is None or hlc >> 16 <= self._as_of_ms) and id not in self._hidden
+        is_in_time = self._as_of_ms is None or hlc_wall_ms(hlc) <= self._as_of_ms
+        return is_in_time and id not in self._hidden
 
     def life(self, versions: Iterable[Version], namespace: str) -> Life:
         displaced = self._table.displaced if self._as_of_ms is None else ()

@@ -12,6 +12,7 @@ from hive.graph.model import Direction, Edge, Hop, Link, format_time
 from hive.graph.query.paging import Item, Undecoded
 from hive.graph.query.walks import Graph
 from hive.graph.shapes import LinkView as LinkView
+from hive.wire.clock import hlc_wall_ms
 
 CONTRADICTION_LINK_COUNT_MAX: Final = 100
 
@@ -132,8 +133,8 @@ def link_view(link: Link, subject: str, object: str) -> LinkView:
         "valid_until": format_time(link.valid_until_ms),
         "invalidated_by": link.invalidated_by.hex() if link.invalidated_by else None,
         "observed_by": link.observed_by or origin.author_name,
-        "known_at": format_time(link.hlc >> 16),
-        "hlc_ms": link.hlc >> 16,
+        "known_at": format_time(hlc_wall_ms(link.hlc)),
+        "hlc_ms": hlc_wall_ms(link.hlc),
         "namespace": origin.namespace,
         "author": origin.author,
         "author_name": origin.author_name,

@@ -25,6 +25,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
+from hive.wire.clock import hlc_wall_ms, hlc_wall_ms_sql
 from hive.wire.ids import DeltaId
 
 T = TypeVar("T")
@@ -156,13 +157,13 @@ class View:
     def sees(self, held: Held) -> bool:
         """Whether a delta is readable and had been written. It may be forgotten or expired."""
         header, as_of_ms = held.delta.header, self.scope.as_of_ms
-        is_written = as_of_ms is None or header.hlc >> 16 <= as_of_ms
+        is_written = as_of_ms is None or hlc_wall_ms(header.hlc) <= as_of_ms
         is_readable = header.namespace in self._expired_ms
         return is_readable and is_written and held.delta.id not in self.scope.hidden
 
     def has_expired(self, held: Held) -> bool:
         header = held.delta.header
-        return header.hlc >> 16 <= self._expired_ms.get(header.namespace, 0)
+        return hlc_wall_ms(header.hlc) <= self._expired_ms.get(header.namespace, 0)
 
     def _in_scope(self, table: str) -> str:
         # The unary plus keeps the planner from choosing an index for these conditions.
@@ -178,7 +179,8 @@ class View:
         if self._hidden:
             sql += f" AND {table}.id NOT IN ({self._hidden})"
         if cases := [f"WHEN {space} THEN {ms:d}" for space, ms in self._spaces.items() if ms]:
-            sql += f" AND ({table}.hlc >> 16) > CASE {table}.space {' '.join(cases)} ELSE -1 END"
+            written_ms = hlc_wall_ms_sql(f"{table}.hlc")
+            sql += f" AND {written_ms} > CASE {table}.space {' '.join(cases)} ELSE -1 END"
         return sql
 
     def _binding(self, table: str) -> str:
@@ -202,7 +204,7 @@ class View:
         elif scope.include_invalidated:
             self._holds = "1"
         else:
-            self._holds = f"NOT {is_ended_by('(i.hlc >> 16)')}"
+            self._holds = f"NOT {is_ended_by(hlc_wall_ms_sql('i.hlc'))}"
         self._links_sql = f"""SELECT {_LINK_COLUMNS}, l.origin FROM {self._link_tables}
             WHERE {self._is_wanted} AND {self._holds}"""
 
@@ -449,7 +451,8 @@ class View:
                 SELECT m.rowid FROM marks m WHERE m.target = lanes.wanted AND m.lane = lanes.number
                 AND {self._in_scope("m")} AND (m.kind >= {MarkKind.INVALIDATION:d} OR (
                     m.valid_from <= :now AND :now < m.valid_until AND NOT EXISTS (
-                        SELECT 1 {self._binding("m")} AND i.valid_until <= max(:now, i.hlc >> 16))))
+                        SELECT 1 {self._binding("m")}
+                        AND i.valid_until <= max(:now, {hlc_wall_ms_sql("i.hlc")}))))
                 ORDER BY m.rank DESC, m.id DESC LIMIT :count)"""
         values = self._values | {"wanted": json.dumps(targets), "now": now_ms, "count": count}
         rows, origins = self._index.db.execute(sql, values), self._index.origins

@@ -51,6 +51,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import BodyState
 from hive.memory.reissue import cited_parents
 from hive.protocol.ports import StoreReader, replaced_by, standing_for
+from hive.wire.clock import hlc_wall_ms
 
 FILE_NAME: Final = "graph.sqlite3"
 VERSION: Final = 5
@@ -375,7 +376,7 @@ class GraphIndex:
                 if stance_of(fact.relation, fact.object) is None:
                     self._note_uses(names, lane, header.hlc, (fact.subject, fact.object))
             case InvalidateBody():
-                end = min(body.valid_until_ms or header.hlc >> 16, OPEN_END)
+                end = min(body.valid_until_ms or hlc_wall_ms(header.hlc), OPEN_END)
                 rows["invalidations"].append((*common, body.target, end))
                 marking = Marking(body.target.hex(), MarkKind.INVALIDATION, body.reason)
                 markings = [marking._replace(valid_until_ms=end)]

@@ -39,7 +39,7 @@ from hive.trust.crypto.keys import verify
 from hive.trust.verdicts import Sealed, Standing, Undecided
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
-from hive.wire.clock import HLC_AHEAD_MS_MAX
+from hive.wire.clock import HLC_AHEAD_MS_MAX, hlc_wall_ms
 from hive.wire.ids import ZERO_DIGEST, Digest, RecordId
 
 Forks: TypeAlias = dict[tuple[Digest, int], int]
@@ -159,7 +159,7 @@ def _is_writers_receipt(case: _Case) -> bool:
 
 
 def _was_leaf_valid(case: _Case) -> bool:
-    stamp_ms = case.delta.header.hlc >> 16
+    stamp_ms = hlc_wall_ms(case.delta.header.hlc)
     return case.was_valid(case.leaf, case.admitted_at_ms) and case.was_valid(case.leaf, stamp_ms)
 
 
@@ -168,11 +168,11 @@ def _was_writer_valid(case: _Case) -> bool:
 
 
 def _is_stamp_before_admission(case: _Case) -> bool:
-    return case.delta.header.hlc >> 16 <= case.admitted_at_ms + HLC_AHEAD_MS_MAX
+    return hlc_wall_ms(case.delta.header.hlc) <= case.admitted_at_ms + HLC_AHEAD_MS_MAX
 
 
 def _is_past(case: _Case) -> bool:
-    at_ms = max(case.delta.header.hlc >> 16, case.admitted_at_ms)
+    at_ms = max(hlc_wall_ms(case.delta.header.hlc), case.admitted_at_ms)
     return at_ms <= case.now_ms + HLC_AHEAD_MS_MAX
 
 

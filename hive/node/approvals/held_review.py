@@ -70,6 +70,7 @@ from hive.protocol.core import OwnNode
 from hive.protocol.policy.held_outcomes import HeldOutcome
 from hive.protocol.policy.held_writes import DropWrite, ReleaseWrite, Waiting
 from hive.trust.capability import FORGET_ANY, FORGET_OWN
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, Inception
 
 REVIEW_S: Final = 1.0
@@ -274,7 +275,9 @@ class HeldReview:
             return ""
         current = life.current
         if origins_in(draft.parents):  # a reissue need not follow the current version
-            return _changed(current.id) if current and current.hlc >> 16 > proposal.at_ms else ""
+            if current and hlc_wall_ms(current.hlc) > proposal.at_ms:
+                return _changed(current.id)
+            return ""
         if current is None:
             return _gone(base) if base else ""
         may_become_absent = current.expires_at_ms and not (base or is_final)
@@ -290,7 +293,9 @@ class HeldReview:
         if life.current is None:
             return _gone(target)
         newer = [
-            x for x in life.heads if x.text_id != named.text_id and x.text_hlc >> 16 > since_ms
+            x
+            for x in life.heads
+            if x.text_id != named.text_id and hlc_wall_ms(x.text_hlc) > since_ms
         ]
         return _changed(newer[-1].id) if newer else ""
 

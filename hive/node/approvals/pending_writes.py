@@ -24,6 +24,7 @@ from hive.protocol.refusals import STORE_FAILED, STORE_FULL
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.records import chain_digest
 from hive.trust.verification.chain import Chain
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, Inception
 
 _TIME_FIELDS: Final = ("expires_at_ms", "valid_from_ms", "valid_until_ms", "created_at_ms")
@@ -154,6 +155,6 @@ async def written_by(store: StoreReader, proposal: Proposal) -> list[DeltaId]:
             for delta in (each.delta for each in page)
             if WriteRef.of(delta.header.kind, delta.header.commitment) in proposal.writes
         ]
-        if page and page[0].delta.header.hlc >> 16 < proposal.at_ms:
+        if page and hlc_wall_ms(page[0].delta.header.hlc) < proposal.at_ms:
             break
     return found

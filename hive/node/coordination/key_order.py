@@ -45,6 +45,7 @@ from hive.protocol.limits.backoff import Delays
 from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.state.commits import Commits
 from hive.trust.capability import covers_namespace
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 WAIT_S_MAX: Final = 2
@@ -146,7 +147,7 @@ class KeyOrder(StoreFollower):
         latest = trio.current_time() + WAIT_S_MAX
         for held in stored:
             if held.delta.id in self._node.graph.uncommitted:
-                age_ms = clocks.read().wall_us // 1_000 - (held.delta.header.hlc >> 16)
+                age_ms = clocks.read().wall_us // 1_000 - hlc_wall_ms(held.delta.header.hlc)
                 deadline = trio.current_time() + WAIT_S_MAX - age_ms / 1_000
                 await self._await_commit(held, min(deadline, latest))
 
@@ -294,7 +295,8 @@ class KeyOrder(StoreFollower):
     def _found_at_s(self, id: bytes, period: Period | None) -> float:
         """After a period has ended, only a write that may still be in flight is checked again."""
         header = self._node.history.header_of(DeltaId(id)) if period else None
-        is_old = header and header.hlc >> 16 < clocks.read().wall_us // 1_000 - IN_FLIGHT_S * 1_000
+        in_flight_since_ms = clocks.read().wall_us // 1_000 - IN_FLIGHT_S * 1_000
+        is_old = header and hlc_wall_ms(header.hlc) < in_flight_since_ms
         return -math.inf if is_old else trio.current_time()
 
     async def pin(self, namespace: str, keys: Sequence[str], org: bytes | None = None) -> None:

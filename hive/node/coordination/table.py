@@ -35,7 +35,7 @@ from hive.node.runtime.followers.backlog import Need
 from hive.policy.table import Period
 from hive.protocol.coordination.messages import ANY_REVISION, TTL_MS_MAX, Change, Status, Verb
 from hive.protocol.coordination.table import ENDED_KEPT_MS, LOCK_US, NO_VALUE, Entry
-from hive.wire.clock import HLC_AHEAD_MS_MAX
+from hive.wire.clock import HLC_AHEAD_MS_MAX, hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
 Stored = Mapping[bytes, Sequence[Version]]
@@ -175,7 +175,7 @@ class KeyTable:
     def _rank(self, header: Header) -> tuple[int, int] | None:
         """The place of a version among those that a key can inherit; None for an ordered write."""
         if max(header.epochs, default=0) < self.ordering.epoch:
-            return header.hlc >> 16, header.hlc
+            return hlc_wall_ms(header.hlc), header.hlc
         if not (origins := origins_of(header)):
             return None
         first = self._node.history.header_of(origins[0].id)
@@ -259,7 +259,8 @@ class KeyTable:
             return Outcome.NONE
         if value.held and _signed(header) < _signed(value.held.delta.header):
             return Outcome.ENDED
-        if header.hlc >> 16 > self._asked_ms - LOCK_US // 1_000:  # its writer may yet commit it
+        writer_may_commit = hlc_wall_ms(header.hlc) > self._asked_ms - LOCK_US // 1_000
+        if writer_may_commit:
             return self._node.key_outcomes.of(self.ordering.prefix, id)
         return Outcome.FAILED if value.held else Outcome.ENDED
 

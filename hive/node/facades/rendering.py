@@ -16,6 +16,7 @@ from hive.node.presentation import views
 from hive.node.presentation.memory_cache import DecodedMemory
 from hive.node.presentation.views import View
 from hive.protocol.core import Core
+from hive.wire.clock import hlc_wall_ms
 
 
 class Renderer:
@@ -33,7 +34,7 @@ class Renderer:
         if (provenance := provenances.get(key)) is None:
             provenance = provenances[key] = views.provenance(self._core, delta)
         view = memory.fields | provenance
-        view["hlc_ms"], view["admitted_at_ms"] = header.hlc >> 16, memory.admitted_at_ms
+        view["hlc_ms"], view["admitted_at_ms"] = hlc_wall_ms(header.hlc), memory.admitted_at_ms
         # An embedded client gets the result without serialisation, and may modify it.
         view["tags"] = list(memory.content.tags)
         view["metadata"] = parse_metadata(memory.content.metadata)
@@ -48,7 +49,11 @@ class Renderer:
         key = header.author, header.leaf, header.writer, receipt.node_record, header.parents
         if (provenance := provenances.get(key)) is None:
             provenance = provenances[key] = views.provenance(self._core, delta)
-        own = {"hlc_ms": header.hlc >> 16, "admitted_at_ms": receipt.admitted_at_ms, "chain": []}
+        own = {
+            "hlc_ms": hlc_wall_ms(header.hlc),
+            "admitted_at_ms": receipt.admitted_at_ms,
+            "chain": [],
+        }
         return {**views.content_view(delta, content), **provenance, **own}
 
     def log_entry(self, held: Held) -> View:

@@ -28,7 +28,7 @@ from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
 from hive.trust.identity.departures import departures
 from hive.trust.records import FreshnessRecord
-from hive.wire.clock import MILLISECOND_US, Hlc, hlc_wall_us
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import RecordId
 
 META: Final = "deliveries"
@@ -223,7 +223,7 @@ class Deliveries:
         """A write that is older than the sharing has waited only since that began."""
         node = self._node
         times_ms = [
-            hlc_wall_us(Hlc(queued.write.after_hlc)) // MILLISECOND_US
+            hlc_wall_ms(queued.write.after_hlc)
             for queued in node.facades.approvals.drafts.queued.values()
             if covers_namespace(namespace, queued.write.namespace) and not queued.write.refusal
         ]
@@ -234,7 +234,7 @@ class Deliveries:
             confirmed = self._confirmed(head)
             count += head.sequence - confirmed
             for held in node.store.chain_slice(head.chain, confirmed + 1, 1):
-                written_ms = hlc_wall_us(held.delta.header.stamp) // MILLISECOND_US
+                written_ms = hlc_wall_ms(held.delta.header.stamp)
                 times_ms.append(max(shared_ms, written_ms))
         return Waiting(count, queued_count, min(times_ms, default=None))
 

@@ -44,6 +44,7 @@ from hive.store.lmdb.store import LmdbStore
 from hive.trust.capability import FORGET_ANY, FORGET_OWN, INVALIDATE, RECALL, SUPERSEDE
 from hive.trust.identity.issuing import names_of
 from hive.trust.verification.chain import Chain
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId
 
 _DENIALS: Final = frozenset(each.code for each in (NOT_COVERED, LAW_DENIED, REVOKED))
@@ -171,7 +172,7 @@ def require_open(
 
 def may_reissue(node: Sharer, header: Header) -> bool:
     """Whether `require_open` lets the repair of a fork write a delta again in its namespace."""
-    naming = Naming(header.namespace, header.hlc >> 16)
+    naming = Naming(header.namespace, hlc_wall_ms(header.hlc))
     try:
         require_open(node, header.namespace, [header.kind], naming)
     except SharingStopped:

@@ -36,6 +36,7 @@ from hive.trust.identity.issuing import names_of
 from hive.trust.records import AgentRecord, NodeRecord, RootRecord
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.state import TrustState
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, Digest, Inception, RecordId
 from hive.wire.schema import Record
 
@@ -228,7 +229,7 @@ def provenance(core: Core, delta: Delta) -> View:
         **({"writer_label": label} if writer and label != writer.name else {}),
         "writer_org_name": writer.org_name if writer else "",
         "region": writer.region if writer else "",
-        "hlc_ms": delta.header.hlc >> 16,
+        "hlc_ms": hlc_wall_ms(delta.header.hlc),
         "admitted_at_ms": proof.receipt.admitted_at_ms if proof else 0,
         "time_attested_by": "admitting node",
         "chain": chain_view(core, leaf),
@@ -349,7 +350,7 @@ def content_view(delta: Delta, content: Content) -> View:
         "priority": content.priority,
         "confidence": content.confidence,
         "metadata": parse_metadata(content.metadata),
-        "created_at_ms": content.created_at_ms or delta.header.hlc >> 16,
+        "created_at_ms": content.created_at_ms or hlc_wall_ms(delta.header.hlc),
         "supersedes": content.supersedes.hex() if content.supersedes else None,
         **({} if content.key is None else {"key": content.key}),
         **({"expires_at_ms": at_ms} if (at_ms := expires_at_ms(delta.header)) else {}),
@@ -370,7 +371,7 @@ def log_view(core: Core, held: Held) -> View:
         "author_name": leaf.name if leaf else "",
         "org_name": leaf.org_name if leaf else "",
         "foreign": leaf is None or leaf.org != core.own.org,
-        "hlc_ms": held.delta.header.hlc >> 16,
+        "hlc_ms": hlc_wall_ms(held.delta.header.hlc),
         "text": text[:LINE_TEXT_MAX],
         "is_cut": len(text) > LINE_TEXT_MAX,
     }

@@ -18,6 +18,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.reissue import is_relocated
 from hive.node.presentation import views
 from hive.protocol.ports import Row, StoreReader
+from hive.wire.clock import hlc_wall_ms
 
 _PAGE_COUNT: Final = 128
 
@@ -38,7 +39,7 @@ async def possibly_changed(store: StoreReader, after: Row | None, restored_ms: i
         for held in page:
             header = held.delta.header
             is_update = header.kind == Kind.SUPERSEDE
-            is_due = is_update and (expires_at_ms(header) or header.hlc >> 16 < restored_ms)
+            is_due = is_update and (expires_at_ms(header) or hlc_wall_ms(header.hlc) < restored_ms)
             if header.kind == Kind.FORGET or is_due or is_relocated(header):
                 ids += concerned_ids(held)
         after = Row(page[-1].row)

@@ -31,7 +31,7 @@ from hive.protocol.state.revivals import note_revival
 from hive.trust.capability import FORGET_ANY
 from hive.trust.verification.chain import Chain
 from hive.wire import merkle
-from hive.wire.clock import MILLISECOND_US
+from hive.wire.clock import MILLISECOND_US, hlc_wall_ms
 from hive.wire.ids import DeltaId, Inception, RecordId
 
 Proven: TypeAlias = BoundedMap[Check, None]
@@ -196,7 +196,7 @@ class Committer:
         leaf, writer, lapsed = judgement.leaf, judgement.writer, self.view.access.lapsed
         if leaf is None or writer is None or lapsed is None:
             return []
-        at_ms = max(judgement.admitted_at_ms, judgement.run.last_stamp >> 16)
+        at_ms = max(judgement.admitted_at_ms, hlc_wall_ms(judgement.run.last_stamp))
         is_lapsed = at_ms > leaf.not_after_ms or judgement.admitted_at_ms > writer.not_after_ms
         return lapsed.mark(judgement.header.namespace) if is_lapsed else []
 

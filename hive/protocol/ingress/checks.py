@@ -60,7 +60,14 @@ from hive.protocol.refusals import Refusal
 from hive.trust.identity.departures import departures
 from hive.trust.verdicts import Sealed, Undecided
 from hive.trust.verification.chain import Chain
-from hive.wire.clock import HLC_AHEAD_MS_MAX, MILLISECOND_US, SECOND_US, Now, is_too_far_ahead
+from hive.wire.clock import (
+    HLC_AHEAD_MS_MAX,
+    MILLISECOND_US,
+    SECOND_US,
+    Now,
+    hlc_wall_ms,
+    is_too_far_ahead,
+)
 from hive.wire.ids import DeltaId, RecordId
 from hive.wire.version import NEW_FORMATS
 
@@ -325,7 +332,7 @@ def leaf_was_valid(judgement: Judgement, view: View) -> Verdict | None:
     was_valid = partial(_was_valid, judgement, view, leaf)
     if not was_valid(judgement.admitted_at_ms):
         return _expired(refusals.LEAF_NOT_VALID, leaf, judgement)
-    if was_valid(run.first.hlc >> 16) and was_valid(run.last_stamp >> 16):
+    if was_valid(hlc_wall_ms(run.first.hlc)) and was_valid(hlc_wall_ms(run.last_stamp)):
         return None
     return judgement.of_one(Refusal(refusals.LEAF_NOT_VALID, leaf.name))
 
@@ -355,7 +362,7 @@ def _expired_part(chain: Chain, judgement: Judgement) -> str:
 
 
 def stamp_fits_admission(judgement: Judgement, view: View) -> Verdict | None:
-    if judgement.run.last_stamp >> 16 <= judgement.admitted_at_ms + HLC_AHEAD_MS_MAX:
+    if hlc_wall_ms(judgement.run.last_stamp) <= judgement.admitted_at_ms + HLC_AHEAD_MS_MAX:
         return None
     return judgement.of_one(Refusal(refusals.STAMP_AHEAD))
 
@@ -367,7 +374,7 @@ def is_not_from_the_future(judgement: Judgement, view: View) -> Verdict | None:
         return Refusal(refusals.FROM_THE_FUTURE)
     if is_too_far_ahead(last, wall_us):
         return judgement.of_one(Refusal(refusals.FROM_THE_FUTURE))
-    due_us = max(judgement.admitted_at_ms, last >> 16) * MILLISECOND_US
+    due_us = max(judgement.admitted_at_ms, hlc_wall_ms(last)) * MILLISECOND_US
     if not judgement.is_own and due_us > wall_us:
         return Waiting(refusals.FROM_THE_FUTURE, until_us=due_us)
     return None
@@ -399,7 +406,7 @@ def epochs_are_in_force(judgement: Judgement, view: View) -> Verdict | None:
     is_leased = header.lease and header.epochs != (FIRST_EPOCH,) and policy.had(header.epochs)
     is_known = is_leased or view.epochs.permits(header.epochs, header.lease)
     if is_known and not (
-        policy and policy.is_stale(header.epochs[-1], judgement.run.last_stamp >> 16)
+        policy and policy.is_stale(header.epochs[-1], hlc_wall_ms(judgement.run.last_stamp))
     ):
         return None
     return judgement.of_one(Voided(refusals.WRONG_EPOCH))

@@ -45,7 +45,7 @@ from hive.protocol.state.abandoned import is_abandoned
 from hive.protocol.state.handed_over import with_handed_over
 from hive.trust.identity.departures import departures
 from hive.trust.verification.state import TrustState
-from hive.wire.clock import MILLISECOND_US, SECOND_US, Now
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Now, hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
 DROPPED_META: Final = "dropped/"
@@ -165,7 +165,7 @@ class CutOffKeeper:
         it. Nobody chose to cut off an abandoned write, so that is kept until it is restored."""
         core = self._core
         delta = kept.delta
-        since_ms = max(kept.cut_at_ms, delta.header.hlc >> 16)
+        since_ms = max(kept.cut_at_ms, hlc_wall_ms(delta.header.hlc))
         is_undecided = bool(delta.header.lease) and core.policies.is_syncing()
         may_be_abandoned = is_undecided or is_abandoned(core.access, core.trust, delta)
         if delta.body and may_be_abandoned and not restored_reissues(core, delta.id, delta.header):

@@ -21,7 +21,7 @@ from hive.protocol.policy.held_outcomes import NOTE_BYTES_MAX, Drops
 from hive.protocol.ports import DropMeta, PutMeta, Row, StoreReader, Write, noted
 from hive.trust.capability import NAMESPACE_BYTES_MAX
 from hive.trust.crypto.keys import SIGNATURE_BYTES
-from hive.wire.clock import Hlc
+from hive.wire.clock import Hlc, hlc_wall_ms
 from hive.wire.codec import Array, Integer, Octets, Text
 from hive.wire.ids import DIGEST_BYTES, DeltaId, FederationId, Inception, RecordId
 from hive.wire.schema import Record, record
@@ -84,7 +84,9 @@ class Queued:
         )
         body = parse_body_untrusted(write.kind, write.body)
         draft = Draft(Kind(write.kind), body, write.parents)
-        batch = compose(pen, [draft], None, Hlc(write.after_hlc), (write.after_hlc >> 16) * 1_000)
+        batch = compose(
+            pen, [draft], None, Hlc(write.after_hlc), hlc_wall_ms(write.after_hlc) * 1_000
+        )
         (delta,) = attach(batch, bytes(SIGNATURE_BYTES))
         version = version_of(delta, body, org.hex())
         if write.kind == Kind.INVALIDATE:
@@ -97,7 +99,7 @@ class Queued:
 
     @property
     def at_ms(self) -> int:
-        return self.held.delta.header.hlc >> 16
+        return hlc_wall_ms(self.held.delta.header.hlc)
 
     @property
     def is_forget(self) -> bool:

@@ -42,7 +42,7 @@ from hive.protocol.state.abandoned import is_abandoned, record_exclusions
 from hive.protocol.state.namespace_scan import namespaces_under
 from hive.protocol.state.watermarks import Coverage, WatermarkCheck
 from hive.trust.seals.head_tree import HeadRoot
-from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now
+from hive.wire.clock import MILLISECOND_US, SECOND_US, Hlc, MonotonicUs, Now, hlc_wall_ms
 from hive.wire.ids import DeltaId, Digest, RecordId
 
 RESET_REVIEWED_META: Final = "policy-cut-reviewed/reset"
@@ -345,7 +345,9 @@ class WatermarkReview(Component):
 
 def is_stale(policies: PolicyTable, header: Header) -> bool:
     """Whether a delta is dated well after its epoch was replaced. No watermark can release it."""
-    return policies.of(header.namespace).is_stale(max(header.epochs, default=0), header.hlc >> 16)
+    return policies.of(header.namespace).is_stale(
+        max(header.epochs, default=0), hlc_wall_ms(header.hlc)
+    )
 
 
 def _reviewed(watermark: Watermark) -> PutMeta:

@@ -34,7 +34,7 @@ from hive.protocol.recovery.catch_up import CatchUp
 from hive.protocol.recovery.replay import Replay, Step
 from hive.protocol.recovery.withdrawals import Withdrawals
 from hive.trust.records import chain_digest
-from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_at
+from hive.wire.clock import MILLISECOND_US, SECOND_US, MonotonicUs, Now, hlc_at, hlc_wall_ms
 from hive.wire.ids import Digest, Inception, PeerId
 from hive.wire.version import EXTENSIONS
 
@@ -91,7 +91,9 @@ class Healing(Component):
         if withdrawn:
             self._pass_at_us = now.monotonic_us
         kept_ms = now.wall_us // MILLISECOND_US - self._dispatcher.write_queue.cut_off.keep_ms
-        if any(self._is_own(each.header) and each.last_hlc >> 16 > kept_ms for each in withdrawn):
+        if any(
+            self._is_own(each.header) and hlc_wall_ms(each.last_hlc) > kept_ms for each in withdrawn
+        ):
             self.branches.start(now)
 
     def _is_own(self, header: Header) -> bool:
@@ -181,7 +183,7 @@ class Healing(Component):
         self._follow_clock(now)
         assert self._awake is not None
         fork = self._forks.get(delta.header.chain)
-        if fork and self._awake.wall_us // MILLISECOND_US <= delta.header.hlc >> 16:
+        if fork and self._awake.wall_us // MILLISECOND_US <= hlc_wall_ms(delta.header.hlc):
             proof = fork[0]
             if delta.id in (proof.first.id, proof.second.id):
                 self._dispatcher.write_queue.retry_later(

@@ -23,6 +23,7 @@ from hive.trust.revocation import RETIRED, ROTATED
 from hive.trust.verdicts import Sealed
 from hive.trust.verification.chain import Chain
 from hive.trust.verification.checks import begins_ms
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, RecordId
 
 
@@ -68,7 +69,7 @@ def repeatable_targets(core: Core, forget: Delta) -> dict[DeltaId, Header]:
     return {
         id: header
         for id, header in open_targets(core, forget).items()
-        if header.hlc >> 16 < retired_ms
+        if hlc_wall_ms(header.hlc) < retired_ms
         or any(each.forgetting == forget.id for each in core.reader.forgets_of(id))
     }
 

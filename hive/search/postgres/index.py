@@ -73,6 +73,7 @@ from hive.search.storage.catalogue import (
 from hive.store.postgres.database import Database
 from hive.store.postgres.halves import rewrite_entries
 from hive.store.postgres.schema import CLEAR_SEARCH, Connection
+from hive.wire.clock import hlc_wall_ms
 
 FEED_ROWS: Final = 256
 LOADED_ROWS_MAX: Final = 256
@@ -459,7 +460,7 @@ def _table_row(entry: Entry, vector: bytes) -> dict[str, Any]:
         "hlc": min(row.hlc, FOREVER),
         "role": row.role.value,
         "target": row.target or None,
-        "created_ms": min(row.created_at_ms or row.hlc >> 16, FOREVER),
+        "created_ms": min(row.created_at_ms or hlc_wall_ms(row.hlc), FOREVER),
         "from_ms": min(row.valid_from_ms or -FOREVER, FOREVER),
         "until_ms": min(row.valid_until_ms or FOREVER, FOREVER),
         "thread": label_hash(owner, name) if is_threaded else None,

@@ -34,6 +34,7 @@ from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns
 from hive.search.text.analysis import LANGUAGE_TERMS, QueryTerms, terms, variant_terms
 from hive.search.text.languages import WITH_VARIANTS
 from hive.search.text.names import name_terms
+from hive.wire.clock import hlc_wall_ms
 
 Scores: TypeAlias = NDArray[np.signedinteger[Any]]
 """A value for each row. It may have only 32 bits, so widen it before a large product."""
@@ -198,7 +199,7 @@ class Corpus:
         starts = self.starts(positions)
         created = self._take(lambda layout: layout.times[0], positions)
         dated = np.where(starts > 0, starts, created)
-        return stamps, np.where(dated >= stamps >> 16, stamps, np.maximum(dated, 0) << 16)
+        return stamps, np.where(dated >= hlc_wall_ms(stamps), stamps, np.maximum(dated, 0) << 16)
 
     def _take(self, column: Callable[[Layout], Integers], positions: Integers) -> Integers:
         """Reads some rows of a column without joining the whole of it."""

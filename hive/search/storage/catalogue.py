@@ -27,6 +27,7 @@ from hive.memory.queries.where import Clause
 from hive.search.backend import Attributes, Role, key_order, split_source
 from hive.search.storage.dictionary import Prefix, label_value
 from hive.search.storage.fields import FieldColumns, KeyTable
+from hive.wire.clock import hlc_wall_ms
 
 Mask: TypeAlias = NDArray[np.bool_]
 Integers: TypeAlias = NDArray[np.int64]
@@ -130,7 +131,7 @@ class Catalogue:
             min(row.hlc, FOREVER),
             int.from_bytes(delta_id[:ID_PREFIX_BYTES]),
             row.role,
-            min(row.created_at_ms or row.hlc >> 16, FOREVER),
+            min(row.created_at_ms or hlc_wall_ms(row.hlc), FOREVER),
             min(row.valid_from_ms or -FOREVER, FOREVER),
             min(row.valid_until_ms or FOREVER, FOREVER),
             # The author is part of the key, so nobody can insert rows into another's document.

@@ -26,6 +26,7 @@ from hive.protocol.ports import (
 from hive.protocol.state.rule_table import merge_stored_regions
 from hive.protocol.state.withdrawn import stored_withdrawals
 from hive.store.lmdb.reader import LmdbReader
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DeltaId, Digest
 
 _PAGE: Final = 256
@@ -100,7 +101,7 @@ def _catch_up_log(
     common_count = bisect_left(
         both, True, key=lambda at: newer.at(chain, at) != restored.at(chain, at)
     )
-    yield Truncate(chain, common_count, keep_at_ms=max(1, newer.newest_hlc() >> 16))
+    yield Truncate(chain, common_count, keep_at_ms=max(1, hlc_wall_ms(newer.newest_hlc())))
     for first in range(common_count + 1, end + 1, _PAGE):
         page = newer.chain_slice(chain, first, min(_PAGE, end + 1 - first))
         for sequence, held in enumerate(page, first):

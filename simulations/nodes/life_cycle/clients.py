@@ -12,6 +12,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Final
 
 from hive.errors import HiveError, NotYetReplicated, QuorumNotMet, Refused, StoreError
+from hive.wire.clock import hlc_wall_ms
 
 from ..deployments.faults import striking, victim_of
 from ..machine import NodeDown
@@ -345,7 +346,7 @@ class Clients:
                     each
                     for each, writer in self._writers.items()
                     if writer != node and each.kind == "version" and each.id not in write.targets
-                    if at_ms - (each.stamp >> 16) <= CONCURRENT_MS
+                    if at_ms - hlc_wall_ms(each.stamp) <= CONCURRENT_MS
                 }
                 model = Model(replace(holdings, logged=holdings.logged - concurrent), at_ms)
                 memory, base = model.memory_of(write.targets[0]), model.find(write.targets[0])

@@ -51,6 +51,7 @@ from hive.trust.records import RevocationRecord, chain_digest
 from hive.trust.revocation import COMPROMISED
 from hive.trust.verdicts import Sealed, Undecided
 from hive.trust.verification.chain import Chain
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.codec import INTEGER_MAX
 from hive.wire.ids import DeltaId, Digest, RecordId
 
@@ -298,7 +299,9 @@ class Finality:
         reader = self._core.reader
         missing = reader.missing_bodies(MISSING_BODY_COUNT_MAX)
         headers = [held.delta.header for held in map(reader.delta, missing) if held]
-        is_awaited = any(each.namespace in names and each.hlc >> 16 <= at_ms for each in headers)
+        is_awaited = any(
+            each.namespace in names and hlc_wall_ms(each.hlc) <= at_ms for each in headers
+        )
         return not is_awaited and len(missing) < MISSING_BODY_COUNT_MAX
 
     def _late(self, head: Head, first: int, at_ms: int) -> Iterator[DeltaId]:
@@ -307,7 +310,7 @@ class Finality:
         count = 1
         while first <= head.sequence:
             for held in self._core.reader.chain_slice(head.chain, first, count):
-                if held.delta.header.hlc >> 16 > at_ms:
+                if hlc_wall_ms(held.delta.header.hlc) > at_ms:
                     return
                 yield held.delta.id
             first, count = first + count, PAGE_COUNT

@@ -34,6 +34,7 @@ from hive.protocol.certified_log.ledger import STATE_BYTES_MAX
 from hive.protocol.certified_log.storage import Storage
 from hive.protocol.core import Core
 from hive.protocol.fields import Id, Identity, Number
+from hive.wire.clock import hlc_wall_ms
 from hive.wire.codec import Flag
 from hive.wire.ids import Digest
 from hive.wire.schema import Many, Part, Record, part, record
@@ -319,7 +320,7 @@ class RootIndex(LogCatalogue):
             if blinded(reader.at(chain, head.sequence) or b"") != head.commitment:
                 return False
         following = reader.chain_slice(chain, old.head.sequence + 1, 1)
-        is_on_time = any(each.delta.header.hlc >> 16 > new.from_ms for each in following)
+        is_on_time = any(hlc_wall_ms(each.delta.header.hlc) > new.from_ms for each in following)
         return is_on_time or new.from_ms <= old.from_ms
 
     # Queries.
