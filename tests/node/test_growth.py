@@ -8,13 +8,11 @@ from hive import connect, initialise
 from hive.errors import ConfigError
 from hive.importers.exporting import export_lines
 from hive.node.erasure.eraser import Eraser
-from hive.node.facades.retention import Retention
 from hive.node.home import Home
 from hive.node.identity.records import compact
 from hive.store.lmdb.blocks import is_block, run_in
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, open_environment
-from tests.compatibility.release import eventually
 from tests.support.store.row_counts import counting_rows, update_indexes
 
 COUNT = 640
@@ -68,19 +66,6 @@ def test_the_consistency_check_finds_damage_in_the_middle_of_a_block(home, tmp_p
         assert [each.table for each in check(store)] == [table]
 
 
-def await_expiry_scan(client):
-    """Until the node has scanned its newest rows, a listing checks each page for expiries."""
-    answers, ask = [], Retention.may_hold_expired
-
-    def recorded(*given):
-        answers.append(ask(*given))
-        return answers[-1]
-
-    with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(Retention, "may_hold_expired", recorded)
-        eventually(lambda: client.list() and not answers[-1])
-
-
 def test_an_export_reads_each_row_twice_and_equals_that_of_an_older_node(home, monkeypatch):
     def older_list(self, **options):
         if "brief" in options:
@@ -92,7 +77,6 @@ def test_an_export_reads_each_row_twice_and_equals_that_of_an_older_node(home, m
             client.call("kg_invalidate", id=(id := client.remember(text)["id"]))
         client.update(id, tags=["old"])
         update_indexes(client)
-        await_expiry_scan(client)
         with counting_rows() as rows:
             export = export_lines(client)
         brief, full = (client.list(brief=each)["memories"] for each in (True, False))

@@ -300,7 +300,9 @@ class ForgetFilter:
             return held if _contains(self._needle, held) or item_of(call.node, held.delta) else None
 
         while True:
-            ids = await call.node.indexer.select(namespaces, wanted, SCAN_COUNT, before)
+            ids = await call.node.indexer.select(
+                namespaces, wanted, SCAN_COUNT, before, include_expired=True
+            )
             if not (page := list(filter(None, await paced_map(call.get, ids)))):
                 break
             for held in filter(None, await paced_map(candidate, page)):

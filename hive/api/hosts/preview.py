@@ -57,7 +57,7 @@ async def _current_memories(call: Call, layout: Layout) -> list[Held]:
     reader = call.node.relocator.finder().reader
     namespaces = call.namespaces(layout.home)
     count = sum((await call.node.indexer.counts(namespaces)).values()) + len(reader.writes)
-    select = partial(reader.unexpired, namespaces, NO_FILTER)
+    select = partial(call.node.indexer.select, namespaces, NO_FILTER)
     ids = await reader.page(select, layout.home, NO_FILTER, (count + 1, None, 0))
     return list(filter(None, await paced_map(reader.get, reversed(ids))))
 

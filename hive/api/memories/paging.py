@@ -147,7 +147,7 @@ class Listing:
         """What the search index and the outbox list."""
         reader = self._reader(start)
         bounded = replace(self._wanted, snapshot=self._snapshot(start) if start else None)
-        select = partial(reader.unexpired, self.namespaces, bounded)
+        select = partial(self._call.node.indexer.select, self.namespaces, bounded)
         return await reader.page(select, self._prefix, self._wanted, window)
 
     async def _with_changes(self, start: Start, ids: list[DeltaId], count: int) -> list[DeltaId]:
@@ -192,7 +192,7 @@ class Listing:
                     latest[position] = memory.current
             elif memory.then and oldest <= memory.then < before:
                 id = memory.then[1]
-                if id not in listed or self._is_past_retention(id):
+                if id not in listed:
                     replaced.add(id)
                     latest[memory.then] = memory.current
         positions = {
@@ -202,11 +202,6 @@ class Listing:
         }
         passing = await self._passing(reader, list(positions))
         return {id: positions[id] for id in passing}, replaced
-
-    def _is_past_retention(self, id: DeltaId) -> bool:
-        """The index lists such a version until it is removed."""
-        held = self._call.node.store.delta(id)
-        return held is not None and self._call.node.retention.has_ended(held.delta.header)
 
     def _sent_position(self, position: Position) -> Position:
         """The new position of a queued write that has been sent; any other stays."""
@@ -218,6 +213,7 @@ class Listing:
     async def _changed(self, start: Start, period: tuple[int, int]) -> list[ChangedMemory]:
         node, now_ms = self._call.node, self._call.now_ms
         snapshot = self._snapshot(start)
+        cutoffs_ms = node.retention.cutoffs_ms(self.namespaces)
         coordinated = [
             name
             for name in (self.namespaces if node.graph.displaced else ())
@@ -225,7 +221,7 @@ class Listing:
         ]
 
         def read(index: GraphIndex) -> list[ChangedMemory]:
-            reader = LifeReader(index, now_ms)
+            reader = LifeReader(index, now_ms, lambda name: cutoffs_ms.get(name, 0))
             return changed_memories(index, reader, self.namespaces, coordinated, snapshot, period)
 
         return await node.graph.read_always(read, need=Need(self.namespaces))

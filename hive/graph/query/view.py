@@ -25,6 +25,7 @@ from hive.graph.storage.index import GraphIndex
 from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Version
+from hive.memory.reissue import first_signed_ms
 from hive.wire.clock import hlc_wall_ms, hlc_wall_ms_sql
 from hive.wire.ids import DeltaId
 
@@ -163,7 +164,7 @@ class View:
 
     def has_expired(self, held: Held) -> bool:
         header = held.delta.header
-        return hlc_wall_ms(header.hlc) <= self._expired_ms.get(header.namespace, 0)
+        return first_signed_ms(header) <= self._expired_ms.get(header.namespace, 0)
 
     def _in_scope(self, table: str) -> str:
         # The unary plus keeps the planner from choosing an index for these conditions.
@@ -176,6 +177,8 @@ class View:
             sql += f" AND +{table}.row NOT IN hidden_rows"
         if self._index.hidden.targets:
             sql += f" AND +{table}.id NOT IN hidden_ids"
+        if table == "m" and self._index.expiries:  # a memory's only statements are marks
+            sql += " AND NOT has_expired(m.row)"
         if self._hidden:
             sql += f" AND {table}.id NOT IN ({self._hidden})"
         if cases := [f"WHEN {space} THEN {ms:d}" for space, ms in self._spaces.items() if ms]:

@@ -30,9 +30,8 @@ class HiddenIds:
         self.ids: frozenset[bytes] = frozenset()
         """The targets and the edits."""
         db.execute("CREATE TEMP TABLE hidden_ids (id BLOB PRIMARY KEY) WITHOUT ROWID")
-        versions.on_change = self._note_change
 
-    def _note_change(self, families: Collection[int]) -> None:
+    def note_change(self, families: Collection[int]) -> None:
         """Only a change to a target's family can change the edits, so other writes cost little."""
         if self.targets and families and not self._is_stale:
             sql = """SELECT 1 FROM json_each(?) CROSS JOIN versions ON family = value

@@ -19,7 +19,7 @@ import hashlib
 import json
 import sqlite3
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import closing, contextmanager
 from itertools import chain
 from operator import itemgetter
@@ -39,6 +39,8 @@ from hive.graph.marks import (
 )
 from hive.graph.model import OPEN_END, Fact, Origin, fact_of
 from hive.graph.storage.deltas import Deltas, FetchedDeltas, intact_body
+from hive.graph.storage.expiries import SCHEMA as EXPIRIES_SCHEMA
+from hive.graph.storage.expiries import Expiries
 from hive.graph.storage.hidden import HiddenIds
 from hive.graph.storage.sql import ROWS_PER_STATEMENT, insert_rows, placeholders, select_in
 from hive.graph.storage.versions import SCHEMA as VERSIONS_SCHEMA
@@ -187,13 +189,25 @@ class GraphIndex:
         self._is_frozen = False
         self._connect()
         self.versions = VersionTable(self.db, deltas)
+        self.versions.on_change = self._note_change
         self.hidden = HiddenIds(self.db, self.versions)
+        self.expiries = Expiries(self.db, self.versions)
         for _, *fields in self.db.execute("SELECT * FROM origins ORDER BY number"):
             self._register(Origin(*fields))
         position = self.db.execute("SELECT last_row, last_id FROM progress").fetchone()
         self.last_row: int = position[0]
         self.last_id: bytes = position[1]
         self._has_gaps = self.newest_ahead() is not None
+
+    def _note_change(self, families: Collection[int]) -> None:
+        self.hidden.note_change(families)
+        self.expiries.note_change(families)
+
+    def fill_expiries(self, reader: StoreReader) -> None:
+        """Completes a file that an earlier release has written to. Call it before `add`."""
+        last_row, _ = self.newest_ahead() or (self.last_row, b"")
+        with self.transaction():
+            self.expiries.fill(reader, self.last_row, last_row)
 
     def newest_ahead(self) -> tuple[int, bytes] | None:
         """The row and id of the newest delta that was indexed beyond `last_row`."""
@@ -227,6 +241,7 @@ class GraphIndex:
                 """CREATE TABLE IF NOT EXISTS later_blinded (
                 part INT, key INT, id INT, PRIMARY KEY (part, key, id)) WITHOUT ROWID"""
             )
+            self.db.executescript(EXPIRIES_SCHEMA)
             self.db.execute("CREATE TEMP TABLE hidden_rows (row INTEGER PRIMARY KEY)")
         except sqlite3.Error:
             self.db.close()
@@ -321,6 +336,7 @@ class GraphIndex:
                 for held, _ in batch:
                     self._follow_reissues(reader, held.delta)
             self.versions.add([held for held, _ in batch])
+            self.expiries.add((held for held, _ in batch), position[0])
             self.db.execute("UPDATE progress SET last_row = ?, last_id = ?", position)
             if is_ahead or self._has_gaps:
                 self.db.execute("DELETE FROM ahead WHERE row <= ?", position[:1])
@@ -438,7 +454,8 @@ class GraphIndex:
 
     def with_statements(self, rows: Sequence[int]) -> list[int]:
         """Those of the store's rows for which `erase` would delete anything."""
-        tests = [f"EXISTS (SELECT 1 FROM {table} WHERE row = value)" for table in _STATEMENT_TABLES]
+        tables = *_STATEMENT_TABLES, "expiries"
+        tests = [f"EXISTS (SELECT 1 FROM {table} WHERE row = value)" for table in tables]
         sql = f"""SELECT value FROM json_each(?) WHERE {" OR ".join(tests)}
             OR EXISTS (SELECT 1 FROM versions WHERE body = {BodyState.STORED:d} AND row = value)"""
         return [row for (row,) in self.db.execute(sql, (json.dumps(rows),))]
@@ -450,6 +467,7 @@ class GraphIndex:
             for start in range(0, len(rows), ROWS_PER_STATEMENT):
                 some = rows[start : start + ROWS_PER_STATEMENT]
                 deleted += self._delete(some)
+            self.expiries.erase(rows)  # these hold no text, so they need no scrub
             if deleted:
                 self.db.execute("UPDATE progress SET needs_scrub = 1")
         self.hidden_rows.difference_update(rows)
@@ -557,6 +575,7 @@ class GraphIndex:
         targets = self.hidden.targets
         self.hidden = HiddenIds(self.db, self.versions)
         self.set_hidden(targets)
+        self.expiries = Expiries(self.db, self.versions)
 
     def written(self, namespace: str, author: str, facts: Sequence[Fact]) -> dict[Fact, bytes]:
         """The ids of those facts that this author has already written in this namespace."""

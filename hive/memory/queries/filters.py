@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import field
 from typing import Final, NamedTuple
 
 from hive.lazy_dataclass import dataclass
@@ -26,6 +27,38 @@ class Corrections(NamedTuple):
 
 NO_CORRECTIONS: Final = Corrections()
 UNBOUNDED: Final = 2**63 - 1
+
+
+class Cutoff(NamedTuple):
+    """The entries of a namespace whose timestamps are not after a time."""
+
+    namespace: str
+    up_to_ms: int
+    org: bytes = b""
+    """If set, only this organisation's entries."""
+
+
+class Ended(NamedTuple):
+    """Entries that no reader may see, although a search index still has them.
+
+    They match no filter and count in no statistic, and an invalidation among them has no effect.
+    An update among them still replaces its target, as it does after its erasure.
+    """
+
+    rows: frozenset[int] = frozenset()
+    """Rows of the store that have expired, are hidden or await removal from the index."""
+    cutoffs: tuple[Cutoff, ...] = ()
+    """What is past its namespace's retention period."""
+
+    def namespaces_by_cutoff(self) -> dict[tuple[int, bytes], list[str]]:
+        """By `up_to_ms` and `org`. One retention period can cover thousands of namespaces."""
+        found: dict[tuple[int, bytes], list[str]] = {}
+        for namespace, up_to_ms, org in self.cutoffs:
+            found.setdefault((up_to_ms, org), []).append(namespace)
+        return found
+
+
+NOTHING_ENDED: Final = Ended()
 
 
 class Snapshot(NamedTuple):
@@ -74,6 +107,8 @@ class RecallFilter:
     """Set by a listing, to treat the deltas outside it as never written."""
     corrections: Corrections = NO_CORRECTIONS
     """Set by the node for its own index; see `hive.graph.life_cycle.corrections`."""
+    ended: Ended = field(default=NOTHING_ENDED, repr=False)
+    """Set by the node for its own index."""
 
 
 NO_FILTER: Final = RecallFilter()

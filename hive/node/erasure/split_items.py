@@ -115,7 +115,9 @@ async def _candidates(
 async def _part_ids(node: Memories, namespace: str, org: bytes, key_prefix: str) -> list[DeltaId]:
     wanted = RecallFilter(orgs=(org,), key_prefix=key_prefix, include_superseded=True)
     ids, before = list[DeltaId](), None
-    while page := await node.indexer.select([namespace], wanted, _PAGE_COUNT, before):
+    while page := await node.indexer.select(
+        [namespace], wanted, _PAGE_COUNT, before, include_expired=True
+    ):
         ids += page
         if (last := next(filter(None, map(node.store.delta, reversed(page))), None)) is None:
             break

@@ -5,7 +5,7 @@ It is the first half of the read gate; `hive.api.read_gate` checks the finished 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 
 from hive.memory.deltas.bodies import Body, Content
 from hive.memory.deltas.delta import Header
@@ -26,7 +26,7 @@ class Retention:
 
     def has_ended(self, header: Header) -> bool:
         """True if the delta's own expiry or its namespace's retention period has passed."""
-        return self._expiry.is_hidden(header) or has_expired(header, clocks.read().wall_us // 1_000)
+        return self._expiry.is_hidden(header, clocks.read())
 
     def may_erase(self, header: Header) -> bool:
         """Like `has_ended`, but by the confirmed time. Use it for what cannot be undone."""
@@ -84,11 +84,13 @@ class Retention:
 
     def expired_up_to_ms(self, namespace: str) -> int:
         """The newest write time in a namespace that is past the retention period; 0 if none."""
-        return self._expiry.expired_up_to_ms(namespace)
+        return self._expiry.expired_up_to_ms(namespace, clocks.read())
 
-    def may_hold_expired(self, now_ms: int) -> bool:
-        """False if no memory can have passed its own expiry and still be in the indexes."""
-        return self._expiry.deadlines.may_hold_expired(now_ms)
+    def cutoffs_ms(self, namespaces: Iterable[str]) -> dict[str, int]:
+        """`expired_up_to_ms` at one instant, for the namespaces that have a retention period."""
+        now = clocks.read()
+        times = ((name, self._expiry.expired_up_to_ms(name, now)) for name in namespaces)
+        return {name: at_ms for name, at_ms in times if at_ms}
 
     def may_expire(self, agent: Chain, earlier: Header, now_ms: int) -> bool:
         """True if the agent may forget `earlier`, a version that its update erases on expiry."""

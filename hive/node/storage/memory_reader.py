@@ -10,16 +10,14 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import closing
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar
 
 import trio
 
 from hive.memory.deltas.bodies import Content
-from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Life
 from hive.memory.queries.filters import RecallFilter
-from hive.node import clocks
 from hive.node.concurrency.pacing import paced_map
 from hive.node.erasure.split_items import Item, Memories, pieces_of
 from hive.node.facades.rendering import Renderer
@@ -36,7 +34,6 @@ from hive.wire.ids import DeltaId, RecordId
 if TYPE_CHECKING:
     from hive.search.index import SearchIndex
 
-_NEWEST_COUNT: Final = 64
 T = TypeVar("T")
 Position = tuple[int, bytes]
 """The timestamp and id of a listed memory."""
@@ -113,51 +110,11 @@ class MemoryReader:
         """A page of a listing, newest first."""
         return await select(*window)
 
-    async def unexpired(
-        self,
-        namespaces: Sequence[str],
-        wanted: RecallFilter,
-        count: int,
-        before: Position | None = None,
-        offset: int = 0,
-    ) -> list[DeltaId]:
-        """Selects a full page of stored memories, even while the index has some that expired."""
-        node, found, now_ms = self._node, list[DeltaId](), clocks.read().wall_us // 1_000
-        if not node.retention.may_hold_expired(now_ms):
-            return await node.indexer.select(namespaces, wanted, count, before, offset)
-        count += offset
-        while len(found) < count:
-            ids = await node.indexer.select(namespaces, wanted, count, before)
-            page = [held.delta for held in await paced_map(node.store.delta, ids) if held]
-            found += [each.id for each in page if not has_expired(each.header, now_ms)]
-            if len(ids) < count or not page:
-                break
-            before = page[-1].header.hlc, page[-1].id
-        return found[offset:count]
-
     async def key_prefixes(
         self, namespace: str, wanted: RecallFilter, delimiter: str, start_after: str, count: int
     ) -> list[str]:
-        """The index keeps a key until its memory is removed, which can be long after its end."""
-        node, found = self._node, list[str]()
-        may_be_over = node.retention.may_hold_expired(clocks.read().wall_us // 1_000)
-        may_be_over |= bool(node.retention.expired_up_to_ms(namespace))
-        while len(found) < count:
-            page = await node.indexer.key_prefixes(namespace, wanted, delimiter, start_after, count)
-            for prefix in page:
-                below = replace(wanted, key_prefix=max(prefix, wanted.key_prefix, key=len))
-                if not may_be_over or await self._has_readable(namespace, below):
-                    found.append(prefix)
-            if len(page) < count:
-                break
-            start_after = page[-1]
-        return found[:count]
-
-    async def _has_readable(self, namespace: str, wanted: RecallFilter) -> bool:
-        """Retention ends the oldest memories first, so the newest ones decide."""
-        ids = await self.unexpired([namespace], wanted, _NEWEST_COUNT)
-        stored = filter(None, map(self._node.store.delta, ids))
-        return not all(self._node.retention.has_ended(each.delta.header) for each in stored)
+        indexer = self._node.indexer
+        return await indexer.key_prefixes(namespace, wanted, delimiter, start_after, count)
 
     async def recall(self, rank: Rank[T], asked: Recall, offset: int = 0) -> tuple[Recalled, T]:
         return await rank(asked, offset)

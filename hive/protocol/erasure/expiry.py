@@ -7,7 +7,7 @@ replica digests agree whatever the clocks say. Forgets and read records never ex
 
 Removal is irreversible, so it is postponed while the node lacks recent freshness statements or they
 show that its clock is ahead. It goes by the confirmed time (`state.confirmed_clock`), while reads
-hide by the wall clock. Extending retention restores nothing.
+always hide by the wall clock. Extending retention restores only what was not removed yet.
 """
 
 from __future__ import annotations
@@ -90,26 +90,30 @@ class Expiry:
             return True
         return header.kind not in PERMANENT_KINDS and self._is_over(header)
 
-    def is_hidden(self, header: Header) -> bool:
-        """Whether reads omit a delta. Its own expiry applies even if the clock is not trusted."""
-        if has_expired(header, self.wall_us // MILLISECOND_US):
+    def is_hidden(self, header: Header, now: Now | None = None) -> bool:
+        """Whether reads omit a delta, by the wall clock of `now` or else of the current event.
+
+        Hiding can be undone, so it needs neither freshness nor a confirmed clock.
+        """
+        if has_expired(header, (now.wall_us if now else self.wall_us) // MILLISECOND_US):
             return True
-        up_to_ms = 0 if header.kind in PERMANENT_KINDS else self.expired_up_to_ms(header.namespace)
+        if header.kind in PERMANENT_KINDS:
+            return False
+        up_to_ms = self.expired_up_to_ms(header.namespace, now)
         return bool(up_to_ms) and first_signed_ms(header) <= up_to_ms
 
-    def expired_up_to_ms(self, namespace: str) -> int:
+    def expired_up_to_ms(self, namespace: str, now: Now | None = None) -> int:
         """The newest signed time in a namespace that retention hides; 0 if none."""
-        life_us = self._life_us(namespace)
-        if not life_us or self._core.now is None or not self._is_clock_good(self._core.now):
+        if not (life_ms := self._core.access.rules.retention_ms(namespace)):
             return 0
-        return max(0, (self._core.now.wall_us - life_us) // MILLISECOND_US)
+        return max(0, (now.wall_us if now else self.wall_us) // MILLISECOND_US - life_ms)
 
     def _is_over(self, header: Header) -> bool:
         life_ms = self._life_us(header.namespace) // MILLISECOND_US
         return bool(life_ms) and self.is_past(first_signed_ms(header) + life_ms)
 
     def _life_us(self, namespace: str) -> int:
-        """The retention period, or 0. In a shared namespace it needs the federation's freshness."""
+        """The retention period for erasing, or 0. A shared namespace needs a fresh node."""
         core = self._core
         if not (life_ms := core.access.rules.retention_ms(namespace)) or core.now is None:
             return 0

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.filters import Ended, RecallFilter
 from hive.memory.queries.where import Clause, Group
 from hive.search.backend import Role
 from hive.search.storage.catalogue import UNINDEXED, label_hash
+from hive.wire.clock import hlc_wall_ms_sql
 
 AMENDS: Final = (
     "r.target = e.id AND (r.namespace = e.namespace AND r.org = e.org AND r.org <> '') IS TRUE"
@@ -24,6 +26,8 @@ class Condition(NamedTuple):
 
     sql: str
     values: dict[str, Any]
+    ends: str = "true"
+    """For `visible`: the condition under which the invalidation `r` has an effect."""
 
 
 def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = False) -> Condition:
@@ -51,6 +55,10 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         "ends_ms": dict(filter.corrections.ends_ms),  # for `Shortlist.fetch`
     }
 
+    unended, ended_values = _unended(filter.ended)
+    values |= ended_values
+    is_unended = [each.format(alias="r") for each in unended]
+
     def given(**clauses: str) -> list[str]:
         return [sql for name, sql in clauses.items() if values[name] not in (None, [])]
 
@@ -69,6 +77,7 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         return f"NOT EXISTS (SELECT FROM entries r WHERE {' AND '.join(clauses)} OFFSET 0)"
 
     clauses = ["e.namespace = ANY(%(namespaces)s)", f"e.role <> {Role.INVALIDATE.value}"]
+    clauses += (each.format(alias="e") for each in unended)
     clauses += written("e") + given(
         left_out="e.id <> ALL(%(left_out)s)",
         orgs="e.org = ANY(%(orgs)s)",
@@ -81,7 +90,7 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         since="e.created_ms >= %(since)s",
         until="e.created_ms <= %(until)s",
         valid="e.from_ms <= %(valid)s AND e.until_ms > %(valid)s AND "
-        + unamended(f"r.role = {Role.INVALIDATE.value}", "r.until_ms <= %(valid)s"),
+        + unamended(f"r.role = {Role.INVALIDATE.value}", "r.until_ms <= %(valid)s", *is_unended),
     )
     if not filter.include_superseded:
         clauses.append(f"e.role <> {Role.REMOVE.value}")
@@ -92,10 +101,35 @@ def visible(namespaces: Sequence[str], filter: RecallFilter, *, ranked: bool = F
         options.append(f"({is_last} AND (e.key_hash IS NULL OR {is_latest}))")
         clauses.append(f"({' OR '.join(options)})")
     for number, each in enumerate(filter.where):
-        sql, parameters = _on_fields(f"where_{number}", each)
-        clauses.append(sql)
-        values |= parameters
-    return Condition(" AND ".join(clauses), values)
+        on_fields = _on_fields(f"where_{number}", each)
+        clauses.append(on_fields.sql)
+        values |= on_fields.values
+    return Condition(" AND ".join(clauses), values, " AND ".join(["true", *is_unended]))
+
+
+def _unended(ended: Ended) -> tuple[list[str], dict[str, Any]]:
+    """The clauses that leave out the ended rows of a table `{alias}`, and their parameters."""
+    clauses = []
+    values: dict[str, Any] = {}
+    if ended.rows:
+        # Postgres hashes a subquery, also in a prepared statement.
+        clauses.append("{alias}.row_id NOT IN (SELECT unnest(%(ended_rows)s::bigint[]))")
+        values["ended_rows"] = _array_text(ended.rows)
+    for number, ((up_to_ms, org), names) in enumerate(ended.namespaces_by_cutoff().items()):
+        name = f"cutoff_{number}"
+        values |= {name: up_to_ms, f"{name}_namespaces": names, f"{name}_org": org}
+        covered = f"{hlc_wall_ms_sql('{alias}.hlc')} <= %({name})s"
+        covered += f" AND {{alias}}.namespace = ANY(%({name}_namespaces)s)"
+        if org:
+            covered += f" AND {{alias}}.org = %({name}_org)s"
+        clauses.append(f"NOT ({covered})")
+    return clauses, values
+
+
+@lru_cache(maxsize=4)
+def _array_text(rows: frozenset[int]) -> str:
+    """Every statement repeats it, and psycopg would convert a list each time."""
+    return f"{{{','.join(map(str, sorted(rows)))}}}"
 
 
 def _on_fields(name: str, condition: Clause) -> Condition:

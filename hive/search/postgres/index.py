@@ -94,7 +94,7 @@ _DELETE_ROWS: Final = """
     WHERE each > last_row ON CONFLICT DO NOTHING
 """
 _SKETCH_ROWS: Final = f"""
-    SELECT row_id, id, namespace, org, created_ms, thread, position,
+    SELECT row_id, id, namespace, org, hlc, created_ms, thread, position,
         substr(varbit_send(binary_quantize(embedding)), 5), label_terms, terms
     FROM entries WHERE row_id > %s AND row_id <= %s AND role <> {Role.INVALIDATE.value}
         AND {label_hash(UNINDEXED, "")} <> ALL(labels)
@@ -281,7 +281,7 @@ class PostgresIndex:
         before: tuple[int, bytes] | None = None,
         offset: int = 0,
     ) -> list[bytes]:
-        where, values = visible(namespaces, filter)
+        where, values, _ = visible(namespaces, filter)
         if before is not None:
             where += " AND (hlc, id) < (%(hlc)s, %(id)s)"
             values |= {"hlc": before[0], "id": before[1]}
@@ -294,7 +294,7 @@ class PostgresIndex:
     def key_prefixes(
         self, namespace: str, filter: RecallFilter, delimiter: str, after: str, count: int
     ) -> list[str]:
-        where, values = visible([namespace], filter)
+        where, values, _ = visible([namespace], filter)
         at = "position(%(delimiter)s::bytea IN e.key)"
         sql = (
             f"SELECT DISTINCT substr(e.key, 1, {at} - 1) FROM entries e WHERE {where} AND {at} > 0"
@@ -306,7 +306,7 @@ class PostgresIndex:
         return [each for each in found if key_order(each) > first][:count]
 
     def counts(self, namespaces: Sequence[str], filter: RecallFilter) -> dict[str, int]:
-        where, values = visible(namespaces, filter)
+        where, values, _ = visible(namespaces, filter)
         sql = f"SELECT namespace, count(*) FROM entries e WHERE {where} GROUP BY 1"
         with self._transaction() as connection:
             return dict.fromkeys(namespaces, 0) | dict(connection.execute(sql, values).fetchall())

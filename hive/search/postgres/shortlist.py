@@ -59,7 +59,7 @@ class Shortlist:
     ) -> None:
         """`namespaces_of` rows saves sending a caller's thousands of namespaces for a few rows."""
         self._connection, self._namespaces_of = connection, namespaces_of
-        self._where, self._values = condition
+        self._where, self._values, self._ends = condition
         self._namespaces = frozenset(self._values["namespaces"])
         self._fetched: dict[int, _Fetched] = {}
         self._included: set[int] = set()
@@ -100,6 +100,7 @@ class Shortlist:
             f"""SELECT coalesce(thread, {NONE}), {", ".join(_READING_ORDER)}, row_id, org, from_ms,
                 least(until_ms, (
                     SELECT min(r.until_ms) FROM entries r WHERE {AMENDS} {is_known}
+                    AND {self._ends}
                     AND r.role = {Role.INVALIDATE.value} AND r.id <> ALL(%(hidden)s::bytea[]))),
                 terms, halfvec_send(embedding)
             FROM {_LISTED} e WHERE {self._where}""",

@@ -15,10 +15,11 @@ from typing import Any, Final, NamedTuple, TypeVar
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.filters import Ended, RecallFilter
 from hive.search.ranking.scoring import TRAILER_TERMS, UNIT
 from hive.search.storage.catalogue import CONVERSATION_GAP_MS, NONE, Integers, Mask, label_hash
 from hive.search.storage.contents import inner_products
+from hive.search.storage.ended import sorted_rows
 from hive.search.storage.frequencies import count_rows
 from hive.search.storage.postings import (
     NO_POSTING,
@@ -30,6 +31,7 @@ from hive.search.storage.postings import (
 )
 from hive.search.storage.signs import Bits, Probe, planes_of, set_in_planes, sign_words, signs_of
 from hive.search.text.dates import Period
+from hive.wire.clock import hlc_wall_ms
 
 SEGMENT_TERMS: Final = 1 << 20
 """So many terms are sealed into one segment of postings, after which only the postings are kept."""
@@ -45,6 +47,7 @@ class SketchRow(NamedTuple):
     id: bytes
     namespace: str
     org: bytes
+    hlc: int
     created_ms: int
     thread: int | None
     position: int
@@ -81,6 +84,7 @@ class Sketch:
         self.live = np.zeros(0, dtype=np.bool_)
         self.namespaces = np.zeros(0, dtype=np.int32)
         self.orgs = np.zeros(0, dtype=np.int32)
+        self.stamps = np.zeros(0, dtype=np.int64)
         self.created = np.zeros(0, dtype=np.int64)
         self.lengths = np.zeros(0, dtype=np.int32)
         self._total_length = 0
@@ -157,7 +161,8 @@ class Sketch:
             return [self._namespace_names[number] for number in sorted(numbers)]
 
     def matching(self, namespaces: Sequence[str], filter: RecallFilter) -> Mask:
-        """A superset of the slots that pass the filter. It is exact in namespaces and orgs.
+        """A superset of the slots that pass the filter. It is exact in namespaces and orgs,
+        and in what has ended.
 
         It ignores versions, validity, `as_of_ms`, `hidden`, keys and metadata.
         """
@@ -173,6 +178,7 @@ class Sketch:
                 found &= column[:count] == int(table.argmax())
             else:
                 found &= table.take(column[:count])
+        self._leave_out(found, filter.ended)
         if filter.since_ms is not None:
             found &= self.created[:count] >= filter.since_ms
         if filter.until_ms is not None:
@@ -191,6 +197,19 @@ class Sketch:
             for slots, _ in self.postings(terms, count):
                 found[slots] = False
         return found
+
+    def _leave_out(self, found: Mask, ended: Ended) -> None:
+        count = len(found)
+        if ended.rows:
+            slots = self.slots_of(sorted_rows(ended.rows))
+            found[slots[slots < count]] = False
+        for (up_to_ms, org), names in ended.namespaces_by_cutoff().items():
+            with self._lock:
+                by_namespace = _table(self._namespace_numbers, names)
+                number = self.org_numbers.get(org, NONE)
+            covered = np.flatnonzero(hlc_wall_ms(self.stamps[:count]) <= up_to_ms)
+            covered = covered[by_namespace.take(self.namespaces.take(covered))]
+            found[covered[self.orgs.take(covered) == number] if org else covered] = False
 
     def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""
@@ -262,14 +281,14 @@ class Sketch:
         return found
 
     def _append(self, rows: Sequence[tuple[Any, ...]]) -> None:
-        row_ids, ids, namespaces, orgs, created, threads, positions, signs, labels, words = zip(
-            *rows, strict=True
-        )
+        row_ids, ids, namespaces, orgs, stamps, *content = zip(*rows, strict=True)
+        created, threads, positions, signs, labels, words = content
         added = slice(self.count, self.count + len(rows))
         if added.stop > len(self.rows):
             self._grow(added.stop + added.stop // 2)
         self.rows[added] = row_ids
         self.id_prefixes[added] = np.frombuffer(b"".join([id[:4] for id in ids]), ">u4")
+        self.stamps[added] = stamps
         self.created[added] = created
         self.live[added] = True
         self.namespaces[added] = _numbered(self._namespace_numbers, namespaces)

@@ -272,6 +272,8 @@ class ScopeSketch:
         """The rows that a graph does not propose count as unrelated. None if no graph can serve."""
         if (near := self._propose(part.namespace, probe.vector, GRAPH_COUNT)) is None:
             return None
+        if (near & part.columns.live & part.columns.has_ended(part.filter.ended)).any():
+            return None  # ended rows took some of the places
         slots = np.flatnonzero(near & part.visible)
         if not GRAPH_COUNT // 2 <= len(slots) <= 8 * GRAPH_COUNT:  # mostly replaced, or far behind
             return None
@@ -347,7 +349,7 @@ def _part(name: str, columns: AnyColumns, filter: RecallFilter, key: bytes) -> P
 
 def _history(filter: RecallFilter) -> object:
     """The conditions that decide when a visible row's validity ends."""
-    return filter.as_of_ms, filter.hidden, filter.snapshot, filter.corrections.ends_ms
+    return filter.as_of_ms, filter.hidden, filter.snapshot, filter.corrections.ends_ms, filter.ended
 
 
 def _is_segmented(part: Part) -> bool:

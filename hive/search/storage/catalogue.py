@@ -22,7 +22,7 @@ from typing import Final, NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.filters import RecallFilter
+from hive.memory.queries.filters import Cutoff, RecallFilter
 from hive.memory.queries.where import Clause
 from hive.search.backend import Attributes, Role, key_order, split_source
 from hive.search.storage.dictionary import Prefix, label_value
@@ -58,7 +58,7 @@ _READING_ORDER: Final = [THREAD, POSITION, CREATED, HLC, ID]
 
 
 class _SteadyPeriod(NamedTuple):
-    """No validity of the first `slot_count` slots starts or ends strictly between these times."""
+    """Among the first `slot_count` slots, nothing happens strictly between these times."""
 
     slot_count: int
     since_ms: int
@@ -89,6 +89,9 @@ class Catalogue:
         self._has_gaps = False
         """Whether `_order` may have forgotten slots."""
         self._steady = _NOT_SCANNED
+        """A period in which no validity starts or ends."""
+        self._unwritten = _NOT_SCANNED
+        """A period in which no slot was written."""
 
     @classmethod
     def of(
@@ -224,6 +227,30 @@ class Catalogue:
             )
         self._steady = steady
         return steady.since_ms if steady.has_bounds else None
+
+    def last_written_ms(self, at_ms: int) -> int | None:
+        """The latest timestamp up to this time; None if every row is later."""
+        gap = self._unwritten
+        if not gap.since_ms <= at_ms < gap.until_ms:
+            gap = _NOT_SCANNED
+        if gap.slot_count < self._count:
+            added = hlc_wall_ms(self.stamps[gap.slot_count :])
+            since_ms = int(added.max(where=added <= at_ms, initial=gap.since_ms))
+            until_ms = int(added.min(where=added > at_ms, initial=gap.until_ms))
+            gap = _SteadyPeriod(self._count, since_ms, until_ms, since_ms > -FOREVER)
+        self._unwritten = gap
+        return gap.since_ms if gap.has_bounds else None
+
+    def cut_off_by(self, cutoff: Cutoff) -> Mask:
+        """The rows that a cutoff of this namespace covers."""
+        found: Mask = hlc_wall_ms(self.stamps) <= cutoff.up_to_ms
+        if cutoff.org:
+            self._filter_by_author(found, [cutoff.org], ())
+        return found
+
+    def invalidating(self) -> Integers:
+        """The slots of all invalidations."""
+        return self._with_role(Role.INVALIDATE)
 
     def written_by(self, as_of_ms: int | None, among: Mask) -> Mask:
         """Those of the rows whose timestamp is not after this time."""

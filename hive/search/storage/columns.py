@@ -19,10 +19,11 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.queries.filters import UNBOUNDED, RecallFilter
+from hive.memory.queries.filters import NOTHING_ENDED, UNBOUNDED, Cutoff, Ended, RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import Catalogue, Integers, Mask, sole_org_in
 from hive.search.storage.contents import DELTA_ID_BYTES, ContentArrays, Contents, Scalar, grown
+from hive.search.storage.ended import EndedSlots
 from hive.search.storage.layout import Layout
 from hive.search.storage.snapshots import Chunk, SnapshotBroken
 
@@ -57,6 +58,7 @@ class BaseColumns(ABC):
     dimensions: int
     catalogue: Catalogue
     _hidden: _Located | None = None
+    _ended: EndedSlots | None = None
 
     def __init__(self) -> None:
         self.live_count = 0
@@ -104,6 +106,24 @@ class BaseColumns(ABC):
             times.append(since_ms)
         return max(times, default=None)
 
+    def earliest_cutoffs(self, cutoffs: Sequence[Cutoff]) -> tuple[Cutoff, ...]:
+        """The earliest cutoffs that cover the same rows, without the namespace's name.
+
+        Like "valid now", a retention period gives another cutoff every millisecond.
+        """
+        times = ((self.catalogue.last_written_ms(each.up_to_ms), each.org) for each in cutoffs)
+        return tuple(Cutoff("", at_ms, org) for at_ms, org in times if at_ms is not None)
+
+    def has_ended(self, ended: Ended) -> Mask:
+        """Which slots have ended. All of the cutoffs must be for this namespace."""
+        found = np.zeros(self.count, dtype=np.bool_)
+        if ended.rows:
+            self._ended = EndedSlots.of(ended.rows, self.rows, self._ended)
+            found[self._ended.slots] = True
+        for cutoff in ended.cutoffs:
+            found |= self.catalogue.cut_off_by(cutoff)
+        return found
+
     def total_word_count(self) -> int:
         return int(self.word_counts().sum())
 
@@ -122,7 +142,9 @@ class BaseColumns(ABC):
             current = self._layouts.pop(key)
         else:
             visible = self.searchable(filter) if visible is None else visible
-            current = Layout(self, visible, filter, self._layouts.pop(key, None))
+            # Any layout saves work, and each expiry gives the same query another key.
+            latest = next(reversed(self._layouts.values()), None)
+            current = Layout(self, visible, filter, self._layouts.pop(key, latest))
         self._layouts[key] = current
         if len(self._layouts) > LAYOUT_COUNT_MAX:
             del self._layouts[next(iter(self._layouts))]
@@ -136,6 +158,8 @@ class BaseColumns(ABC):
         if fixes.current and not filter.include_superseded:
             versions = self.catalogue.matching(live, replace(filter, include_superseded=True))
             found |= versions & self._among(fixes.current)
+        if filter.ended != NOTHING_ENDED:
+            found &= ~self.has_ended(filter.ended)
         if fixes.forgotten:
             found[self._hidden_slots(fixes.forgotten)] = False
         if (left_out := fixes._replace(forgotten=frozenset()).left_out(filter)) and found.any():
@@ -178,6 +202,9 @@ class BaseColumns(ABC):
                 live = live & (self.rows <= snapshot.last_row)
             if snapshot.last_hlc != UNBOUNDED:
                 live = live & (self.catalogue.stamps <= snapshot.last_hlc)
+        if filter.ended != NOTHING_ENDED and len(slots := self.catalogue.invalidating()):
+            live = live.copy()
+            live[slots[self.has_ended(filter.ended)[slots]]] = False
         return live
 
     def _among(self, ids: Collection[bytes]) -> Mask:

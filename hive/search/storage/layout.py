@@ -29,7 +29,7 @@ class Rows(Protocol):
 def layout_key(filter: RecallFilter) -> bytes:
     """Identifies a filter, which is not kept: it can take megabytes, or quote an erased value."""
     conditions = replace(filter, hidden=frozenset(), corrections=NO_CORRECTIONS)
-    ids_hash = hash((filter.hidden, filter.corrections))  # 64 bits, which a frozenset caches
+    ids_hash = hash((filter.hidden, filter.corrections, filter.ended))  # a frozenset caches it
     return sha256(repr((conditions, ids_hash)).encode()).digest()
 
 

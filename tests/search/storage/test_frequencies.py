@@ -18,11 +18,11 @@ def count(slots, visible):
     return found
 
 
-def test_a_rare_term_is_counted_exactly_and_a_common_one_roughly():
+def test_rare_and_common_terms_are_counted_exactly():
     visible = np.random.default_rng(1).random(ROW_COUNT) < 0.8
     rare = np.arange(0, ROW_COUNT, 100)
     assert count(rare, visible) == visible[rare].sum()
-    assert count(np.arange(ROW_COUNT), visible) == pytest.approx(visible.sum(), rel=0.1)
+    assert count(np.arange(ROW_COUNT), visible) == visible.sum()
 
 
 @pytest.mark.parametrize("own", [0, 1, 12_345])
