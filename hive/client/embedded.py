@@ -15,6 +15,7 @@ from hive.api.service import Api
 from hive.client.faults import closed, closed_early
 from hive.client.requests import AS_OPERATOR, Credentials, with_plain_times
 from hive.custody.passphrase import Passphrase
+from hive.memory.stored_text import plain
 from hive.node.config import NodeConfig
 from hive.node.home import Home
 from hive.node.node import running
@@ -90,7 +91,8 @@ class Embedded:
     async def _call(self, verb: str, arguments: Mapping[str, Any]) -> dict[str, Any]:
         assert self._api is not None
         caller = self._api.identify(self._credentials.token, self._credentials.agent)
-        return await self._api.call(verb, arguments, caller)
+        result: dict[str, Any] = plain(await self._api.call(verb, arguments, caller))
+        return result
 
     def close(self) -> None:
         """Stops the node and waits until everything is on disk."""

@@ -14,6 +14,7 @@ from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.expiry import replaced_by
 from hive.memory.reissue import cited_parents
+from hive.memory.stored_text import TextSource, stored
 
 T = TypeVar("T")
 
@@ -68,6 +69,11 @@ class Mark(NamedTuple):
     other: str
     valid_until_ms: int
     origin: Origin
+
+    @property
+    def stored_text(self) -> str:
+        """`text`, for an answer."""
+        return stored(self.text, TextSource(self.id, self.origin.namespace))
 
 
 def stance_of(relation: str, object: str) -> MarkKind | None:

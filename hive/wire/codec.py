@@ -72,7 +72,7 @@ class Text:
     bytes_max: int
 
     def check(self, value: object) -> None:
-        if type(value) is not str:
+        if not isinstance(value, str):
             raise MalformedFrame("text was expected")
         if value.isascii():
             if len(value) > self.bytes_max:

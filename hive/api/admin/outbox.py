@@ -14,6 +14,7 @@ from hive.api.calls.queueing import state_of
 from hive.api.calls.schema import Range
 from hive.errors import NotFound, StateError
 from hive.memory.deltas.delta import Kind
+from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 from hive.protocol.policy.queued_writes import Queued
 
@@ -60,7 +61,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
     reason = write.refusal or (f"action {write.action.hex()[:16]}" if write.action else "")
     reason = reason or sender.obstacle(queued)
     call.disclose(write.namespace, [queued.id])
-    body = node.retention.body(queued.held)
+    body = None if node.outbox.builds_on_hidden(queued) else node.retention.body(queued.held)
     return {
         "id": queued.id.hex(),
         "kind": Kind(write.kind).name.lower(),
@@ -69,7 +70,7 @@ def _entry(call: Call, queued: Queued) -> OutboxEntry:
         "namespace": write.namespace,
         "author_name": agent_name(node, write.author),
         "queued_at_ms": queued.at_ms,
-        "content": views.body_view(None if node.outbox.builds_on_hidden(queued) else body),
+        "content": stored(views.body_view(body), TextSource(queued.id, write.namespace)),
     }
 
 

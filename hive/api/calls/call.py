@@ -264,6 +264,10 @@ class Call:
         """For the read log, by namespace: see `disclose`."""
         self.copied: set[str] = set()
         """Those of `disclosed` that were copied as a whole."""
+        self.summarises_scope = False
+        """Whether the result depends on entries of any namespace in scope, as a count does."""
+        self.may_repeat = False
+        """Whether the read gate would run the call again, if its answer were outdated."""
         self.granted: set[str] = set()
         """The namespaces that the caller was found to be allowed to read, for the read gate."""
         self.quoted: dict[str, str] = {}
@@ -481,7 +485,7 @@ class Call:
             self.copied.add(namespace)
 
     def quote(self, held: Held) -> Delta:
-        """A delta as it may be shown, for a result that carries it without naming its id."""
+        """A delta as it may be shown, for a result that carries it encoded, as a bundle does."""
         delta = self.node.retention.as_of_now(held).delta
         if delta.body:
             self.quoted[delta.id.hex()] = delta.header.namespace

@@ -33,6 +33,7 @@ from hive.api.durability import recent_writes
 from hive.errors import ConfigError, NotFound, NotPermitted, Refused
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.reissue import drop_target, origins_of
+from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 from hive.node.presentation.views import View
 from hive.protocol.persistence.cut_off import drop_notes
@@ -280,8 +281,8 @@ def _entry(call: Call, kept: CutOff, made: Mapping[DeltaId, DeltaId] | None = No
         "author_name": leaf.name if leaf else "",
         "expelled_org": leaf.org_name if leaf and leaf.org != call.node.own.org else "",
         "hlc_ms": hlc_wall_ms(header.hlc),
-        "text": views.text_of(delta),
-        "body": views.body_view(views.body_of(delta)),
+        "text": stored(views.text_of(delta), TextSource.of(delta)),
+        "body": views.stored_body(delta),
         "cause": call.node.history.cause(kept),
         "cut_at_ms": kept.cut_at_ms,
         "kept_until_ms": call.node.history.kept_until_ms(kept),

@@ -45,6 +45,7 @@ from hive.memory.erasure.subject_requests import (
 from hive.memory.erasure.subject_requests import SEGMENT as SEGMENT
 from hive.memory.erasure.terms import Term
 from hive.memory.namespaces import COMMONS, is_namespace
+from hive.memory.stored_text import TextSource, stored
 from hive.node import clocks
 from hive.node.presentation import views
 from hive.policy.decisions import ALLOW
@@ -132,6 +133,7 @@ def term_of(call: Call, request: Request) -> Term | None:
                 term = Term((plain or b"").decode("utf-8", "replace").strip())
                 if _concerns(call, term, held.delta, request):
                     call.disclose(held.delta.header.namespace, (held.delta.id,))
+                    term.text = stored(term.text, TextSource.of(held.delta))
                     return term
     return None
 
@@ -196,8 +198,8 @@ async def stored_requests(call: Call) -> list[Request]:
 async def request_view(call: Call, request: Request) -> SubjectRequest:
     """A request and its state as this node sees it, without the term."""
     resolved = await paced_map(lambda each: _resolve(call, each, request.to), request.entries)
-    stored = [held for held in resolved if held]
-    erased_count = sum(is_erased(call.node.store, held) for held in stored)
+    present = [held for held in resolved if held]
+    erased_count = sum(is_erased(call.node.store, held) for held in present)
     reply, delta = request.reply or (None, None)
     state, reason = "open", ""
     if erased_count == len(resolved):
@@ -206,7 +208,8 @@ async def request_view(call: Call, request: Request) -> SubjectRequest:
         state = "departed"
     elif reply and delta and reply.entry_count >= len(resolved):
         state = "accepted" if reply.is_accepted else "declined"
-        reason = "" if call.node.retention.is_hidden(delta.id) else views.text_of(delta)
+        if not call.node.retention.is_hidden(delta.id):
+            reason = stored(views.text_of(delta), TextSource.of(delta))
     names = org_names(call)
     return {
         "id": request.id.hex(),
@@ -217,7 +220,7 @@ async def request_view(call: Call, request: Request) -> SubjectRequest:
         "sent_at_ms": hlc_wall_ms(request.first.header.hlc),
         "state": state,
         "reason": reason,
-        "ids": [held.delta.id.hex() for held in stored],
+        "ids": [held.delta.id.hex() for held in present],
         "entry_count": len(resolved),
         "erased_count": erased_count,
     }

@@ -175,7 +175,7 @@ async def subject_export(
 
 def _exported(match: Match, entry: SubjectEntry) -> ExportedEntry:
     is_hidden = match.is_cut_off and entry["foreign"]
-    content = {} if is_hidden else views.body_view(views.body_of(match.held.delta))
+    content = {} if is_hidden else views.stored_body(match.held.delta)
     if "metadata" in content:
         content["metadata"] = parse_metadata(content["metadata"]) or content["metadata"] or {}
     return {**entry, "content": content or None}

@@ -23,6 +23,7 @@ from hive.graph.query.walks import Graph
 from hive.memory.deltas.authoring import NO_ITEM, Draft
 from hive.memory.deltas.bodies import ALIAS_COUNT_MAX, EntityBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
+from hive.memory.stored_text import TextSource, stored
 from hive.node import clocks
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.trust.capability import ENTITY, RECALL
@@ -184,6 +185,8 @@ async def entity_get_by_alias(
             if origin.org not in found:
                 root = graph.entities.canonical(origin.org, name)
                 aliases = [each for each in graph.entities.names(origin.org, name) if each != root]
+                if root == name:
+                    root = stored(root, TextSource(id, origin.namespace))
                 found[origin.org] = EntityView(
                     name=root, aliases=aliases, org=origin.org, org_name=origin.org_name, ids=[]
                 )
@@ -202,6 +205,10 @@ async def entity_get_by_alias(
 
     scope, then = await past_scope(call, prefix, as_of)
     entities, similar = await _read(call, scope, with_variants)
+    call.summarises_scope = bool(entities)
+    for id in (DeltaId(bytes.fromhex(id)) for entity in entities for id in entity["ids"]):
+        if header := call.node.history.header_of(id):
+            call.disclose(header.namespace, [id])
     return {"entities": entities, "final": then.final, "suggestions": similar}
 
 

@@ -31,6 +31,7 @@ from hive.memory.deltas.bodies import InvalidateBody, searchable_text
 from hive.memory.deltas.log import Held
 from hive.memory.proofs.bundle import DELTA_COUNT_MAX, PART_BYTES_MAX
 from hive.memory.proofs.lineage import write_lineage
+from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
 from hive.node.runtime.followers.graph_indexer import IN_ORDER_COUNT_MAX
@@ -217,9 +218,9 @@ async def _need(call: Call, start: Held | None, readable: frozenset[str]) -> Nee
 
     own_rows = evidence_need(call, [start], None)
     found, is_truncated = await graph.read_always(relatives, need=own_rows)
-    stored = [relative.held for relative in found if relative.held]
-    is_whole = not is_truncated and len(stored) == len(found)
-    return own_rows if is_whole and are_private(call, stored) else Need(readable)
+    present = [relative.held for relative in found if relative.held]
+    is_whole = not is_truncated and len(present) == len(found)
+    return own_rows if is_whole and are_private(call, present) else Need(readable)
 
 
 def _traced_item(call: Call, traced: Traced) -> LineageItem:
@@ -257,8 +258,8 @@ async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     items = await paced_map(lambda relative: _item(call, relative, []), relatives)
     for ancestor in filter(None, (each.held for each in relatives)):
         call.disclose(ancestor.delta.header.namespace, [ancestor.delta.id])
-    stored = [relative.held for relative in relatives if relative.held]
-    made = await exports.export(call.node, stored, None, "", call.quote)
+    present = [relative.held for relative in relatives if relative.held]
+    made = await exports.export(call.node, present, None, "", call.quote)
     content = write_lineage(held.delta.id, await from_base64(made["bundle"]))
     # A hidden delta reads as forgotten, but no stored forget accounts for its missing body.
     unavailable = [
@@ -305,5 +306,5 @@ def _item(call: Call, relative: Relative, parents: list[str]) -> LineageItem:
         "org_name": line["org_name"],
         "foreign": line["foreign"],
         "hlc_ms": line["hlc_ms"],
-        "text": text[: views.LINE_TEXT_MAX],
+        "text": stored(text[: views.LINE_TEXT_MAX], TextSource.of(held.delta)),
     }

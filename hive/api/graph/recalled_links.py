@@ -15,6 +15,7 @@ from hive.graph.recall.question import Question
 from hive.graph.recall.selection import choose_links
 from hive.graph.shapes import LinkView, Statement
 from hive.graph.storage.index import Lane
+from hive.memory.stored_text import INDEX, stored
 from hive.protocol.commands import Recall
 from hive.search.embedders.single_words import WORD_MODEL
 from hive.trust.capability import covers_namespace
@@ -70,9 +71,21 @@ def read_links(
         link["id"]: [other["id"] for other in link.get("also_stated_by", ())] for link in views
     }
     groups = dict.fromkeys((group.name, group.relation) for group in chosen.unfinished)
-    more = [MoreLinks(entity=name, relation=relation) for name, relation in groups]
+    more = _more_links(groups, views)
     is_truncated = chosen.is_truncated or len(facts) > len(views)
     return RecalledLinks(views, more, is_truncated), reader.read_links(duplicates, duplicates)
+
+
+def _more_links(groups: Iterable[tuple[str, str]], links: Sequence[LinkView]) -> list[MoreLinks]:
+    """A name that one of the links shows has that link as its source."""
+    shown = {name: name for x in links for name in (x["subject"], x["relation"], x["object"])}
+    return [
+        MoreLinks(
+            entity=shown.get(name) or stored(name, INDEX),
+            relation=shown.get(relation) or stored(relation, INDEX),
+        )
+        for name, relation in groups
+    ]
 
 
 def _link_filter(asked: Recall, undisputed_by: str) -> LinkFilter:

@@ -10,6 +10,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
 from hive.memory.deltas.log import Held
 from hive.memory.queries.filters import NO_FILTER
+from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 from hive.node.relocation.layouts import Layout
 from hive.node.relocation.planning import OTHER_PROJECTS, own_entries, why_never_shared
@@ -41,15 +42,18 @@ async def preview_of(
     pairs = zip(plan.entries, contents, strict=True)
     texts = [held for held, content in pairs if content and not content.is_removal]
     examples = [*present[:EXAMPLE_COUNT], *texts][:EXAMPLE_COUNT]
-    for held in examples:
-        call.disclose(held.delta.header.namespace, [held.delta.id])
     return Preview(
         present=dict(Counter(held.delta.header.namespace for held in present)),
         relocated=dict(Counter(held.delta.header.namespace for held in memories)),
         statement_count=len(plan.entries) - len(memories),
-        examples=[views.text_of(call.quote(held))[:EXAMPLE_LENGTH] for held in examples],
+        examples=[_example(call, held) for held in examples],
         staying=dict(plan.staying),
     )
+
+
+def _example(call: Call, held: Held) -> str:
+    call.disclose(held.delta.header.namespace, [held.delta.id])
+    return stored(views.text_of(call.quote(held))[:EXAMPLE_LENGTH], TextSource.of(held.delta))
 
 
 async def _current_memories(call: Call, layout: Layout) -> list[Held]:

@@ -23,6 +23,7 @@ from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.delta import BATCH_COUNT_MAX, Kind
 from hive.memory.deltas.log import Held, State
+from hive.memory.stored_text import TextSource, stored
 from hive.node.memories.admission import require_rights
 from hive.node.network.start_up import START_UP_S, await_catch_up
 from hive.node.presentation.views import body_of, log_of
@@ -387,7 +388,9 @@ def _stored_link(call: Call, columns: Sequence[Any], source: str) -> StoredLink 
     if held is None or not (body := body_of(call.node.retention.as_of_now(held).delta)):
         return None
     is_tagged = body.salt == tagged_salt(body.salt, source)
-    values = (*columns, _is_from_batch(call, held), held.delta.header.sequence, is_tagged)
+    signed = stored(tuple(columns[1:7]), TextSource.of(held.delta))  # `subject` to `observed_by`
+    fields = (columns[0], *signed, *columns[7:])
+    values = (*fields, _is_from_batch(call, held), held.delta.header.sequence, is_tagged)
     return cast("StoredLink", dict(zip(StoredLink.__annotations__, values, strict=True)))
 
 

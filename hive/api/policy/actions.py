@@ -20,6 +20,7 @@ from hive.api.governance import propose, read_index
 from hive.api.policy.changes import Changes, changes, exposed_conversations
 from hive.errors import NotFound, NotPermitted, QuorumNotMet, StateError
 from hive.memory.deltas.bodies import ForgetBody
+from hive.memory.stored_text import TextSource, stored
 from hive.node.approvals.pending_writes import written_by
 from hive.node.presentation import views
 from hive.node.presentation.labels import NodeLabels
@@ -146,7 +147,8 @@ async def policy_action(call: Call, id: ActionId) -> ActionView:
         answer = await call.node.driver.ask(WantContent(action.id))
         assert isinstance(answer, PendingContent)
         bodies = [each.to_draft().body for each in answer.drafts]
-        found["content"] = list(map(views.body_view, bodies)) or None
+        source = TextSource(action.id, proposal.namespace)
+        found["content"] = [stored(views.body_view(body), source) for body in bodies] or None
         if found["content"]:
             call.disclose(proposal.namespace)
         if ids := [id for each in bodies if isinstance(each, ForgetBody) for id in each.targets]:

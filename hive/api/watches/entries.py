@@ -10,6 +10,7 @@ from hive.api.watches.events import Event
 from hive.memory.deltas.bodies import LinkBody, LinkBodyV2, content_of, searchable_text
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 
 E = TypeVar("E", bound=Entry)
@@ -26,7 +27,9 @@ def change_of(call: Call, event: Event) -> Change:
     change = cast("Change", {**entry(call, event.held), "targets": targets})
     body = call.node.retention.body(event.held)
     if content := content_of(body):
-        change["metadata"] = parse_metadata(content.metadata)
+        change["metadata"] = stored(
+            parse_metadata(content.metadata), TextSource.of(event.held.delta)
+        )
         if content.key is not None:
             change["key"] = content.key
         if event.held.delta.id in call.node.graph.uncommitted:
@@ -39,7 +42,7 @@ def change_of(call: Call, event: Event) -> Change:
         change["object"] = body.object
     if event.name:
         change["event"] = event.name
-        change["reason"] = event.reason
+        change["reason"] = stored(event.reason, TextSource.of(event.held.delta))
     if event.about:
         change["about"] = with_link_text(call, entry(call, event.about), event.about)
     return with_link_text(call, change, event.held) if event.name == "link" else change
@@ -50,5 +53,6 @@ def with_link_text(call: Call, line: E, held: Held) -> E:
     body = call.node.retention.body(held)
     if isinstance(body, LinkBody | LinkBodyV2):
         text = searchable_text(body)
-        line["text"], line["is_cut"] = text[: views.LINE_TEXT_MAX], len(text) > views.LINE_TEXT_MAX
+        line["text"] = stored(text[: views.LINE_TEXT_MAX], TextSource.of(held.delta))
+        line["is_cut"] = len(text) > views.LINE_TEXT_MAX
     return line

@@ -37,6 +37,7 @@ from hive.memory.deltas.expiry import has_expired, replaced_by
 from hive.memory.deltas.log import Held, State
 from hive.memory.life_cycle import Invalidation, Life, Version
 from hive.memory.reissue import cited_parents
+from hive.memory.stored_text import TextSource, stored
 from hive.wire.ids import DeltaId
 
 MARKS_PER_ORG: Final = 3
@@ -313,7 +314,9 @@ class EvidenceReader:
             first = min(forgets, key=lambda each: (each.delta.header.hlc, each.delta.id)).delta
             self.statements[first.id] = None
             body = intact_body(first)
-            reason = body.reason if isinstance(body, ForgetBody) else ""
+            reason = (
+                stored(body.reason, TextSource.of(first)) if isinstance(body, ForgetBody) else ""
+            )
             return [Flaw("forgotten", reason, self.view.deltas.org(first))]
         if held is None or held.state is not State.LIVE:
             return []
@@ -330,12 +333,13 @@ class EvidenceReader:
         endings = (self._invalidation(held, life, x) for x in later if x.id.hex() in named)
         for ending in filter(None, chain([standing.invalidation], endings)):
             if self.is_in_force(ending):
-                found.append(Flaw("invalidated", ending.text, ending.origin.org))
+                found.append(Flaw("invalidated", ending.stored_text, ending.origin.org))
                 break
         if life.current and life.current.is_removal:
             found.append(Flaw("removed", ""))
         for dispute in standing.disputes[:1]:
-            found.append(Flaw("disputed", dispute.text or _conflict(dispute), dispute.origin.org))
+            reason = dispute.stored_text or _conflict(dispute)
+            found.append(Flaw("disputed", reason, dispute.origin.org))
         return found
 
     def _forgets(self, id: bytes, held: Held | None) -> list[Held]:

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hive.graph.query.view import View
+from hive.memory.stored_text import TextSource, derived, stored
 
 
 class Entities:
@@ -37,11 +38,11 @@ class Entities:
             return {}
         if name not in self._references:
             found: dict[str, str | None] = {}
-            for entity, _, origin in self._view.namings(name):
+            for entity, id, origin in self._view.namings(name):
                 if entity == name:  # registering a merged name again does not undo the merge
                     found.setdefault(origin.org, None)
                 else:
-                    found[origin.org] = entity
+                    found[origin.org] = stored(entity, TextSource(id, origin.namespace))
             self._references[name] = found
         return self._references[name]
 
@@ -75,8 +76,8 @@ class Entities:
             while pending:
                 entity = pending.pop()
                 for alias in self._view.names_given_to(entity, org):
-                    if alias not in found and self.references(alias)[org] == entity:
-                        found.add(alias)
+                    if alias not in found and (reference := self.references(alias)[org]) == entity:
+                        found.add(derived(alias, reference))
                         pending.append(alias)
             self._names[org, root] = tuple(sorted(found))
         self._view.charge(len(self._names[org, root]) - 1)

@@ -12,6 +12,7 @@ from hive.graph.model import Direction, Edge, Hop, Link, format_time
 from hive.graph.query.paging import Item, Undecoded
 from hive.graph.query.walks import Graph
 from hive.graph.shapes import LinkView as LinkView
+from hive.memory.stored_text import TextSource, derived, stored
 from hive.wire.clock import hlc_wall_ms
 
 CONTRADICTION_LINK_COUNT_MAX: Final = 100
@@ -96,8 +97,8 @@ def _contradiction_item(
 ) -> Item[ContradictionView]:
     content, links = _group(graph, newest)
     view = ContradictionView(
-        subject=subject,
-        relation=relation,
+        subject=derived(subject, links[0]["subject_entity"]),
+        relation=derived(relation, links[0]["relation"]),
         link_count=link_count,
         truncated=len(links) < link_count,
         links=links,
@@ -122,17 +123,20 @@ def _key_of(link: Hop | Edge | Link) -> bytes:
 def link_view(link: Link, subject: str, object: str) -> LinkView:
     """`subject` and `object` are the canonical names of its ends."""
     origin = link.origin
+    source = TextSource(link.id, origin.namespace)
+    signed_subject = stored(link.subject, source)
+    signed_object = stored(link.object, source)
     view: LinkView = {
         "id": link.id.hex(),
-        "subject": link.subject,
-        "relation": link.relation,
-        "object": link.object,
-        "subject_entity": subject,
-        "object_entity": object,
+        "subject": signed_subject,
+        "relation": stored(link.relation, source),
+        "object": signed_object,
+        "subject_entity": signed_subject if subject == link.subject else subject,
+        "object_entity": signed_object if object == link.object else object,
         "valid_from": format_time(link.valid_from_ms),
         "valid_until": format_time(link.valid_until_ms),
         "invalidated_by": link.invalidated_by.hex() if link.invalidated_by else None,
-        "observed_by": link.observed_by or origin.author_name,
+        "observed_by": stored(link.observed_by, source) or origin.author_name,
         "known_at": format_time(hlc_wall_ms(link.hlc)),
         "hlc_ms": hlc_wall_ms(link.hlc),
         "namespace": origin.namespace,

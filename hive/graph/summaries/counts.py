@@ -21,6 +21,7 @@ from hive.graph.query.walks import NEAR_ENDS, Graph, LinkLookup
 from hive.graph.shapes import EntityCount, RelationCount, Summary
 from hive.graph.summaries.sample import Batch, LinkRow, Quota, Sample
 from hive.graph.words import ID, plain_spelling, relation_spelling
+from hive.memory.stored_text import INDEX, stored
 
 K = TypeVar("K", bound=Hashable)
 
@@ -128,7 +129,10 @@ class Tally:
         for group, total, origin in self._groups.top(count):
             relation, direction, depth = group
             entry = RelationCount(
-                relation=relation, count=total, org=origin.org, org_name=origin.org_name
+                relation=stored(relation, INDEX),
+                count=total,
+                org=origin.org,
+                org_name=origin.org_name,
             )
             if direction:
                 entry["direction"] = direction
@@ -306,7 +310,7 @@ def count_graph(sample: Sample) -> tuple[Tally, list[EntityCount]]:
                 for name in _entity_names(subject, relation, object):
                     names.add(name, origin)
     return tally, [
-        EntityCount(name=name, count=total, org=origin.org, org_name=origin.org_name)
+        EntityCount(name=stored(name, INDEX), count=total, org=origin.org, org_name=origin.org_name)
         for name, total, origin in names.top(ENTITY_COUNT_MAX)
     ]
 

@@ -22,6 +22,7 @@ from hive.graph.summaries import counts
 from hive.graph.summaries.counts import Tally
 from hive.graph.summaries.sample import Quota, Sample
 from hive.graph.words import likeness, plain_spelling, relation_words
+from hive.memory.stored_text import INDEX, stored
 
 LEAD_QUOTA: Final = Quota(1_000, 20_000)
 CANDIDATE_COUNT_MAX: Final = 500
@@ -70,7 +71,7 @@ def of_contradictions(
     found = Summary() if page.items else _unknown_relation(entity, graph)
     if hidden := hidden_by_spelling(graph, entity, between_orgs):
         found["differently_spelled"] = [
-            {"name": name, "org": origin.org, "org_name": origin.org_name}
+            {"name": stored(name, INDEX), "org": origin.org, "org_name": origin.org_name}
             for name, origin in hidden
         ]
     return found

@@ -11,6 +11,7 @@ from hive.memory.deltas.log import Held
 from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
+from hive.memory.stored_text import stored
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.memory_cache import DecodedMemory
@@ -35,9 +36,9 @@ class Renderer:
             provenance = provenances[key] = views.provenance(self._core, delta)
         view = memory.fields | provenance
         view["hlc_ms"], view["admitted_at_ms"] = hlc_wall_ms(header.hlc), memory.admitted_at_ms
-        # An embedded client gets the result without serialisation, and may modify it.
-        view["tags"] = list(memory.content.tags)
-        view["metadata"] = parse_metadata(memory.content.metadata)
+        # The cache shares its values, and a caller in this process may modify the result.
+        view["tags"] = view["tags"].copy()
+        view["metadata"] = stored(parse_metadata(memory.content.metadata), view["metadata"].source)
         view["chain"] = list(map(dict.copy, provenance["chain"]))
         return view
 

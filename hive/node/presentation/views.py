@@ -26,6 +26,7 @@ from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.memory.deltas.tasks import task_of
 from hive.memory.proofs.fork import ForkProof
 from hive.memory.reissue import cited_parents, origins_of
+from hive.memory.stored_text import TextSource, stored
 from hive.node import clocks
 from hive.node.presentation.labels import NodeLabels
 from hive.protocol.core import Core
@@ -255,7 +256,6 @@ def record_view(signed: Signed[Record]) -> View:
 def held_view(core: Core, held: Held) -> View:
     """A stored delta with its body, state and provenance."""
     delta, header = held.delta, held.delta.header
-    body = body_of(delta)
     return {
         "id": delta.id.hex(),
         "kind": Kind(header.kind).name.lower(),
@@ -272,7 +272,7 @@ def held_view(core: Core, held: Held) -> View:
             if core.access.is_public(header.namespace)
             else {"blinded_id": delta.blinded_id.hex()}
         ),
-        "body": body_view(body),
+        "body": stored_body(delta),
         "forgotten_by": forgotten_by(core.reader, held),
         **provenance(core, delta),
         **_authorisation(core, delta),
@@ -330,6 +330,11 @@ def body_view(body: Body | None) -> View:
     return fields_of(body)
 
 
+def stored_body(delta: Delta) -> View:
+    """The `body_view` of a delta, as stored text."""
+    return stored(body_view(body_of(delta)), TextSource.of(delta))
+
+
 def memory_view(core: Core, delta: Delta, content: Content) -> View:
     """One version of a memory, with its provenance."""
     return content_view(delta, content) | provenance(core, delta)
@@ -337,24 +342,25 @@ def memory_view(core: Core, delta: Delta, content: Content) -> View:
 
 def content_view(delta: Delta, content: Content) -> View:
     """The part of `memory_view` that depends on the delta alone."""
+    source = TextSource.of(delta)
     return {
         "id": delta.id.hex(),
-        "text": content.text,
+        "text": stored(content.text, source),
         "namespace": delta.header.namespace,
-        "source": content.source,
-        "tags": list(content.tags),
+        "source": stored(content.source, source),
+        "tags": [stored(tag, source) for tag in content.tags],
         "valid_from_ms": content.valid_from_ms,
         "valid_until_ms": content.valid_until_ms,
-        "title": content.title,
-        "kind": content.kind,
+        "title": stored(content.title, source),
+        "kind": stored(content.kind, source),
         "priority": content.priority,
         "confidence": content.confidence,
-        "metadata": parse_metadata(content.metadata),
+        "metadata": stored(parse_metadata(content.metadata), source),
         "created_at_ms": content.created_at_ms or hlc_wall_ms(delta.header.hlc),
         "supersedes": content.supersedes.hex() if content.supersedes else None,
-        **({} if content.key is None else {"key": content.key}),
+        **({} if content.key is None else {"key": stored(content.key, source)}),
         **({"expires_at_ms": at_ms} if (at_ms := expires_at_ms(delta.header)) else {}),
-        **content.attributes(),
+        **{name: stored(value, source) for name, value in content.attributes().items()},
     }
 
 
@@ -372,7 +378,7 @@ def log_view(core: Core, held: Held) -> View:
         "org_name": leaf.org_name if leaf else "",
         "foreign": leaf is None or leaf.org != core.own.org,
         "hlc_ms": hlc_wall_ms(held.delta.header.hlc),
-        "text": text[:LINE_TEXT_MAX],
+        "text": stored(text[:LINE_TEXT_MAX], TextSource.of(held.delta)),
         "is_cut": len(text) > LINE_TEXT_MAX,
     }
 
