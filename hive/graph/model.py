@@ -5,10 +5,10 @@ from __future__ import annotations
 import re
 import unicodedata
 from collections.abc import Mapping
-from dataclasses import field
+from dataclasses import field, replace
 from datetime import UTC, datetime, timedelta
 from functools import lru_cache
-from typing import Final, Literal, NamedTuple
+from typing import Final, Literal, NamedTuple, Protocol
 
 from hive.errors import ConfigError, DeltaTooLarge
 from hive.lazy_dataclass import dataclass
@@ -107,6 +107,16 @@ Intervals = Mapping[int, tuple[int, int]]
 """By a link's row: its start, and its end after the invalidations in scope."""
 
 
+class Unlisted(Protocol):
+    """Decides for the namespaces that a scope does not list, because there are too many."""
+
+    def look_up(self, name: str) -> int | None:
+        """The time as in `Scope.namespaces`; None if the namespace is not in the scope."""
+
+    def list_all(self) -> tuple[tuple[str, int], ...]:
+        """`Scope.namespaces` of the whole scope."""
+
+
 @dataclass(frozen=True, slots=True)
 class Scope:
     """The part of the graph that one query sees."""
@@ -122,6 +132,14 @@ class Scope:
     """Ids of deltas to treat as never written."""
     follow: bool = field(default=False, repr=False)
     """Treat other spellings of a name, and every organisation's aliases, as that name."""
+    unlisted: Unlisted | None = field(default=None, repr=False)
+    """If set, `namespaces` has only some of them. Such a scope is valid only during its call."""
+
+    def listed(self) -> Scope:
+        """The same scope with every namespace in `namespaces`."""
+        if self.unlisted is None:
+            return self
+        return replace(self, namespaces=self.unlisted.list_all(), unlisted=None)
 
 
 def fact_of(body: LinkBody | LinkBodyV2) -> Fact | None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator
 from itertools import chain, zip_longest
 from typing import Final, Literal, NamedTuple
 
@@ -30,7 +30,7 @@ class Lineage:
     """The lineage within some readable namespaces. It never passes through any other delta."""
 
     def __init__(
-        self, index: GraphIndex, store: StoreReader | Deltas, namespaces: Collection[str]
+        self, index: GraphIndex, store: StoreReader | Deltas, namespaces: Container[str]
     ) -> None:
         self._index = index
         self._store = store

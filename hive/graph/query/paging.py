@@ -167,7 +167,7 @@ class Pager:
         if item is None:
             return Page(values, digest.hex(), None, truncated=False)
         cursor = _encode(name, digest + key)
-        if not query.seeks and reset_count == self._reset_count:
+        if not (query.seeks or scope.unlisted) and reset_count == self._reset_count:
             self._suspended[cursor, scope] = item, rest
             if len(self._suspended) > SUSPENDED_COUNT_MAX:
                 del self._suspended[next(iter(self._suspended))]

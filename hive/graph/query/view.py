@@ -21,6 +21,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeVar
 from hive.graph.life_cycle.lives import LifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Edge, Hop, Intervals, Link, Origin, Scope
+from hive.graph.query.readable import Readable, SpaceCutoffs
 from hive.graph.storage.index import GraphIndex
 from hive.graph.words import ID, folded, key_of, plain_spelling, spelling
 from hive.memory.deltas.log import Held
@@ -84,19 +85,6 @@ class Naming(NamedTuple):
     origin: Origin
 
 
-class Readable(dict[str, int]):
-    """A scope's namespaces with their expiry. Records each other namespace that is asked for."""
-
-    def __init__(self, scope: Scope) -> None:
-        super().__init__(scope.namespaces)
-        self.refused: set[str] = set()
-
-    def __contains__(self, name: object) -> bool:
-        if not (is_inside := super().__contains__(name)):
-            self.refused.add(str(name))
-        return is_inside
-
-
 class Restatement(NamedTuple):
     """A link with the triple and start of one that its organisation has invalidated.
 
@@ -115,7 +103,7 @@ class View:
         self._index = index
         self.scope = scope
         self.deltas = index.deltas
-        self.readable = self._expired_ms = Readable(scope)
+        self.readable = Readable(scope)
         self.steps_left = steps
         as_of = _HLC_MAX if scope.as_of_ms is None else scope.as_of_ms << 16 | 0xFFFF
         self._values: dict[str, object] = {
@@ -128,6 +116,9 @@ class View:
             for name, expired_ms in scope.namespaces
             if name in index.spaces
         }
+        if scope.unlisted:
+            self._cutoffs = SpaceCutoffs(self.readable, index.space_names)
+            self._values["cutoffs"] = index.share_cutoffs(self._cutoffs)
         self._hidden = ",".join(f"x'{id.hex()}'" for id in scope.hidden)
         self.share_index(Sharing())
         self._steps_to_pause = PAUSE_STEP_COUNT
@@ -159,20 +150,17 @@ class View:
         """Whether a delta is readable and had been written. It may be forgotten or expired."""
         header, as_of_ms = held.delta.header, self.scope.as_of_ms
         is_written = as_of_ms is None or hlc_wall_ms(header.hlc) <= as_of_ms
-        is_readable = header.namespace in self._expired_ms
+        is_readable = header.namespace in self.readable
         return is_readable and is_written and held.delta.id not in self.scope.hidden
 
     def has_expired(self, held: Held) -> bool:
         header = held.delta.header
-        return first_signed_ms(header) <= self._expired_ms.get(header.namespace, 0)
+        return first_signed_ms(header) <= self.readable.expired_up_to_ms(header.namespace)
 
     def _in_scope(self, table: str) -> str:
         # The unary plus keeps the planner from choosing an index for these conditions.
         sql = f"+{table}.hlc <= :as_of AND +{table}.row <= :last_row"
-        if len(self._spaces) < len(self._index.spaces):
-            sql += f" AND +{table}.space IN ({','.join(map(str, self._spaces))})"
-        else:  # a pause may add a namespace
-            sql += f" AND +{table}.space < {len(self._spaces)}"
+        sql += self._in_namespaces(table)
         if self._index.hidden_rows:
             sql += f" AND +{table}.row NOT IN hidden_rows"
         if self._index.hidden.targets:
@@ -181,8 +169,18 @@ class View:
             sql += " AND NOT has_expired(m.row)"
         if self._hidden:
             sql += f" AND {table}.id NOT IN ({self._hidden})"
+        return sql
+
+    def _in_namespaces(self, table: str) -> str:
+        """The conditions that a row's namespace is readable, and that the row has not expired."""
+        written_ms = hlc_wall_ms_sql(f"{table}.hlc")
+        if self.scope.unlisted:
+            return f" AND {written_ms} > cutoff_ms(:cutoffs, {table}.space)"
+        if len(self._spaces) < len(self._index.spaces):
+            sql = f" AND +{table}.space IN ({','.join(map(str, self._spaces))})"
+        else:  # a pause may add a namespace
+            sql = f" AND +{table}.space < {len(self._spaces)}"
         if cases := [f"WHEN {space} THEN {ms:d}" for space, ms in self._spaces.items() if ms]:
-            written_ms = hlc_wall_ms_sql(f"{table}.hlc")
             sql += f" AND {written_ms} > CASE {table}.space {' '.join(cases)} ELSE -1 END"
         return sql
 
@@ -549,7 +547,8 @@ class View:
         sql = f"""SELECT name FROM terms t WHERE key = :key AND lane = :lane
             AND first_hlc <= :as_of {has_others} ORDER BY word_count, name"""
         found: dict[str, list[NameUse]] = {}
-        for namespace in sorted(self.readable) if present else ():
+        namespaces = {self._index.namespace_of(number) for number in present if number is not None}
+        for namespace in filter(self.readable.__contains__, sorted(namespaces)):
             for lane, number in sorted(self._index.lanes.get(namespace, {}).items()):
                 uses = found.setdefault(lane.org, [])
                 if number in present and len(uses) < count:
@@ -586,10 +585,8 @@ class View:
 
     def lives(self, now_ms: int = 0) -> LifeReader:
         """By default no memory has reached its own expiry."""
-        scope, expired_ms = self.scope, self._expired_ms
-        return LifeReader(
-            self._index, now_ms, lambda name: expired_ms.get(name, 0), scope.as_of_ms, scope.hidden
-        )
+        scope, expired_ms = self.scope, self.readable.expired_up_to_ms
+        return LifeReader(self._index, now_ms, expired_ms, scope.as_of_ms, scope.hidden)
 
     def versions(self, name: str) -> list[Version]:
         """The versions of the memory with this id, oldest first; none if it has only one."""

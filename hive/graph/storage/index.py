@@ -19,13 +19,13 @@ import hashlib
 import json
 import sqlite3
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
-from itertools import chain
+from itertools import chain, islice
 from operator import itemgetter
 from pathlib import Path
 from typing import Final, NamedTuple
-from weakref import WeakSet
+from weakref import WeakSet, WeakValueDictionary
 
 from hive.files import followed, sync_directory, sync_file
 from hive.graph.marks import (
@@ -172,6 +172,8 @@ class GraphIndex:
         self.origins: list[Origin] = []
         self.spaces: dict[str, int] = {}
         """The number of each namespace in the column `space`."""
+        self.space_names: list[str] = []
+        self._cutoffs = WeakValueDictionary[int, Mapping[int, int]]()
         self.orgs: dict[str, int] = {}
         self.lanes: dict[str, dict[Lane, int]] = {}
         """For each namespace, the numbers of its lanes in `links` and `terms`."""
@@ -243,9 +245,22 @@ class GraphIndex:
             )
             self.db.executescript(EXPIRIES_SCHEMA)
             self.db.execute("CREATE TEMP TABLE hidden_rows (row INTEGER PRIMARY KEY)")
+            cutoffs = self._cutoffs
+            self.db.create_function("cutoff_ms", 2, lambda key, space: cutoffs[key][space])
         except sqlite3.Error:
             self.db.close()
             raise
+
+    def share_cutoffs(self, by_space: Mapping[int, int]) -> int:
+        """Returns the key for the SQL function `cutoff_ms(key, space)`. The caller keeps the map.
+
+        SQLite cannot define a function while a statement runs, and other queries may be paused.
+        """
+        self._cutoffs[id(by_space)] = by_space
+        return id(by_space)
+
+    def namespace_of(self, lane_number: int) -> str:
+        return self.space_names[lane_number >> _ORG_BITS]
 
     def _interrupt_queries(self) -> None:
         """Ends the paused queries, which may have read erased rows and would block a checkpoint."""
@@ -421,6 +436,8 @@ class GraphIndex:
         self._origin_numbers[origin] = len(self.origins)
         self.origins.append(origin)
         space = self.spaces.setdefault(origin.namespace, len(self.spaces))
+        if space == len(self.space_names):
+            self.space_names.append(origin.namespace)
         org = self.orgs.setdefault(origin.org, len(self.orgs))
         lanes = self.lanes.setdefault(origin.namespace, {})
         lanes[Lane(origin.org, origin.namespace)] = _lane_number(space, org)
@@ -648,17 +665,20 @@ class GraphIndex:
         return self._candidates("SELECT id FROM children WHERE key = :key", id)
 
     def children_by_org(
-        self, id: bytes, namespaces: Iterable[str], count: int
+        self, id: bytes, namespaces: Container[str], count: int
     ) -> list[list[bytes]]:
         """Like `children` in some namespaces: the first `count` of each organisation."""
-        spaces = ",".join(str(self.spaces[name]) for name in namespaces if name in self.spaces)
-        sql = f"""SELECT id FROM children WHERE key = ? AND org = ?
-            AND space IN (-1{spaces and ","}{spaces}) ORDER BY id LIMIT ?"""
+        sql = "SELECT id, space FROM children WHERE key = ? AND org = ? ORDER BY id"
         following = "SELECT min(org) FROM children WHERE key = ? AND org > ?"
         found, key, org = [], _key(id), -2
         while (org := self.db.execute(following, (key, org)).fetchone()[0]) is not None:
-            ids = self.db.execute(sql, (key, org, count))
-            found.append([each.to_bytes(8, signed=True) for (each,) in ids])
+            with closing(self.db.execute(sql, (key, org))) as rows:
+                ids = (
+                    child
+                    for child, space in rows
+                    if space < 0 or self.space_names[space] in namespaces
+                )
+                found.append([child.to_bytes(8, signed=True) for child in islice(ids, count)])
         return sorted(filter(None, found))
 
     def unblinded(self, id: bytes) -> list[bytes]:

@@ -178,6 +178,10 @@ class KeyOrder(StoreFollower):
         filter = await graph.corrected(filter, namespaces)
         return without_displaced(filter, graph.displaced) if self.orders_any(namespaces) else filter
 
+    def prefixes(self) -> list[str]:
+        """Those whose keys are ordered, or once were."""
+        return [state.order.prefix for state in self._states()]
+
     def orders_any(self, namespaces: Sequence[str]) -> bool:
         prefixes = (each.order.prefix for each in self._states() if not each.period)
         return any(covers_namespace(prefix, name) for prefix in prefixes for name in namespaces)

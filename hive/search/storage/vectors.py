@@ -36,6 +36,7 @@ from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.columns import Candidates, Columns, EncodedColumns, Places
 from hive.search.storage.hnsw import HnswGraph, VectorsConfig
 from hive.search.storage.namespace import Namespace, RecentUses, SavedFiles
+from hive.search.storage.recency import MatchRecency
 from hive.search.storage.segments import merging
 from hive.search.storage.segments.columns import AnyColumns, SegmentedColumns, fullness, prepare
 from hive.search.storage.segments.listing import Loss, open_listing
@@ -105,6 +106,7 @@ class VectorIndex:
         self._places = Places()
         self._ungraphed: dict[str, None] = {}
         self._uses = RecentUses()
+        self.recency = MatchRecency(lambda: self._namespaces)
         self._segmented: tuple[Namespace, ...] = ()
         self._dropped_packs: set[SavedFiles | None] = set()
         self.last_row = 0
@@ -210,6 +212,7 @@ class VectorIndex:
         slot = held.columns.append(row_id, delta_id, vector, terms, attributes)
         self._places.append(row_id, held.number, slot)
         held.is_changed = True
+        self.recency.note_change(namespace)
         self.last_row = max(self.last_row, row_id)
         self._segment_if_large(held)
         if held.graph is not None and held.is_shared:
@@ -249,6 +252,7 @@ class VectorIndex:
             held.graph.forget(slot)
         held.decoded.forget(slot)
         held.is_changed = True
+        self.recency.note_change(held.name)
         return True
 
     def unembedded(self, after_row: int, last_row: int) -> Iterator[tuple[int, bytes]]:
@@ -444,6 +448,7 @@ class VectorIndex:
 
     def _reindex(self) -> None:
         """Finds the place of every row again, and the namespaces that lack a graph."""
+        self.recency.clear()
         self._places = Places.of([held.stored for held in self._numbered])
         self._ungraphed = {
             held.name: None for held in self._numbered if held.lacks_graph(self._config)
