@@ -15,7 +15,7 @@ again, except those in `FINAL`. A new operation needs a row here.
 import base64
 import json
 from contextlib import suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import count
 from typing import NamedTuple
@@ -27,6 +27,7 @@ from hive.client.signing.key_file import AgentKey
 from hive.errors import Refused
 from hive.memory.deltas.authoring import recompose
 from hive.memory.deltas.delta import parse_delta_untrusted
+from hive.memory.proofs.bundle import parse_bundle_untrusted, write_bundle
 from hive.node.home import ISSUER, ORIGINALS
 from simulations.nodes import operators
 from simulations.nodes.world import World
@@ -346,9 +347,11 @@ async def _outbox_discard(samples):
 
 
 async def _originals(samples):
-    """A move leaves such a file in the new home."""
+    """A move leaves such a file, without the bodies, in the new home."""
+    bundle = parse_bundle_untrusted(base64.b64decode(await _bundle(samples)))
+    headers = [replace(delta, body=b"") for delta in bundle.deltas]
     path = samples.world.node(NODE).home.path / ORIGINALS.format(0)
-    path.write_bytes(base64.b64decode(await _bundle(samples)))
+    path.write_bytes(write_bundle([record.to_bytes() for record in bundle.records], headers))
     return {}
 
 
