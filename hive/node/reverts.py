@@ -8,6 +8,9 @@ disk has gone back in time. Four kinds of entries prove nothing:
 - those from before the last mark, because the entries of one revert can arrive over days;
 - any entry in a pool, where a successor stores the last writes of a primary that crashed.
 
+An operator's confirmation covers the entries from before it. The store has the confirmation but
+lacked those entries, so the revert came first. They still pause the sharing of projects.
+
 The node keeps its identity, because `hive.protocol.recovery` heals its logs.
 """
 
@@ -64,6 +67,12 @@ class RevertWatch:
             hint="see `hive doctor`",
         )
         newest_ms = max(hlc_wall_ms(run.stamps[-1]) for run in admitted.runs)
+        confirmed_ms = node.identity.issuer_service.confirmation.operator_ms
+        if newest_ms < confirmed_ms:
+            node.projects.reverted_ms = confirmed_ms
+            mark = PutMeta(PROJECTS_REVERTED, confirmed_ms.to_bytes(8))
+            node.nursery.start_soon(self._save, [mark])
+            return
         now_ms = max(signing.record_time_ms(), newest_ms + 1)
         node.projects.reverted_ms = now_ms
         node.standbys.revocations.doubt(now_ms)

@@ -454,3 +454,49 @@ def test_a_write_under_a_policy_that_the_revert_lost_is_cut_off_and_can_be_resto
             listed = await world.call(node, "list", prefix="acme/shared")
             assert [memory["text"] for memory in listed["memories"]] == [LATER]
         assert "writes_held" not in codes(world, STANDBY)
+
+
+async def save_and_revert(world):
+    """Steps 1 and 2 of the manual on a lone node. Returns a token from before the snapshot."""
+    token = await issue(world, FIRST, "bot")
+    await world.snapshot(FIRST)
+    await world.call(FIRST, "remember", text=LATER)
+    await homes.back_up(world.machines[FIRST])
+    await world.revert(FIRST)
+    await world.advance(1)
+    return token
+
+
+async def add_saved_writes(world):
+    saved = homes.backup_folder(world.machines[FIRST]) / "data"
+    return await world.call(FIRST, "repair", backup=str(saved))
+
+
+def test_adding_the_saved_writes_keeps_an_earlier_confirmation(in_world):
+    async def scenario(world):
+        token = await save_and_revert(world)
+        await world.call(FIRST, "confirm_revocations")
+        repaired = await add_saved_writes(world)
+        assert (repaired["recovered"], repaired.get("warnings", [])) == (1, [])
+        await world.advance(1)
+        assert await works(world, FIRST, token)
+        await world.crash(FIRST)
+        await world.restart(FIRST)
+        assert await works(world, FIRST, token)
+        assert "revocations_unconfirmed" not in codes(world)
+
+    in_world(scenario, names=(FIRST,))
+
+
+def test_a_confirmation_does_not_cover_a_later_revert(in_world):
+    async def scenario(world):
+        await world.call(FIRST, "confirm_revocations")
+        token = await save_and_revert(world)
+        (warning,) = (await add_saved_writes(world))["warnings"]
+        assert "`hive confirm-revocations`" in warning
+        assert not await works(world, FIRST, token)
+        await world.advance(1)
+        await world.call(FIRST, "confirm_revocations")
+        assert await works(world, FIRST, token)
+
+    in_world(scenario, names=(FIRST,))

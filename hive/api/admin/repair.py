@@ -16,6 +16,7 @@ from hive.api.cut_off.recovering import Recovered, is_excluded, is_wanted, recov
 from hive.errors import ConfigError
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import State
+from hive.node.credentials.tokens import REVERTED_HINT
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.presentation.views import View, is_damaged, log_of
@@ -130,6 +131,10 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
     while page := await trio.to_thread.run_sync(lambda: list(islice(records, PAGE_COUNT))):
         await node.admit(page)
     recovered = await recover(call, missing)
+    if node.standbys.revocations.is_in_doubt:
+        call.warnings.append(
+            f"this node was reverted, and refuses its older tokens and invites: {REVERTED_HINT}"
+        )
     if recovered.refused_count:
         call.warnings.append(
             f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "
