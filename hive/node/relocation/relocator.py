@@ -295,7 +295,7 @@ class Relocator:
             has_changed = await self._review_changes()
             has_changed |= await self._review_unbound()
             has_changed |= await self._review_due(retries_now)
-            await self._take_back_queued()
+            has_changed |= await self._take_back_queued()
             if has_changed:
                 await self._save()
             await self._finish_bindings()
@@ -619,10 +619,11 @@ class Relocator:
             covers_namespace(grant.prefix, namespace) for grant in chain.capabilities
         )
 
-    async def _take_back_queued(self) -> None:
+    async def _take_back_queued(self) -> bool:
         """Copies the queued writes that may no longer be sent, and then removes them.
 
-        One that gets no copy, as after a conflict, stays in the outbox as refused.
+        One that gets no copy, as after a conflict, stays in the outbox as refused. Returns whether
+        any write was removed.
         """
         node = self._node
         outbox = node.outbox
@@ -637,13 +638,16 @@ class Relocator:
             if layout.private:
                 self._approve(id, layout.private)
         if not closed or await self._review(closed):
-            return
+            return False
         async with node.editing:
             finder = self.finder()
             late = [queued for queued in outbox.entries.values() if queued.id in closed]
             copied = [queued.id for queued in late if await _has_copy(finder, queued)]
             await outbox.discard(copied, keeps_successors=True)
             await outbox.refuse(late, "sharing has stopped there, and it could not be copied")
+        # The queued writes replaced stored versions, which their copies must hide from now on.
+        await self._review(copy for id in copied for copy in node.store.reissues_of(id))
+        return bool(copied)
 
     async def _finish_bindings(self) -> None:
         """Hosts read a stopped namespace until the person's memories there have private copies."""

@@ -170,3 +170,18 @@ def test_a_private_update_after_an_expulsion_replaces_a_queued_write(team):
         await world.advance(60)
         await bob.call("update", id=queued, text="new", queue=True)
         assert await bob.seen() == ["new"]
+
+
+def test_a_queued_update_is_listed_once_at_the_first_start_after_a_restore(team):
+    @team
+    async def scenario(world, ann, bob):
+        first = await bob.store("old")
+        await ann.share_with(bob)
+        await come_to_rest(world)
+        world.partition(bob.node)
+        await world.advance(60)
+        assert (await bob.call("update", id=first, text="new", queue=True))["queued"]
+        await bob.back_up()
+        await bob.restore(lost_disk=True)
+        await world.advance(5)
+        assert await bob.texts() == ["new"]
