@@ -40,6 +40,7 @@ from hive.protocol.roster.members import ListedNodes
 from hive.protocol.roster.nodes import NodeRoster
 from hive.trust.capability import REGION_COUNT_MAX
 from hive.trust.identity.clones import sources_of
+from hive.trust.identity.departures import departures
 from hive.trust.offline_recall import RECALL_DAYS, with_recall_days
 from hive.trust.records import NodeRecord
 from hive.wire.clock import Now
@@ -94,7 +95,7 @@ class Vouching:
         tags = ENFORCES_POLICIES, READS_NEW_FORMATS
         kept = [b for b in backends if b not in tags and not _ANY_EPOCH_TAG.fullmatch(b)]
         told = vouched_epoch(own.record) if own and isinstance(own.record, NodeRecord) else None
-        if not policies.has_log() and told is None:
+        if not policies.has_log() and (told is None or self._is_log_lost()):
             return tuple(kept)
         is_awaited = self._listed.is_listed_issuer(not_before_ms) and not self._is_copy
         may_vouch = is_awaited and not policies.is_syncing()
@@ -105,13 +106,32 @@ class Vouching:
         return *kept[: REGION_COUNT_MAX - len(added)], *added
 
     def is_own_tag_outdated(self) -> bool:
-        """Whether renewing its record would let this restored issuer write without the voters."""
+        """Whether renewing its record would let this recovered issuer write without the voters."""
         own = self._core.trust.signed(self._core.own.record)
-        if not (own and isinstance(own.record, NodeRecord) and sources_of(own.record)):
+        if not (own and isinstance(own.record, NodeRecord)):
+            return False
+        if vouched_epoch(own.record) is not None and self._is_log_lost():
+            return True
+        if not sources_of(own.record):
             return False
         is_listed = self._core.own.inception in self._listed.nodes
         is_untagged = private_epoch(own.record)[0] == UNKNOWN_EPOCH
         return is_untagged and not is_listed and self._speaks_for_org()
+
+    def _is_log_lost(self) -> bool:
+        """Whether this node has no governance log, and no other node could send it one.
+
+        A restore or a repair can add a later record of this node to a store from before the log.
+        Waiting for the epoch in that record would stop all writes for ever.
+        """
+        core = self._core
+        own = core.trust.signed(core.own.record)
+        if core.policies.has_log() or not (own and isinstance(own.record, NodeRecord)):
+            return False
+        identities = {core.own.inception, *(source.inception for source in sources_of(own.record))}
+        members = NodeRoster(core, self._listed).members()
+        is_only_node = all(member.node in identities for member in members)
+        return is_only_node and core.trust.org_count - len(departures(core.trust)) <= 1
 
     def _speaks_for_org(self) -> bool:
         """False if another issuer node may have confirmed a policy in this one's place."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Final
 
 from hive.federation.file import holds_root
 from hive.node.node import Node
@@ -13,8 +13,15 @@ from hive.trust.records import NodeRecord
 if TYPE_CHECKING:
     from hive.protocol.certified_log.entries import Voter
 
+NO_LOG_REMEDY: Final = (
+    "This node has no copy of the governance log. Start a node that has one. If a restore or a "
+    "revert has lost every copy, the root's holders run `hive governance enable`."
+)
+
 
 def lease_remedy(node: Node, namespace: str, default: str) -> str:
+    if not node.governance.is_enabled:
+        return NO_LOG_REMEDY
     return (_voter_remedy(node) or default) + _restored_issuer_remedy(node, namespace)
 
 

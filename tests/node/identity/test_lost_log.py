@@ -1,0 +1,80 @@
+"""A node that is recovered to a time before its first policy can write again."""
+
+import pytest
+
+from hive.errors import HiveError
+from simulations.nodes import homes
+from simulations.nodes.retirements.templates import set_policy
+
+pytestmark = pytest.mark.integration
+
+LAPTOP = "acme-1"
+RULES = "refuse_credentials = true"
+
+
+async def add_policy_and_renew(world):
+    """Afterwards the node's record names the policy's epoch."""
+    await world.call(LAPTOP, "remember", text="Before the policy")
+    await set_policy(world, "acme/shop", RULES)
+    await world.jump(0.6)
+    await world.advance(70)
+
+
+async def write(world, text, namespace="acme"):
+    await world.call(LAPTOP, "remember", text=text, namespace=namespace, queue=False)
+
+
+async def use_it_again(world):
+    for namespace in ("acme", "acme/shop", "commons"):
+        await write(world, "After the recovery", namespace)
+    await set_policy(world, "acme/shop", RULES)
+    await write(world, "Under the new policy", "acme/shop")
+
+
+def test_a_lone_node_writes_at_once_after_a_restore(in_world):
+    async def scenario(world):
+        machine = world.machines[LAPTOP]
+        await homes.back_up(machine)
+        await add_policy_and_renew(world)
+        await homes.restore_original(machine)
+        await world.restart(LAPTOP)
+        await write(world, "Before any remedy")
+        await world.call(LAPTOP, "revoke", name=LAPTOP, reason="retired", wait_s=1)
+        await use_it_again(world)
+
+    in_world(scenario, names=(LAPTOP,), is_governed=False)
+
+
+def test_a_lone_node_writes_after_a_revert_and_a_repair(in_world):
+    async def scenario(world):
+        machine = world.machines[LAPTOP]
+        await world.snapshot(LAPTOP)
+        await add_policy_and_renew(world)
+        await homes.back_up(machine)
+        await world.revert(LAPTOP)
+        await world.call(LAPTOP, "repair", backup=str(homes.backup_folder(machine) / "data"))
+        await write(world, "After the repair")
+        await world.stop(LAPTOP)
+        await world.restart(LAPTOP)
+        await use_it_again(world)
+
+    in_world(scenario, names=(LAPTOP,), is_governed=False)
+
+
+def test_a_node_waits_while_another_may_have_the_log(in_world):
+    async def scenario(world):
+        machine = world.machines[LAPTOP]
+        await homes.back_up(machine)
+        await add_policy_and_renew(world)
+        await world.remove("acme-2")
+        await homes.restore_original(machine)
+        await world.restart(LAPTOP)
+        with pytest.raises(HiveError) as refused:
+            await write(world, "Too early")
+        assert "`hive governance enable`" in refused.value.hint
+        drafted = await world.call(LAPTOP, "governance_draft", action="enable")
+        await world.call(LAPTOP, "governance_apply", charter=drafted["charter"])
+        await world.advance(5)
+        await write(world, "With a new log")
+
+    in_world(scenario, names=(LAPTOP, "acme-2"), is_governed=False)
