@@ -350,7 +350,8 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     """The newest generation of the member with this name, label or inception.
 
     A revoked member counts only if no other has the name, and so does another node's reader.
-    A name that a node shares only with its clones means the original, unless this node is one.
+    A name that a node shares only with its clones means the original. On a restored node it means
+    the former identity even after that was revoked, so that repeating a command keeps this node.
     `namesake_warnings` reports the members that these rules pass over.
     """
     trust, own = node.trust, node.own
@@ -366,16 +367,18 @@ def find_member(node: Node, name: str) -> AgentRecord | NodeRecord:
     standing = {
         k: v for k, v in found.items() if not trust.is_signer_locally_revoked(_record_of(v))
     }
+    if list(standing) == [own.inception] and isinstance(this := found[own.inception], NodeRecord):
+        former = [source.inception for source in sources_of(this) if source.inception in found]
+        standing = {id: found[id] for id in former[-1:]} or standing
     found = standing or found
     if len(found) > 1:
         found = {id: member for id, member in found.items() if _is_in_use(node, member)} or found
-    if own.inception not in found:
-        found = {
-            inception: each
-            for inception, each in found.items()
-            if isinstance(each, AgentRecord)
-            or all(source.inception not in found for source in sources_of(each))
-        }
+    found = {
+        inception: member
+        for inception, member in found.items()
+        if isinstance(member, AgentRecord)
+        or all(source.inception not in found for source in sources_of(member))
+    }
     hint = "see `hive agent list` and `hive peers` for names, or use a hexadecimal inception id"
     if not found:
         hint += "; if the node that issued an agent has not reported it yet, revoke it there"

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from pathlib import Path
+
 import pytest
 
 from tests.support.cli.shell import Laptop
@@ -33,3 +35,17 @@ def test_revoking_an_identity_that_the_home_needs_requires_confirmation(
     assert laptop.type("revoke", "me", stdin="y\n").exit_code == 0
     assert laptop.type("revoke", "laptop", "--yes").exit_code == 0
     assert laptop.type("remember", "Too late").exit_code == 3
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("was_retired", [False, True])
+def test_on_a_restored_node_its_name_means_the_former_identity(
+    laptop: Laptop, tmp_path: Path, was_retired: bool
+) -> None:
+    laptop.ask("backup", str(tmp_path / "monday"))
+    laptop.ask("restore", str(tmp_path / "monday"))
+    if was_retired:
+        laptop.ask("retire", "laptop", "--yes")
+    subjects = {laptop.ask("revoke", "laptop", "--yes")["subject"] for _ in range(2)}
+    assert len(subjects) == 1
+    laptop.ask("remember", "This node still writes")
