@@ -150,7 +150,7 @@ def _move(
                 start_node(session, passphrase)
             raise
         switch.finish()
-        report |= {"entries": plan.survey["kinds"], "agents": list(plan.agents)}
+        report |= {"into": plan.into, "entries": plan.survey["kinds"], "agents": list(plan.agents)}
         if was_running or options.is_up:
             report |= start_node(session, passphrase)
     if not options.is_quiet:

@@ -75,6 +75,20 @@ def _terms(record: RevocationRecord) -> tuple[object, ...]:
     return record.subject, record.generation, record.reason, sealed_count(record)
 
 
+def has_colleague_moved(old: Node, new: Node) -> bool:
+    """Whether another node has signed the marker. An interrupted move finds its own there too."""
+    markers = (signed.record for signed in _revocations(new))
+    signers = (
+        new.trust.recalled(RecordId(marker.signer_record))
+        for marker in markers
+        if marker.subject == old.own.org
+    )
+    return any(
+        getattr(signer.record, "inception", b"") != new.own.inception
+        for signer in filter(None, signers)
+    )
+
+
 async def carry_revocations(old: Node, new: Node, plan: Plan) -> list[str]:
     """Signs the revocations that the new federation lacks. Returns their subjects' names."""
     is_alone = all(tenure.entry.member.node == old.own.inception for tenure in old.roster.history())

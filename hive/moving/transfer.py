@@ -30,7 +30,12 @@ from hive.memory.proofs.bundle import PART_BYTES_MAX, cited_records, needed_reco
 from hive.moving.copying import Copier
 from hive.moving.merging import fit_to_organisation
 from hive.moving.plan import Plan, shared_error
-from hive.moving.revocations import CarriedRevocations, carry_revocations, wait_for_revocations
+from hive.moving.revocations import (
+    CarriedRevocations,
+    carry_revocations,
+    has_colleague_moved,
+    wait_for_revocations,
+)
 from hive.moving.settings import moved_settings
 from hive.moving.switch import Switch
 from hive.node import config
@@ -82,6 +87,12 @@ async def transfer(
                 _write_settings(switch.old, switch.new, plan, network)  # names may have changed
             copier = Copier(old, new, plan, entries)
             await copier.wait_until_ready(*plan.destinations)
+            if not (plan.is_following or plan.offer.is_new_org) and has_colleague_moved(old, new):
+                plan = _as_follower(plan, has_default_destination=must_be_vacant)
+                must_be_vacant = False
+                _write_settings(switch.old, switch.new, plan, network)
+                copier = Copier(old, new, plan, entries)
+                await copier.wait_until_ready(*plan.destinations)
             _require_private(new, plan)
             if must_be_vacant:
                 await _require_vacant(new, plan)
@@ -120,6 +131,16 @@ async def transfer(
         _keep_import_marks(old, plan, agents)
         switch.commit()  # while the old store is locked, so that no write is left behind
     return plan
+
+
+def _as_follower(plan: Plan, *, has_default_destination: bool) -> Plan:
+    """The plan for a sole root holder's node whose organisation has moved before it.
+
+    Until it has joined, such a home looks like a personal one, which would copy everything again.
+    """
+    offer = replace(plan.offer, has_org_moved=True)
+    into = offer.default_prefix("") if has_default_destination else plan.into
+    return Plan(offer, plan.survey, into, plan.default_agent)
 
 
 def _operator(node: Node) -> Call:

@@ -210,3 +210,25 @@ def test_a_node_can_follow_although_the_first_node_had_none_of_its_memories(run)
         await move(world)
         await follow(world)
         assert await texts(office) == await texts(laptop) == ["lost with the office's disk"]
+
+
+def test_a_sole_root_holder_that_follows_its_writer_copies_nothing_twice(in_world):
+    async def scenario(world):
+        founder, writer = (world.machines[name] for name in world.names)
+        await world.call("acme-1", "remember", text="both have it")
+        erased = (await world.call("acme-1", "remember", text="forgotten apart"))["id"]
+        await world.settle()
+        world.partition("acme-1")
+        await world.call("acme-2", "forget", ids=[erased])
+        await world.call("acme-1", "remember", text="only the founder has it")
+        await world.stop("acme-1")
+        world.heal()
+        await homes.found_and_move(writer)
+        await homes.follow(writer, founder)
+        await world.settle()
+        for name in world.names:
+            listed = (await world.call(name, "list"))["memories"]
+            texts = sorted(memory["text"] for memory in listed)
+            assert texts == ["both have it", "only the founder has it"]
+
+    in_world(scenario, names=("acme-1", "acme-2"), is_upgraded=False)
