@@ -2,12 +2,16 @@
 
 Each log has one batch in progress, so a sequence number is used once. Writes that queue meanwhile
 share a signature, up to 64 deltas. `Stored` releases the reply and `StoreFailed` turns it into a
-refusal. Under a policy, writes wait (are *parked*) while this node has no lease, until its renewal
-succeeds or fails. The lease is checked again before the reply (see `write_gate`), which waits for a
-renewal in the same way. A refusal lists every delta of its request that was stored. A write also
-waits while its log is being fetched or repaired after a revert (see `recovery`); only the repair's
-own writes (`reissue`) go ahead. The node itself is the author of its read logs, which need no lease
-(see `read_log`).
+refusal. A refusal lists every delta of its request that was stored.
+
+Under a policy, writes wait (are *parked*) while this node has no lease, until its renewal succeeds
+or fails. A write also waits while its log is being fetched or repaired after a revert (see
+`recovery`); only the repair's own writes (`reissue`) go ahead. The node itself is the author of its
+read logs, which need no lease (see `read_log`).
+
+A commit can stall for any time, so the reply is decided after it. A write that a revocation has cut
+off meanwhile is refused. If the lease (see `write_gate`) or the node's freshness has ended, the
+reply waits for a renewal.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from dataclasses import field, replace
 from itertools import takewhile
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.errors import ConfigError
 from hive.lazy_dataclass import dataclass
@@ -29,6 +33,7 @@ from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import origins_in
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
+from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.commands import (
     Answer,
     Author,
@@ -48,6 +53,7 @@ from hive.protocol.machine import Token
 from hive.protocol.refusals import Refusal
 from hive.protocol.state.write_gate import Ticket
 from hive.trust.records import chain_digest
+from hive.trust.verdicts import Sealed, Undecided
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import (
     HLC_AHEAD_MS_MAX,
@@ -73,6 +79,10 @@ _OVERTAKEN: Final = (
 )
 FENCED: Final = Refusal(refusals.NO_LEASE, "this node is no longer the primary of its pool")
 UNSTAGED: Final = Refusal(refusals.NO_LEASE, "no majority of the pool has confirmed the write")
+_LEASE_ENDED: Final = Refusal(refusals.NO_LEASE, "the policy lease ended during the disk write")
+_FRESHNESS_ENDED: Final = Refusal(
+    refusals.NOT_FRESH, "this node lost contact with the freshness issuers during the disk write"
+)
 _NOBODY: Final = RequestId(0)
 _SAMPLE: Final = Draft(Kind.MEMORY, MemoryBody(bytes(SALT_BYTES), "sample", "", (), 0, 0))
 
@@ -89,6 +99,15 @@ class AuthoringConfig:
             raise ConfigError(f"queued_draft_count_max must be at least {BATCH_COUNT_MAX}")
 
 
+class _Batch(NamedTuple):
+    """An admitted batch, with what its acknowledgement must check."""
+
+    ticket: Ticket
+    last: Run
+    writer: RecordId
+    """The record of this node under which the batch was admitted."""
+
+
 @dataclass(slots=True, eq=False)
 class _Request:
     id: RequestId
@@ -98,8 +117,8 @@ class _Request:
     is_declined: bool = False
     refusal: Refusal | None = None
     """Why the remaining drafts were refused, while earlier ones are on their way to the disk."""
-    unconfirmed: list[Ticket] = field(default_factory=list)
-    """The batches whose lease had ended when they were stored."""
+    unconfirmed: list[_Batch] = field(default_factory=list)
+    """The batches that could not be acknowledged when they were stored."""
     is_reissue: bool = False
     presigned: tuple[Unsigned, bytes] | None = None
     fence: Callable[[int], bool] | None = None
@@ -151,11 +170,11 @@ class Authoring(Component):
         self._jobs: dict[tuple[Inception, str], _Job] = {}
         self._signing: dict[Token, _Job] = {}
         self._in_ingress: dict[Token, _Job] = {}
-        self._storing: dict[Token, list[tuple[_Request, int, Ticket]]] = {}
+        self._storing: dict[Token, list[tuple[_Request, int, _Batch]]] = {}
         self._parked: dict[tuple[Inception, str], _Job] = {}
         self._delayed: dict[tuple[Inception, str], _Job] = {}
         self._unconfirmed: dict[_Request, int] = {}
-        """The stored requests whose reply waits for a lease, and until when."""
+        """The stored requests whose reply waits for a lease or for freshness, and until when."""
         self._queued = 0
         self.drain_refusal: Callable[[], Refusal | None] = lambda: None
         """Refuses all new writes while the node is being retired."""
@@ -209,7 +228,7 @@ class Authoring(Component):
 
     def in_flight(self) -> list[Ticket]:
         """The writes that were admitted and are not yet durable."""
-        return [ticket for each in self._storing.values() for _, _, ticket in each]
+        return [batch.ticket for each in self._storing.values() for _, _, batch in each]
 
     def is_writing(self, author: Inception, namespace: str) -> bool:
         """Whether any write to this log is queued or not yet durable."""
@@ -495,7 +514,8 @@ class Authoring(Component):
         if job is None:
             return []
         job.is_in_ingress = False
-        effects = self._assign_ids(job, outcome.admitted, outcome.flight)
+        self._assign_ids(job, outcome.admitted, outcome.flight)
+        effects: Effects = []
         is_presigned = job.requests and job.requests[0].presigned
         retried = () if is_presigned else (refusals.GAP, refusals.NO_LEASE)
         if UNSTAGED in outcome.refused:
@@ -515,9 +535,8 @@ class Authoring(Component):
             return []
         return self._fail(job, refusal)
 
-    def _assign_ids(self, job: _Job, admitted: tuple[Run, ...], store: Token) -> Effects:
-        """Gives each request its delta ids, and returns the replies to send after the store."""
-        replies: Effects = []
+    def _assign_ids(self, job: _Job, admitted: tuple[Run, ...], store: Token) -> None:
+        """Gives each request its delta ids, and notes the store that its reply waits for."""
         touched: dict[RequestId, tuple[_Request, int]] = {}
         for id in (id for run in admitted for id in run.ids):
             request = job.requests[0]
@@ -527,13 +546,11 @@ class Authoring(Component):
             touched[request.id] = (request, len(request.written))
             if not request.drafts:
                 job.requests.popleft()
-                if not (admitted[0].first.lease or request.done):
-                    replies.append(Reply(request.id, Authored(tuple(request.written))))
         if admitted:
             ticket = Ticket(admitted[0].first, self.core.access.gate.lease_until_us)
-            entries = [(request, count, ticket) for request, count in touched.values()]
+            batch = _Batch(ticket, admitted[-1], self.core.own.record)
+            entries = [(request, count, batch) for request, count in touched.values()]
             self._storing.setdefault(store, []).extend(entries)
-        return replies
 
     def _fail(self, job: _Job, refusal: Refusal) -> Effects:
         """Declines every queued request of a log."""
@@ -557,46 +574,81 @@ class Authoring(Component):
         return _answer(request, Declined(refusal, already))
 
     def stored(self, token: Token, now: Now) -> Effects:
-        """Replies to the writes that needed a lease. `_assign_ids` has replied to the others."""
+        """Replies to the requests whose last batch is now durable."""
         effects: Effects = []
-        for request, count, ticket in self._storing.pop(token, ()):
+        for request, count, batch in self._storing.pop(token, ()):
+            if revoked := self._revocation_refusal(batch):
+                effects += self._abandon(request, revoked)
+                continue
             request.durable_count = count
             if request.refusal and count == len(request.written):
                 effects += self._decline(request, request.refusal)
-            if not (ticket.header.lease or request.done) or request.is_declined:
+            if request.is_declined:
                 continue
-            if ticket.header.lease and not self._is_confirmed(ticket, now):
-                request.unconfirmed.append(ticket)
+            if self._lapse(batch, now):
+                request.unconfirmed.append(batch)
             if not request.drafts and count == len(request.written):
                 effects += self._acknowledge(request, now)
         return effects
 
-    def _is_confirmed(self, ticket: Ticket, now: Now) -> bool:
-        gate = self.core.access.gate
-        return gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)
+    def _revocation_refusal(self, batch: _Batch) -> Refusal | None:
+        """Refuses a batch that a revocation has cut off. One that the seal includes stays valid."""
+        trust, run = self.core.trust, batch.last
+        if not trust.revocation_index:
+            return None
+        is_shared = bool(self.core.access.exit_refusal(run.first.namespace))
+        standing_of = trust.standing if is_shared else trust.local_standing
+        for chain in filter(None, map(trust.chain_of, (RecordId(run.first.leaf), batch.writer))):
+            standing = standing_of(chain, run.chain, run.last_sequence, run.ids[-1])
+            if isinstance(standing, Sealed | Undecided):
+                return Refusal(refusals.REVOKED, f"{chain.name} was revoked during the disk write")
+        return None
+
+    def _lapse(self, batch: _Batch, now: Now) -> Refusal | None:
+        """Why this node cannot tell now that a stored batch is still allowed."""
+        core, ticket, header = self.core, batch.ticket, batch.ticket.header
+        gate = core.access.gate
+        if header.lease and not (
+            gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)
+        ):
+            return _LEASE_ENDED
+        if core.freshness.is_fresh(now) or self._is_node(Inception(header.author)):
+            return None
+        return None if may_write_stale(core, header.namespace, now) else _FRESHNESS_ENDED
 
     def _acknowledge(self, request: _Request, now: Now) -> Effects:
-        """Replies to a stored request, unless a renewal of its ended lease may still confirm it."""
-        gate = self.core.access.gate
+        """Replies to a stored request, unless a renewal may still confirm it."""
         until_us = self._unconfirmed.pop(request, now.monotonic_us + PARKED_US_MAX)
-        if all(self._is_confirmed(each, now) for each in request.unconfirmed):
+        if revoked := next(filter(None, map(self._revocation_refusal, request.unconfirmed)), None):
+            request.durable_count = 0
+            return self._decline(request, revoked)
+        lapses = [lapse for batch in request.unconfirmed if (lapse := self._lapse(batch, now))]
+        if not lapses:
             return _answer(request, Authored(tuple(request.written)))
-        is_current = all(gate.is_current(each.header) for each in request.unconfirmed)
-        if is_current and not gate.is_unavailable and now.monotonic_us < until_us:
-            self._unconfirmed[request] = until_us
-            self.core.timers.reschedule_all()  # the policy service resumes it
-            return []
-        detail = "the policy lease ended during the disk write"
-        return self._decline(request, Refusal(refusals.NO_LEASE, detail))
+        is_in_vain = _LEASE_ENDED in lapses and not self._may_renew_lease(request)
+        if is_in_vain or now.monotonic_us >= until_us:
+            return self._decline(request, lapses[0])
+        self._unconfirmed[request] = until_us
+        self.core.timers.reschedule_all()  # the policy service resumes it
+        return []
+
+    def _may_renew_lease(self, request: _Request) -> bool:
+        gate = self.core.access.gate
+        is_current = all(gate.is_current(batch.ticket.header) for batch in request.unconfirmed)
+        return is_current and not gate.is_unavailable
+
+    def _abandon(self, request: _Request, refusal: Refusal) -> Effects:
+        """Declines a request of which a batch is lost. Its other drafts may still be queued."""
+        for job in self._jobs.values():
+            if request in job.requests:
+                job.requests.remove(request)
+        return self._decline(request, refusal)
 
     def store_failed(self, token: Token, refusal: Refusal, now: Now) -> Effects:
         """Declines every request that had a delta in the failed store."""
         effects: Effects = []
         for request, _, _ in self._storing.pop(token, ()):
-            for job in self._jobs.values():
-                if request in job.requests:
-                    job.requests.remove(request)
-            effects += self._decline(request, refusal)
+            effects += self._abandon(request, refusal)
         return effects
 
 

@@ -14,7 +14,7 @@ from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Delta, Header
 from hive.memory.deltas.log import State
 from hive.memory.proofs.fork import parse_fork_untrusted
-from hive.protocol.commands import Declined, ReadsRecorded
+from hive.protocol.commands import Authored, Declined, ReadsRecorded
 from hive.protocol.component import ANY_VERSION, Component
 from hive.protocol.core import Core, Effects
 from hive.protocol.erasure.expiry import Expiry, ExpiryConfig
@@ -459,7 +459,7 @@ def _must_retry(write: Write) -> bool:
 def _is_independent_of_store(effect: Effect) -> bool:
     """Whether an effect is valid even if the store fails."""
     if isinstance(effect, Reply):
-        return isinstance(effect.answer, Declined | ReadsRecorded)
+        return isinstance(effect.answer, Authored | Declined | ReadsRecorded)
     if isinstance(effect, SendFrame):
         return effect.is_relayed
     return isinstance(effect, Verify | SignAs | IssuersChanged)

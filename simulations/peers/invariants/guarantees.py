@@ -238,7 +238,7 @@ class Guarantees:
                     text = f"{id.hex()[:16]} was acknowledged but is not on disk"
                     self.expect("P8", held is not None, node, text)
                     if held is not None:
-                        self._check_freshness(node, request, held.delta)
+                        self._check_freshness(node, held.delta)
                         self._rollbacks.acknowledged(node, held.delta)
             case Recalled():
                 for hit in answer.hits:
@@ -398,17 +398,23 @@ class Guarantees:
                 "P11", is_gone, node, f"{target.hex()[:16]} reappeared after being forgotten"
             )
 
-    def _check_freshness(self, node: Node, request: int, delta: Delta) -> None:
-        """Judges the start of the commit. The node cannot refuse the write after that."""
+    def _check_freshness(self, node: Node, delta: Delta) -> None:
+        """P4: a node acknowledges a write only while it has recent revocation information."""
         if node.number in self._faulty_clocks or not delta.receipt:
             return
         index = parse_receipt_untrusted(delta.receipt).receipt.freshness_index
+        index = max(index, self._issuers_heard_ms(node))  # a statement may arrive during a commit
         if self.ownership.owner(delta.header.namespace) is not None:
             index = max(index, self._own_issuer_heard_ms(node))
-        decided_us = node.decided_us.get(request, self._world.now_us)
-        age_ms = (START_US + decided_us) // MILLISECOND_US - index
+        age_ms = (START_US + self._world.now_us) // MILLISECOND_US - index
         text = f"wrote with revocation information {age_ms} ms old"
         self.expect("P4", age_ms <= FRESHNESS_MS_MAX, node, text, is_exercised=False)
+
+    def _issuers_heard_ms(self, node: Node) -> int:
+        """The time of the statement on which the node's freshness now rests."""
+        core = node.machine.core
+        assert core.now is not None
+        return core.freshness.index(core.now)
 
     def _own_issuer_heard_ms(self, node: Node) -> int:
         """The last time at which the node knew all revocations of its own organisation (P19)."""

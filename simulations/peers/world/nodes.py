@@ -142,8 +142,6 @@ class Node:
     # User requests and their answers.
     answers: dict[int, Answer] = field(default_factory=dict)
     asked_count: int = 0
-    decided_us: dict[int, int] = field(default_factory=dict)
-    """When the peer made each answer that then waited for a commit."""
 
     @property
     def is_up(self) -> bool:

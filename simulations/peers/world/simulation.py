@@ -422,9 +422,6 @@ class World:
             self._perform_one(node, effect)
 
     def _write(self, node: Node, waiting: PendingBatch) -> None:
-        for effect in waiting.behind:
-            if isinstance(effect, ev.Reply):
-                node.decided_us.setdefault(effect.request, self.now_us)
         self._sync(node, node.disk.submit(waiting))
         if node.power_cut is not None:
             cut, node.power_cut = PowerCut(node.boot, node.power_cut), None

@@ -159,7 +159,7 @@ def test_a_write_that_the_disk_refuses_is_declined(code: str, is_mutant: bool) -
 
 
 class Hasty(World):
-    """A driver that, with `answers_first`, wrongly performs the effects after a failed store."""
+    """A driver that, with `answers_first`, wrongly reports a failed store as durable."""
 
     answers_first = False
 
@@ -173,7 +173,7 @@ class Hasty(World):
             if not self.answers_first:
                 is_full = isinstance(error, StoreFull)
                 self._put(0, own, ev.StoreFailed(effect.token, is_full, str(error)))
-            return self.answers_first
+                return False
         self._put(0, own, ev.Stored(effect.token))
         return True
 

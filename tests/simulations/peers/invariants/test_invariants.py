@@ -61,8 +61,11 @@ class HearsNoIssuer(Wrapped):
 class AnswersFirst(Wrapped):
     """Acknowledges a write before it is stored."""
 
-    def twist(self, effects: Effects) -> Effects:
-        return sorted(effects, key=lambda effect: not isinstance(effect, ev.Reply))
+    def handle(self, event: ev.Event, now) -> Effects:
+        effects = self.peer.handle(event, now)
+        tokens = [effect.token for effect in effects if isinstance(effect, ev.Store)]
+        replies = [reply for token in tokens for reply in self.peer.authoring.stored(token, now)]
+        return [*replies, *effects]
 
 
 class ErasesAll(Wrapped):
@@ -104,9 +107,14 @@ def test_a_revocation_that_all_have_lost_again_breaks_p4() -> None:
 
 @pytest.mark.parametrize(
     ("is_committing", "checks_freshness", "answer", "broken"),
-    [(True, True, Authored, []), (False, True, Declined, []), (False, False, Authored, ["P4"])],
+    [
+        (True, True, Declined, []),
+        (False, True, Declined, []),
+        (True, False, Authored, ["P4"]),
+        (False, False, Authored, ["P4"]),
+    ],
 )
-def test_freshness_is_judged_when_the_commit_starts(
+def test_freshness_is_judged_when_the_write_is_acknowledged(
     monkeypatch, is_committing, checks_freshness, answer, broken
 ) -> None:
     """A node that is cut off pauses for a minute, before or during the commit of a write."""
@@ -119,11 +127,11 @@ def test_freshness_is_judged_when_the_commit_starts(
     if not checks_freshness:
         monkeypatch.setattr(type(node.machine.core.freshness), "is_fresh", lambda *_: True)
     request = world.ask(node, write(node, "commons", "otters"))
-    while is_committing and request not in node.decided_us and request not in node.answers:
+    while is_committing and not node.machine.authoring.in_flight() and request not in node.answers:
         world.run(world.now_us + 10)
     assert request not in node.answers
     node.free_us = world.now_us + 60 * SECOND_US
-    world.run(node.free_us + SECOND_US)
+    world.run(node.free_us + 10 * SECOND_US)
     assert isinstance(node.answers[request], answer)
     assert [violation.promise for violation in trial.promises.violations] == broken
 
