@@ -146,6 +146,7 @@ async def export(
         )
     forgets = await trio.to_thread.run_sync(forgets_of, node.store, named)
     await node.graph.await_hidden_edits()
+    await node.graph.await_expired_versions()
     whole = (*once.values(), *part.forgets, *forgets)
     made = await _bundle(node, await paced_map(quote, whole))
     return {

@@ -115,6 +115,11 @@ class Version(NamedTuple):
         ids = self.id, *self.replaces, *self.origins, self.first_hint
         return list(dict.fromkeys(id[:FIRST_BYTES] for id in ids if id))
 
+    def without_body(self) -> Version:
+        """What `version_of` gives once an expiry has removed the body."""
+        header_fields = self[: self._fields.index("key_digest")]
+        return Version(*header_fields)._replace(body=BodyState.ABSENT).unresolved()
+
     def unresolved(self) -> Version:
         """This version with the fields that `resolve` sets reset to their initial values."""
         return self._replace(

@@ -22,7 +22,9 @@ def test_only_a_new_version_of_a_hidden_memory_repeats_the_search_for_edits(in_w
             """It hides the memory for this test only, so the node still accepts an edit."""
             db = index.db
             db.execute("DROP TABLE hidden_ids")
-            return HiddenIds(db, index.versions)
+            hidden = HiddenIds(db, index.versions)
+            index.versions.on_change = hidden.note_change
+            return hidden
 
         graph = world.node("acme-1").graph
         hidden = await graph.read_always(beside)

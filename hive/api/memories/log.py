@@ -92,6 +92,7 @@ class Log(Warned):
 @operation(agents=True, read_only=True, needs=RECALL, cost=Cost.ANSWER)
 async def show(call: Call, id: Id) -> Shown:
     """Show one delta of any kind with its header, receipt and trust chain."""
+    await call.node.graph.await_expired_versions()
     held = call.find(id)
     shown = cast("Shown", call.node.render.delta(held))
     if reason := revocation_reason(call, held, call.now_ms):
@@ -111,6 +112,7 @@ async def log(
     readable, store = call.namespaces(namespace), call.node.store
     wanted = views.authors(call.node.trust, author) if author else None
     older = call.find(before) if before else None
+    await call.node.graph.await_expired_versions()
     found = await trio.to_thread.run_sync(views.newest_in, store, readable, wanted, count, older)
     return {
         "entries": await paced_map(lambda held: entry(call, held), found),

@@ -176,6 +176,8 @@ class Feed:
 
     async def _read(self, page: Changes, work: _Work) -> None:
         store = self.call.node.store
+        if not self._examined:  # a live event does not wait for the index
+            await self.call.node.graph.await_expired_versions()
         # The dispatcher will compare later rows with this query together with all others.
         last = self._examined.last_row if self._examined and self.topic else store.last_row()
         if self._examined or last - self.at.row <= SCAN_COUNT:

@@ -187,6 +187,38 @@ class LifeReader:
         return Life(versions, self._now_ms, self._expired_up_to_ms(namespace), displaced)
 
 
+class SweptLifeReader(LifeReader):
+    """Shows a memory as it will be once the sweep has removed its expired bodies.
+
+    Only bodies show which versions share a text or a key, and so which marks apply to which. A
+    write needs the plain reader instead, because a forget must find every stored body.
+    """
+
+    def of_family(
+        self, family: int, namespace: str, newest_count: int = 0, id: bytes = b""
+    ) -> Life:
+        life = super().of_family(family, namespace, newest_count, id)
+        if len(life.versions) < 2 or not any(self._has_ended(life, x) for x in life.versions):
+            return life
+        swept = {each: self._swept(life, each) for each in self._table.memory_of(family)[0]}
+        keyed = [each for each, versions in swept.items() if any(x.key_digest for x in versions)]
+        if id and family not in keyed:
+            keyed = [family]
+        resolved = {bytes(x.id): x for each in keyed for x in swept[each]}
+        wanted = [resolved[version.id] for version in life.versions if version.id in resolved]
+        wanted += filter(None, (resolved.get(version.text_id) for version in list(wanted)))
+        committed = without_uncommitted(wanted, resolved.get, self._table.uncommitted)
+        return self.life(committed, namespace)
+
+    def _has_ended(self, life: Life, version: Version) -> bool:
+        is_earlier_version = version.id in self._index.expiries.earlier_versions_ms
+        return version.has_body and (is_earlier_version or life.has_expired(version))
+
+    def _swept(self, life: Life, family: int) -> list[Version]:
+        written = (x for x in self._table.newest(family) if self._is_written(x.hlc, x.id))
+        return resolve(x.without_body() if self._has_ended(life, x) else x for x in written)
+
+
 def page_of(life: Life, count: int, cursor: bytes) -> list[DeltaId]:
     """A page of the history of a memory that has all its versions. See `LifeReader.history`."""
     ids, last = life.history(), life.standing_for(cursor)

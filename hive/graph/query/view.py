@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
-from hive.graph.life_cycle.lives import LifeReader
+from hive.graph.life_cycle.lives import LifeReader, SweptLifeReader
 from hive.graph.marks import LANES_PER_ORG, Mark, MarkKind
 from hive.graph.model import Edge, Hop, Intervals, Link, Origin, Scope
 from hive.graph.query.readable import Readable, SpaceCutoffs
@@ -586,7 +586,7 @@ class View:
     def lives(self, now_ms: int = 0) -> LifeReader:
         """By default no memory has reached its own expiry."""
         scope, expired_ms = self.scope, self.readable.expired_up_to_ms
-        return LifeReader(self._index, now_ms, expired_ms, scope.as_of_ms, scope.hidden)
+        return SweptLifeReader(self._index, now_ms, expired_ms, scope.as_of_ms, scope.hidden)
 
     def versions(self, name: str) -> list[Version]:
         """The versions of the memory with this id, oldest first; none if it has only one."""

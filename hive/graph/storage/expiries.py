@@ -15,7 +15,7 @@ import sqlite3
 from bisect import bisect_right
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from hive.graph.storage.versions import VersionTable
 from hive.memory.deltas.expiry import expires_at_ms
@@ -52,6 +52,13 @@ _REISSUES: Final = f"""
 """
 
 
+class _EarlierVersion(NamedTuple):
+    row: int
+    id: bytes
+    namespace: str
+    ended_ms: int
+
+
 class Expiries:
     """Part of a `GraphIndex`, whose transactions it shares."""
 
@@ -60,6 +67,8 @@ class Expiries:
         self._versions = versions
         self._rows: set[int] = set()
         self._by_namespace: dict[str, frozenset[int]] = {}
+        self.earlier_versions_ms: Mapping[bytes, int] = {}
+        """The versions that ended with a later version's expiry, each with the time of that."""
         self._reissues: dict[str, list[tuple[int, int]]] | None = None
         """The signing times and rows of the reissues by namespace, oldest first, once loaded."""
         self._old_reissues: dict[str, frozenset[int]] = {}
@@ -73,8 +82,8 @@ class Expiries:
         """What was found holds from `_since_ms` until before this time."""
         self._own: dict[int, str] = {}
         """The namespace of each row whose own expiry has passed."""
-        self._earlier: dict[int, dict[int, str]] = {}
-        """The same for the earlier versions that end with those, by family."""
+        self._earlier: dict[int, list[_EarlierVersion]] = {}
+        """The versions that end with those, by family."""
         self._changed: set[int] = set()
         self._is_stale = bool(self._rows)
 
@@ -140,17 +149,19 @@ class Expiries:
         sql = "SELECT min(at_ms) FROM expiries WHERE at_ms > ?"
         self._until_ms = self._db.execute(sql, (now_ms,)).fetchone()[0] or math.inf
         self._since_ms = max((at_ms for _, at_ms, _ in due), default=self._since_ms)
+        earlier = [version for family in self._earlier.values() for version in family]
+        self.earlier_versions_ms = {version.id: version.ended_ms for version in earlier}
+        expired = self._own | {version.row: version.namespace for version in earlier}
         self._rows.clear()
+        self._rows.update(expired)
         by_namespace: dict[str, list[int]] = {}
-        for found in (self._own, *self._earlier.values()):
-            self._rows.update(found)
-            for row, namespace in found.items():
-                by_namespace.setdefault(namespace, []).append(row)
+        for row, namespace in expired.items():
+            by_namespace.setdefault(namespace, []).append(row)
         self._by_namespace = {name: frozenset(rows) for name, rows in by_namespace.items()}
         self._is_stale = False
 
     def _find_earlier_versions(self, due: Sequence[int], now_ms: int) -> None:
-        db, table = self._db, self._versions
+        db = self._db
         families = self._changed.union(
             family for (family,) in db.execute(_UPDATED_FAMILIES, {"rows": json.dumps(due)})
         )
@@ -158,15 +169,19 @@ class Expiries:
             self._earlier.pop(family, None)
         values = {"families": json.dumps(sorted(families)), "now": now_ms}
         for family, have_all_expired in db.execute(_EXPIRED_SHARES, values).fetchall():
-            if have_all_expired:
-                self._earlier[family] = {}  # an earlier version may still arrive
-                continue
-            versions = without_uncommitted(table.newest(family), table.get, table.uncommitted)
-            ids = Life(versions, now_ms).expired_ids()
-            sql = f"SELECT row, id FROM versions WHERE family = ? AND {_STORED}"
-            rows = [row for row, id in db.execute(sql, (family,)) if id in ids]
-            self._earlier[family] = dict.fromkeys(rows, table.owner(family)[0])
+            # An empty list keeps the family, because an earlier version may still arrive.
+            self._earlier[family] = [] if have_all_expired else self._earlier_in(family, now_ms)
         self._changed = set()
+
+    def _earlier_in(self, family: int, now_ms: int) -> list[_EarlierVersion]:
+        table = self._versions
+        versions = without_uncommitted(table.newest(family), table.get, table.uncommitted)
+        ids = Life(versions, now_ms).expired_ids()
+        ended_ms = max(each.expires_at_ms for each in versions if each.expires_at_ms <= now_ms)
+        namespace, _ = table.owner(family)
+        sql = f"SELECT row, id FROM versions WHERE family = ? AND {_STORED}"
+        stored = self._db.execute(sql, (family,))
+        return [_EarlierVersion(row, id, namespace, ended_ms) for row, id in stored if id in ids]
 
     def is_ready(self, now_ms: int, expired_up_to_ms: Mapping[str, int]) -> bool:
         """Whether `rows_in` would be right without reading the index."""

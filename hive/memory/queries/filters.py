@@ -34,8 +34,6 @@ class Cutoff(NamedTuple):
 
     namespace: str
     up_to_ms: int
-    org: bytes = b""
-    """If set, only this organisation's entries."""
 
 
 class Ended(NamedTuple):
@@ -50,11 +48,11 @@ class Ended(NamedTuple):
     cutoffs: tuple[Cutoff, ...] = ()
     """What is past its namespace's retention period."""
 
-    def namespaces_by_cutoff(self) -> dict[tuple[int, bytes], list[str]]:
-        """By `up_to_ms` and `org`. One retention period can cover thousands of namespaces."""
-        found: dict[tuple[int, bytes], list[str]] = {}
-        for namespace, up_to_ms, org in self.cutoffs:
-            found.setdefault((up_to_ms, org), []).append(namespace)
+    def namespaces_by_cutoff(self) -> dict[int, list[str]]:
+        """One retention period can cover thousands of namespaces."""
+        found: dict[int, list[str]] = {}
+        for namespace, up_to_ms in self.cutoffs:
+            found.setdefault(up_to_ms, []).append(namespace)
         return found
 
 

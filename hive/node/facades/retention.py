@@ -6,6 +6,7 @@ It is the first half of the read gate; `hive.api.read_gate` checks the finished 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import replace
 
 from hive.memory.deltas.bodies import Body, Content
 from hive.memory.deltas.delta import Header
@@ -48,6 +49,9 @@ class Retention:
 
     def as_of_now(self, held: Held) -> Held:
         """Returns `held` itself, or a copy without the body if it has expired or is hidden."""
+        hidden = self._core.hidden
+        if hidden.earlier_versions_ms and hidden.has_expired(held.delta.id, clocks.read()):
+            held = replace(held, delta=replace(held.delta, body=b""))
         return views.as_of_now(self, self.as_shown(held))
 
     def body(self, held: Held) -> Body | None:

@@ -6,10 +6,12 @@ a full disk and can be undone. Whatever reports on the disk, such as a receipt, 
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
 
 from hive.memory.deltas.log import Held, State
 from hive.protocol.ports import Forget
+from hive.wire.clock import MILLISECOND_US, Now
 from hive.wire.ids import DeltaId
 
 
@@ -21,6 +23,11 @@ class HiddenDeltas:
         """Increases whenever `targets` changes."""
         self.edits: frozenset[bytes] = frozenset()
         """The versions that repeat the text of a target. The node's graph index finds them."""
+        self.earlier_versions_ms: Mapping[bytes, int] = {}
+        """When a later version's expiry ended each of these. The graph index finds them too.
+
+        They have expired, and are not forgotten, so only `has_expired` tests them.
+        """
         self.forgets: dict[DeltaId, dict[DeltaId, Forget]] = {}
         """The early forgets by target and by their own id, also where the target is not stored."""
         self._forget_counts: dict[bytes, int] = {}
@@ -38,6 +45,10 @@ class HiddenDeltas:
         if self._targets is None:
             self._targets = frozenset(self._forget_counts)
         return self._targets
+
+    def has_expired(self, id: bytes, now: Now) -> bool:
+        """Whether a version has ended with a later one, which its own header does not show."""
+        return 0 < self.earlier_versions_ms.get(id, 0) <= now.wall_us // MILLISECOND_US
 
     def add(self, id: bytes) -> None:
         """Hides a delta until `remove` has been called as often as this."""

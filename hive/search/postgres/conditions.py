@@ -115,13 +115,11 @@ def _unended(ended: Ended) -> tuple[list[str], dict[str, Any]]:
         # Postgres hashes a subquery, also in a prepared statement.
         clauses.append("{alias}.row_id NOT IN (SELECT unnest(%(ended_rows)s::bigint[]))")
         values["ended_rows"] = _array_text(ended.rows)
-    for number, ((up_to_ms, org), names) in enumerate(ended.namespaces_by_cutoff().items()):
+    for number, (up_to_ms, names) in enumerate(ended.namespaces_by_cutoff().items()):
         name = f"cutoff_{number}"
-        values |= {name: up_to_ms, f"{name}_namespaces": names, f"{name}_org": org}
+        values |= {name: up_to_ms, f"{name}_namespaces": names}
         covered = f"{hlc_wall_ms_sql('{alias}.hlc')} <= %({name})s"
         covered += f" AND {{alias}}.namespace = ANY(%({name}_namespaces)s)"
-        if org:
-            covered += f" AND {{alias}}.org = %({name}_org)s"
         clauses.append(f"NOT ({covered})")
     return clauses, values
 

@@ -203,13 +203,11 @@ class Sketch:
         if ended.rows:
             slots = self.slots_of(sorted_rows(ended.rows))
             found[slots[slots < count]] = False
-        for (up_to_ms, org), names in ended.namespaces_by_cutoff().items():
+        for up_to_ms, names in ended.namespaces_by_cutoff().items():
             with self._lock:
                 by_namespace = _table(self._namespace_numbers, names)
-                number = self.org_numbers.get(org, NONE)
             covered = np.flatnonzero(hlc_wall_ms(self.stamps[:count]) <= up_to_ms)
-            covered = covered[by_namespace.take(self.namespaces.take(covered))]
-            found[covered[self.orgs.take(covered) == number] if org else covered] = False
+            found[covered[by_namespace.take(self.namespaces.take(covered))]] = False
 
     def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""

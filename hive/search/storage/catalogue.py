@@ -22,7 +22,7 @@ from typing import Final, NamedTuple, TypeAlias
 import numpy as np
 from numpy.typing import NDArray
 
-from hive.memory.queries.filters import Cutoff, RecallFilter
+from hive.memory.queries.filters import RecallFilter
 from hive.memory.queries.where import Clause
 from hive.search.backend import Attributes, Role, key_order, split_source
 from hive.search.storage.dictionary import Prefix, label_value
@@ -240,13 +240,6 @@ class Catalogue:
             gap = _SteadyPeriod(self._count, since_ms, until_ms, since_ms > -FOREVER)
         self._unwritten = gap
         return gap.since_ms if gap.has_bounds else None
-
-    def cut_off_by(self, cutoff: Cutoff) -> Mask:
-        """The rows that a cutoff of this namespace covers."""
-        found: Mask = hlc_wall_ms(self.stamps) <= cutoff.up_to_ms
-        if cutoff.org:
-            self._filter_by_author(found, [cutoff.org], ())
-        return found
 
     def invalidating(self) -> Integers:
         """The slots of all invalidations."""

@@ -19,13 +19,14 @@ import numpy as np
 from numpy.typing import NDArray
 
 from hive.lazy_dataclass import dataclass
-from hive.memory.queries.filters import NOTHING_ENDED, UNBOUNDED, Cutoff, Ended, RecallFilter
+from hive.memory.queries.filters import NOTHING_ENDED, UNBOUNDED, Ended, RecallFilter
 from hive.search.backend import NO_ATTRIBUTES, Attributes
 from hive.search.storage.catalogue import Catalogue, Integers, Mask, sole_org_in
 from hive.search.storage.contents import DELTA_ID_BYTES, ContentArrays, Contents, Scalar, grown
 from hive.search.storage.ended import EndedSlots
 from hive.search.storage.layout import Layout
 from hive.search.storage.snapshots import Chunk, SnapshotBroken
+from hive.wire.clock import hlc_wall_ms
 
 CAPACITY_MIN = 16
 LAYOUT_COUNT_MAX = 2
@@ -106,22 +107,14 @@ class BaseColumns(ABC):
             times.append(since_ms)
         return max(times, default=None)
 
-    def earliest_cutoffs(self, cutoffs: Sequence[Cutoff]) -> tuple[Cutoff, ...]:
-        """The earliest cutoffs that cover the same rows, without the namespace's name.
-
-        Like "valid now", a retention period gives another cutoff every millisecond.
-        """
-        times = ((self.catalogue.last_written_ms(each.up_to_ms), each.org) for each in cutoffs)
-        return tuple(Cutoff("", at_ms, org) for at_ms, org in times if at_ms is not None)
-
     def has_ended(self, ended: Ended) -> Mask:
-        """Which slots have ended. All of the cutoffs must be for this namespace."""
+        """Which slots have ended. A cutoff must be the one for this namespace."""
         found = np.zeros(self.count, dtype=np.bool_)
         if ended.rows:
             self._ended = EndedSlots.of(ended.rows, self.rows, self._ended)
             found[self._ended.slots] = True
         for cutoff in ended.cutoffs:
-            found |= self.catalogue.cut_off_by(cutoff)
+            found |= hlc_wall_ms(self.catalogue.stamps) <= cutoff.up_to_ms
         return found
 
     def total_word_count(self) -> int:

@@ -1,0 +1,211 @@
+"""Every read gives the same answer while ended entries are hidden as after their removal."""
+
+import pytest
+
+from hive.errors import HiveError
+from hive.protocol.ports import Row
+from hive.wire.randomness import Stream
+
+pytestmark = pytest.mark.integration
+NODE = "acme-1"
+DAY_S = 86_400
+KEPT, CHAT = "acme/notes", "acme/chat"
+"""`CHAT` has a retention period of two days."""
+WORDS = [
+    "harbour",
+    "crane",
+    "pump",
+    "valve",
+    "crew",
+    "ferry",
+    "tide",
+    "gate",
+    "Ada",
+    "Bruno",
+    "leaks",
+    "opens",
+    "repairs",
+    "night",
+]
+QUESTIONS = "Who repairs the harbour crane?", "Does Ada know which pump leaks at night?"
+ABOUT_THE_NODE = "cursor", "final", "freshness_age_ms", "warnings"
+
+
+class History:
+    """Writes random memories, versions, links and evidence."""
+
+    def __init__(self, world, seed):
+        self.world = world
+        self.random = Stream(seed.to_bytes(4), "history")
+        self.memories = []
+        self.links = []
+
+    def pick(self, options):
+        return options[self.random.below(len(options))]
+
+    def text(self):
+        return " ".join(self.pick(WORDS) for _ in range(3 + self.random.below(6)))
+
+    def expiry(self):
+        return {"ttl_s": DAY_S // 2} if self.random.below(100) < 45 else {}
+
+    async def call(self, operation, **arguments):
+        return (await self.world.call(NODE, operation, **arguments))["id"]
+
+    async def write(self, count):
+        steps = [self.remember] * 4 + [self.put, self.update, self.edit, self.cite, self.cite]
+        steps += [self.link, self.link, self.invalidate, self.dispute]
+        await self.remember()
+        for _ in range(count):
+            await self.world.advance(0.01)
+            await self.pick(steps)()
+
+    async def remember(self, namespace=None, **fields):
+        fields |= self.expiry() | {"priority": self.pick([0, 0, 1])}
+        fields["source"] = self.pick(["", f"talk:{len(self.memories)}"])
+        namespace = namespace or self.pick([KEPT, CHAT])
+        id = await self.call("remember", text=self.text(), namespace=namespace, **fields)
+        self.memories.append((id, namespace))
+
+    async def put(self):
+        await self.remember(key=f"{self.pick('abcd')}/{self.pick('xy')}")
+
+    async def cite(self):
+        id, namespace = self.pick(self.memories[:4])
+        await self.remember(namespace, parents=[id])
+
+    async def update(self):
+        await self.change(text=self.text(), **self.expiry())
+
+    async def edit(self):
+        expiry = self.pick([{}, {"expires_at_ms": 0}, self.expiry()])
+        await self.change(tags=[self.pick(WORDS)], **expiry)
+
+    async def change(self, **fields):
+        id, namespace = self.pick(self.memories)
+        self.memories.append((await self.call("update", id=id, **fields), namespace))
+
+    async def link(self):
+        id, namespace = self.pick(self.memories)
+        subject, object = self.random.sample(["Ada", "Bruno", "crane", "pump", id], 2)
+        fact = {"subject": subject, "relation": "repairs", "object": object}
+        self.links.append((await self.call("link", namespace=namespace, **fact), namespace))
+
+    async def invalidate(self):
+        await self.call("kg_invalidate", id=self.pick(self.memories + self.links)[0])
+
+    async def dispute(self):
+        await self.call("dispute", id=self.pick(self.memories)[0], because=self.text())
+
+    def reads(self, as_of_ms):
+        views = [{}, {"include_superseded": True}, {"as_of": as_of_ms}, {"valid_at": "now"}]
+        for view in views:
+            yield "list", {"count": 5, **view}
+            yield "list", {"count": 200, "offset": 3, **view}
+            yield "search", {"text": "crane", "count": 4, **view}
+            for text in QUESTIONS:
+                yield "recall", {"text": text, "count": 5, **view}
+        for text in QUESTIONS:
+            yield "recall", {"text": text, "exact": True, "prefix": CHAT}
+            yield "context", {"prompt": text}
+            yield "changes", {"from_start": True, "query": text, "count": 10}
+        yield "context", {"count": 4}
+        yield "taxonomy", {}
+        yield "log", {"count": 200}
+        yield "changes", {"from_start": True, "count": 200}
+        yield "changes", {"from_start": True, "key_prefix": "a/"}
+        yield "kg_links", {"count": 4}
+        yield "kg_contradictions", {}
+        yield "find_paths", {"source": "Ada", "target": "pump"}
+        for namespace in (KEPT, CHAT):
+            yield "key_prefixes", {"namespace": namespace, "delimiter": "/", "count": 2}
+            yield "get", {"namespace": namespace, "key": "a/x"}
+        for entity in ("Ada", "crane", "ada"):
+            yield "kg_query", {"entity": entity, "depth": 2}
+            yield "kg_timeline", {"entity": entity}
+        for id, _ in self.memories[:4] + self.memories[4::5]:
+            for operation in ("get", "show", "history", "lineage", "dependents"):
+                yield operation, {"id": id}
+            yield "kg_query", {"entity": id}
+
+
+async def answers(world, reads):
+    found = []
+    for operation, arguments in reads:
+        try:
+            answer = await world.call(NODE, operation, **arguments)
+        except HiveError as error:
+            answer = {"error": str(error)}
+        found.append({key: answer[key] for key in answer if key not in ABOUT_THE_NODE})
+    return found
+
+
+def differences(before, after, path):
+    if isinstance(before, dict) and isinstance(after, dict):
+        for key in sorted({*before, *after}):
+            yield from differences(before.get(key), after.get(key), f"{path}.{key}")
+    elif isinstance(before, list) and isinstance(after, list) and len(before) == len(after):
+        for at, pair in enumerate(zip(before, after, strict=True)):
+            yield from differences(*pair, f"{path}[{at}]")
+    elif before != after:
+        yield f"{path}: {before!r:.200} != {after!r:.200}"
+
+
+def assert_same(reads, before, after):
+    compared = zip(reads, before, after, strict=True)
+    found = [line for read, *pair in compared for line in differences(*pair, str(read))]
+    assert not found, "\n".join(found)
+
+
+def body_count(world):
+    return sum(bool(held.delta.body) for held in world.node(NODE).store.rows_after(Row(0), 10_000))
+
+
+async def aged_store(world, seed):
+    """Returns the reads to compare. In another day, half of the entries will have ended."""
+    source = f'namespace = "{CHAT}"\nretention_days = 2'
+    await world.call(NODE, "policy_propose", source=source, approve=True)
+    await world.settle()
+    history = History(world, seed)
+    await history.write(40)
+    await world.jump(0.25)
+    await world.settle()
+    as_of_ms = world.now_ms
+    await history.write(50)
+    return list(history.reads(as_of_ms))
+
+
+@pytest.mark.parametrize("seed", range(3))
+def test_every_read_is_the_same_before_and_after_the_sweep(in_world, seed):
+    async def scenario(world):
+        reads = await aged_store(world, seed)
+        stored_count = body_count(world)
+        await world.machines[NODE].set_clock(1.9, restart=seed % 2 == 1)
+        await world.advance(5)
+        before = await answers(world, reads)
+        assert body_count(world) == stored_count
+        await world.call(NODE, "confirm_clock")
+        await world.advance(70)
+        assert body_count(world) < stored_count - 20
+        assert_same(reads, before, await answers(world, reads))
+
+    in_world(scenario, names=(NODE,))
+
+
+@pytest.mark.parametrize("restart", [False, True])
+def test_what_a_wrong_clock_hid_is_readable_when_the_clock_is_right(in_world, restart):
+    async def scenario(world):
+        reads = await aged_store(world, seed=10)
+        stored_count = body_count(world)
+        before = await answers(world, reads)
+        await world.machines[NODE].set_clock(3 * 365, restart=restart)
+        await world.advance(70)
+        assert (await world.call(NODE, "list", prefix=CHAT))["memories"] == []
+        await answers(world, reads)
+        await world.call(NODE, "compact")
+        await world.machines[NODE].set_clock(0, restart=restart)
+        await world.settle()
+        assert body_count(world) == stored_count
+        assert_same(reads, before, await answers(world, reads))
+
+    in_world(scenario, names=(NODE,))
