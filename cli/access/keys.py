@@ -8,9 +8,12 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
+from hive.custody.backup_record import in_backup_order, record_backup
 from hive.custody.folder import is_keyring
 from hive.errors import HiveError, StateError, StoreError
 from hive.node.git_ignore import hide_from_git
+from hive.node.home import AGENT_PREFIX, ISSUER, ORG, Home
+from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
 from hive.node.ownership import require_owner
 
 from ..common.backups import BACKUP_FD
@@ -147,9 +150,11 @@ def backup(
     """
     keyring = _opened(session, directory)
     secret = session.secret(backup_passphrase_fd, "Backup passphrase", is_new=True)
-    names = keyring.backup(file, secret, only=only, derived=_derived(session, keyring, only))
+    wanted = only or in_backup_order(keyring.names(), "" if directory else _default_key(session))
+    in_order = keyring.backup(file, secret, only=wanted, derived=_derived(session, keyring, only))
+    names = in_order if only else sorted(in_order)
     data: dict[str, object] = {"file": str(file), "keys": list(names)}
-    _record_backup(session, directory, keyring, names)
+    _record_backup(session, directory, keyring, in_order)
     if not (directory or only) and (warnings := _missing_key_warnings(session, names)):
         data["warnings"] = warnings
     session.emit(data, f"{file}: {', '.join(names)}")
@@ -160,11 +165,17 @@ def backup(
         )
 
 
+def _default_key(session: Session) -> str:
+    """The name of the default agent's key. Damaged settings must not prevent a key backup."""
+    try:
+        return AGENT_PREFIX + Home(session.home).settings().agent
+    except HiveError:
+        return ""
+
+
 def _record_backup(
     session: Session, directory: Path | None, keyring: FileKeyring, names: Sequence[str]
 ) -> None:
-    from hive.custody.backup_record import record_backup
-
     try:
         record_backup(directory or session.home / "keys", keyring, names)
     except StoreError as error:
@@ -173,8 +184,6 @@ def _record_backup(
 
 def _missing_key_warnings(session: Session, names: Sequence[str]) -> list[str]:
     """Only a running node can ask the others. Opening a restored store would change its keys."""
-    from hive.node.home import ISSUER, ORG
-
     if session.is_node_running():
         try:
             found = session.call_node("keys", SURVEY_WAIT_S, with_missing=True)
@@ -189,7 +198,6 @@ def _missing_key_warnings(session: Session, names: Sequence[str]) -> list[str]:
 def _derived(session: Session, keyring: FileKeyring, names: Sequence[str]) -> list[KeySeries]:
     """The derived agent keys among these names, without the seeds that they come from."""
     from hive.custody.keyfile import KeySeries
-    from hive.node.home import AGENT_PREFIX
     from hive.trust.crypto.keys import ED25519
 
     derived, found = keyring.derived(), []
@@ -235,46 +243,34 @@ def recover(
     secret = session.secret(backup_passphrase_fd, "Backup passphrase")
     with rolled_back(directory or session.home / "keys"):
         keyring = _opened(session, directory, is_made=True)
-        names = keyring.recover(file, secret, only)
+        in_order = keyring.recover(file, secret, only)
+    names = in_order if only else sorted(in_order)
     if not directory:
         hide_from_git(session.home)
-    _record_backup(session, directory, keyring, names)
+    _record_backup(session, directory, keyring, in_order)
     rotations = {} if directory else _rotations_since(session, keyring, names)
     data = {"file": str(file), "recovered": list(names), "rotations_since": rotations}
     session.emit(data, ", ".join(names))
     if not names:
         session.say("All keys in the backup are already present.")
-    for name, count in rotations.items():
-        session.say(_outlived(name, count))
+    session.warn({"warnings": rotation_warnings(rotations)})
 
 
 def _rotations_since(
     session: Session, keyring: FileKeyring, names: Sequence[str]
 ) -> dict[str, int]:
-    """How often each key was rotated since the backup, according to the home's store."""
-    from hive.node.home import Home
-    from hive.node.identity.records import rotations_since
+    """How often each key was rotated since the backup, according to the home's store.
 
+    If the home has no store yet, `hive restore` and `hive repair` report that instead.
+    """
     home = Home(session.home)
-    if not home.exists or not home.store.exists() or session.is_node_running():
+    if not (names and home.exists and home.store.exists()):
         return {}
+    if session.is_node_running():
+        found = session.call_node("keys").get("rotations_since", {})
+        return {name: count for name, count in found.items() if name in names}
     with home.open_store(home.settings()) as store:
-        counts = {name: rotations_since(store, keyring.signer(name).public) for name in names}
-    return {name: count for name, count in counts.items() if count}
-
-
-def _outlived(name: str, count: int) -> str:
-    from hive.federation.renewal import ROTATED_AWAY
-
-    if count == 1:
-        return (
-            f"{name} was rotated after this backup: the recovered key works, but cannot be rotated "
-            "again."
-        )
-    return (
-        f"{name} was rotated {count} times after this backup: the recovered key is no longer "
-        f"valid. To fix this, {ROTATED_AWAY}."
-    )
+        return rotations_since_backup(store, keyring, names)
 
 
 def _opened(session: Session, directory: Path | None, *, is_made: bool = False) -> FileKeyring:

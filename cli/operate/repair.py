@@ -4,20 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 import click
 
 from hive.errors import DamagedMetadata, StateError, StoreError
+from hive.node.home import Home
+from hive.node.identity.rebuild import Loss, Rebuilder
+from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
+from hive.store.backups.backup import opened_backup
 
 from ..common.backups import BACKUP_FD, plain_backup
 from ..common.command import command
 from ..common.flags import warn_ignored
 from ..common.output import counted, entries, unbroken
 from ..common.session import Session
-
-if TYPE_CHECKING:
-    from hive.node.identity.rebuild import Rebuilder
 
 REBUILD_COUNT_MAX: Final = 8
 """Each start can reveal one more damaged metadata entry."""
@@ -26,6 +27,12 @@ UNREPAIRED_HINT: Final = (
     "--from BACKUP`; `hive forget ID` gives up a memory whose text is lost, and `hive backup "
     "--allow-damage` saves the store as it is"
 )
+_LOST_AGENT_STEPS: Final = {
+    Loss.UNRECORDED: "`hive agent issue {}` with its former --allow options: no peer had its "
+    "record",
+    Loss.MAYBE_REVOKED: "if you still need {}, issue an agent under another name: no peer had its "
+    "record, and it may have been revoked",
+}
 
 
 @command("repair", example="hive repair --from /backups/hive-monday")
@@ -141,8 +148,6 @@ def _repair_stopped(
     from hive.addresses import parse_seed
     from hive.client.client import Client
     from hive.client.embedded import Embedded
-    from hive.node.home import AGENT_PREFIX, Home
-    from hive.node.identity.rebuild import Rebuilder
 
     for peer in peers:
         parse_seed(peer)
@@ -153,7 +158,8 @@ def _repair_stopped(
     keyring = home.open_keyring(passphrase)
     rebuilder = Rebuilder(home, keyring, peers)
     rebuilder.undo_interrupted_swap()
-    if not home.exists or not (home.settings().federation or home.store.exists()):
+    has_lost_settings = not home.exists or not (home.settings().federation or home.store.exists())
+    if has_lost_settings:
         rebuilder.recover_settings(listen)
     backup = Path(arguments["backup"]) if arguments["backup"] else None
     fault_count = None if discard else rebuilder.repair_in_place(backup)
@@ -164,11 +170,6 @@ def _repair_stopped(
         try:
             with Client(Embedded(home, passphrase, online=settings)) as client:
                 found = client.call("repair", **arguments, catch_up=True)
-                page = client.call("agents")
-                known = {agent["name"] for agent in page["agents"]}
-                while page.get("next"):
-                    page = client.call("agents", after=page["next"])
-                    known.update(agent["name"] for agent in page["agents"])
             break
         except DamagedMetadata as error:
             if len(rebuilds) == REBUILD_COUNT_MAX:
@@ -181,20 +182,36 @@ def _repair_stopped(
         for old in rebuilds
         if old
     ]
+    with opened_backup(home.store) as store:
+        lost = rebuilder.lost_agents(store)
+        rotations = rotations_since_backup(store, keyring) if rebuilds else {}
+    if warnings := [*found.get("warnings", ()), *rotation_warnings(rotations)]:
+        found["warnings"] = warnings
     if found["is_copy"]:
         steps.append("start the node with the issuer key, so that this node gets a new identity")
     else:  # also without a rebuild: an interrupted run may have done that
-        held = (each for each in keyring.names() if each.startswith(AGENT_PREFIX))
         steps += [
-            f"`hive agent issue {name}` with its former --allow options: no peer had its record"
-            for name in (each.removeprefix(AGENT_PREFIX) for each in held)
-            if name not in known
+            _LOST_AGENT_STEPS[loss].format(name)
+            for name, loss in lost.items()
+            if loss is not Loss.REVOKED
         ]
+    if has_lost_settings:
+        steps.append(_settings_step(home, lost))
     if rebuilds:
         steps += ["`hive up`, then `hive doctor`", "back up the new keys: `hive keys backup FILE`"]
     if rebuilds and settings.postgres_url:
         steps.append("give the database to the new identity: `hive postgres restore`")
     return found | {"rebuilt": bool(rebuilds), "next_steps": steps}
+
+
+def _settings_step(home: Home, lost: Mapping[str, Loss]) -> str:
+    settings = home.settings()
+    if not settings.agent or lost.get(settings.agent) is Loss.REVOKED:
+        return f"set `agent` in {home.config_file} to the valid agent that commands should act as"
+    return (
+        f"add your other settings to {home.config_file}: commands act as {settings.agent}, in "
+        f"{settings.namespace}"
+    )
 
 
 def _rebuild(session: Session, rebuilder: Rebuilder, discard: tuple[str, ...]) -> Path | None:

@@ -11,7 +11,11 @@ from typing import TYPE_CHECKING
 
 import click
 
-from hive.errors import StateError
+from hive.custody.folder import is_keyring
+from hive.errors import HiveError, StateError
+from hive.node.home import NODE, Home
+from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
+from hive.store.backups.backup import opened_backup
 
 from ..common.backups import BACKUP_FD, plain_backup, staging
 from ..common.command import command
@@ -76,12 +80,27 @@ def restore(
     if old:
         session.say(f"The previous store was moved to {old}.")
     data = {"home": str(home), "deltas": contents.delta_count, "bytes": contents.file_bytes}
+    if warnings := _key_warnings(session):
+        data["warnings"] = warnings
     restored = f"{entries(contents.delta_count)} ({size(contents.file_bytes)})"
     session.emit(data, unbroken(f"Restored {restored} to {home}."))
 
 
+def _key_warnings(session: Session) -> list[str]:
+    """Names the keys that the restored records have outdated. The node gets a new key anyway."""
+    home = Home(session.home)
+    if not (home.exists and is_keyring(home.keys)):  # `hive keys recover` reports them
+        return []
+    try:
+        keyring = home.open_keyring(session.passphrase(home.keys))
+        with opened_backup(home.store) as store:
+            names = [name for name in keyring.names() if name != NODE]
+            return rotation_warnings(rotations_since_backup(store, keyring, names))
+    except HiveError as error:
+        return [f"the keys were not compared with the backup: {error}"]
+
+
 def _try_backup(session: Session, backup: Path, allow_damage: bool, descriptor: int | None) -> None:
-    from hive.node.home import Home
     from hive.node.monitoring.backup_trial import try_backup
 
     home = Home(session.home)

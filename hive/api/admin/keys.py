@@ -20,6 +20,7 @@ from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import Founded, founded_of, lineage, read_federation
 from hive.federation.renewal import ENROL_ANEW, revoked_issuers
 from hive.node.home import ISSUER, ORG, ROOT
+from hive.node.identity.recovered_keys import rotations_since_backup
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources.custody import status
 from hive.node.presentation.views import View
@@ -56,6 +57,8 @@ async def keys(
         for role, key in (("current", outside.signer(name)), ("next", outside.next_signer(name))):
             listed.append({**device.describe(name, key), "role": role})
     found: View = {"keys": listed, "devices": status(call.node)}
+    if rotations := rotations_since_backup(call.node.store, call.node.keyring):
+        found["rotations_since"] = rotations
     if with_missing:
         found["missing"] = copies.missing_keys(call.node, await copies.take_survey(call.node))
         call.warnings += copies.key_warnings(found["missing"])

@@ -22,6 +22,7 @@ from hive.custody.file import read_backup
 from hive.custody.keyfile import KeySeries
 from hive.errors import ConfigError, HiveError
 from hive.node.erasure.forget_repeater import repeat_forgets_now
+from hive.node.identity.recovered_keys import rotation_warnings, rotations_since_backup
 from hive.node.monitoring.federation.recovery import cut_off_findings
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
@@ -94,6 +95,10 @@ class Sources:
             new = {key.removeprefix("next ") for key in held_keys(node) if key not in before}
             names = ", ".join(sorted(new)) or "none that this node needs"
             lines.append(f"keys from {file.name}: {names}")
+        if self._keys:
+            inherited = [name for name in KEY_FILES if name in node.keyring.names()]
+            rotations = rotations_since_backup(node.store, node.keyring, inherited)
+            self._call.warnings += rotation_warnings(rotations)
         return lines
 
     async def take_data(self, lost: Member) -> list[str]:

@@ -14,6 +14,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from enum import Enum, auto
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -21,6 +22,7 @@ from typing import Final
 import trio
 
 from hive.addresses import format_address
+from hive.custody.backup_record import load_record
 from hive.custody.file import FileKeyring
 from hive.errors import (
     ConfigError,
@@ -41,7 +43,7 @@ from hive.node.issuer.client import ask_for_renewal
 from hive.node.peer_cache import PeerCache
 from hive.node.reporting.logs import Log
 from hive.protocol.persistence.damage import damaged_records
-from hive.protocol.ports import PutMeta, PutRecord
+from hive.protocol.ports import PutMeta, PutRecord, StoreReader
 from hive.store.backups.backup import blaming_backup, opened_backup
 from hive.store.backups.marks import RESTORED
 from hive.store.backups.salvage import salvage
@@ -53,13 +55,17 @@ from hive.store.lmdb.store import DATA_FILE, LmdbStore
 from hive.store.lock import StoreLock
 from hive.trust.capability import covers_namespace
 from hive.trust.envelope import parse_untrusted
-from hive.trust.records import IssuerRecord, NodeRecord, OrgRecord
+from hive.trust.identity.issuing import identity_of
+from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord, OrgRecord, RevocationRecord
+from hive.trust.revocation import ROTATED
 from hive.trust.verdicts import Admitted
+from hive.trust.verification.archive import RecordArchive
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.codec import encode
-from hive.wire.ids import FederationId, RecordId
+from hive.wire.ids import FederationId, Inception, RecordId
 
 DEADLINE_S: Final = 5
+FIRST_AGENT: Final = "me"
 NO_PEER_HINT: Final = (
     "start another node of the federation and repeat this, if necessary with `--peer HOST:PORT`; "
     "or restore a backup with `hive restore BACKUP`"
@@ -72,6 +78,14 @@ class Rebuilt:
 
     old: Path | None
     is_complete: bool
+
+
+class Loss(Enum):
+    """What is known of an agent whose record no peer had."""
+
+    UNRECORDED = auto()
+    REVOKED = auto()
+    MAYBE_REVOKED = auto()
 
 
 class Rebuilder:
@@ -91,12 +105,49 @@ class Rebuilder:
         node = records[-1]
         org = next(each for each in reversed(records) if isinstance(each, OrgRecord))
         assert isinstance(node, NodeRecord)
-        names = (each for each in sorted(self._keyring.names()) if each.startswith(AGENT_PREFIX))
-        agent = next(names, "").removeprefix(AGENT_PREFIX)
-        settings = first_settings(node.name, agent, listen, "", self._peers)
+        settings = first_settings(node.name, self._default_agent(), listen, "", self._peers)
         namespace = next(iter(org.namespaces), "")
         settings = replace(settings, federation=node.federation.hex(), namespace=namespace)
         complete_template(self._home, settings)
+
+    def _default_agent(self) -> str:
+        """The one that the key backup marks. A backup of release 0.12 marks none.
+
+        Then it is the only agent, or the one that `hive init` creates. Otherwise it stays unset.
+        """
+        names = [name for name in self._keyring.names() if name.startswith(AGENT_PREFIX)]
+        record = load_record(self._home.keys)
+        candidates = (record.default_key if record else "", AGENT_PREFIX + FIRST_AGENT)
+        only = names[0] if len(names) == 1 else ""
+        return next((name for name in candidates if name in names), only).removeprefix(AGENT_PREFIX)
+
+    def lost_agents(self, store: StoreReader) -> dict[str, Loss]:
+        """The agents that have a key file, but no record in the store, by name.
+
+        A revocation names an agent's inception, which follows only from its first two keys. So a
+        revocation of an unknown subject may be that of any agent whose key was rotated.
+        """
+        own = newest_record(store, self._keyring.signer(NODE).public)
+        if own is None:
+            return {}
+        stored, org = RecordArchive(store), Inception(own.record.org)
+        revocations = [
+            signed.record
+            for signed in stored.authorities()
+            if isinstance(signed.record, RevocationRecord) and signed.record.org == org
+        ]
+        revoked = {record.subject for record in revocations if record.reason != ROTATED}
+        rotated = {record.subject for record in revocations if record.reason == ROTATED}
+        unknown = {id for id in revoked & rotated if not any(stored.series_named(id.hex()))}
+        lost = {}
+        for name in (name for name in self._keyring.names() if name.startswith(AGENT_PREFIX)):
+            key, following, *_ = (signer.public for signer in self._keyring.signers(name))
+            if not any(any(stored.series_of(each.digest)) for each in (key, following)):
+                lost[name.removeprefix(AGENT_PREFIX)] = identity_of(
+                    AgentRecord, org, key, following.digest
+                )
+        other = Loss.MAYBE_REVOKED if unknown - set(lost.values()) else Loss.UNRECORDED
+        return {name: Loss.REVOKED if id in revoked else other for name, id in lost.items()}
 
     def undo_interrupted_swap(self) -> None:
         """Puts the store back if a rebuild or a restore of release 0.11 ended between two renames.

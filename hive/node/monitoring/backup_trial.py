@@ -13,7 +13,8 @@ from hive.custody.folder import is_keyring
 from hive.custody.passphrase import Passphrase
 from hive.errors import StateError
 from hive.node.home import Home
-from hive.node.identity.records import OwnRecordMissing, rotations_since
+from hive.node.identity.records import OwnRecordMissing
+from hive.node.identity.recovered_keys import rotations_since_backup
 from hive.node.inventory.restoring import restore_files
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources import key_backups
@@ -76,9 +77,7 @@ def _rotation_warnings(scratch: Home, passphrase: Passphrase | None) -> list[str
     """Call it before the node opens, which advances a rotated key to its successor."""
     keyring = scratch.open_keyring(passphrase)
     with opened_backup(scratch.store) as store:
-        rotated = [
-            name for name in keyring.names() if rotations_since(store, keyring.signer(name).public)
-        ]
+        rotated = rotations_since_backup(store, keyring)
     if not rotated:
         return []
     return [f"these keys were rotated after their backup: {listed_names(rotated)}; make a new one"]
