@@ -142,7 +142,7 @@ def compact(
         files.remove(Path(f"{store.directory}.compact"))  # a killed run of release 0.11
         with files.staging(beside_data(store.directory, f"{REWRITE_PREFIX}compact")) as partial:
             partial.mkdir(mode=0o700)
-            store.copy_to(partial)
+            store.copy_to(partial, packs=True)
             if without:
                 with LmdbStore(partial, store.config) as copy:
                     drop_logs(copy, without)
@@ -170,7 +170,7 @@ def _sweep(copy: Path, config: LmdbStoreConfig, without: Collection[str] = ()) -
             return
         again.mkdir(mode=0o700)
         with env.begin() as txn:
-            copy_entries(txn, tables, again, config.map_bytes)
+            copy_entries(txn, tables, again, config.map_bytes, packs=True)
     finally:
         env.close()
     files.replace(again, copy)

@@ -3,7 +3,8 @@
     a zero byte (no state has it), the count of deltas, their ids, the run's envelope
 
 Its rows and positions are consecutive, and `positions` holds only the first with the count. A
-forget or a truncation first splits the block into single entries.
+forget or a truncation first splits the block into single entries. A compaction joins those again
+as a second kind of block, which `packs` describes.
 """
 
 from __future__ import annotations
@@ -21,6 +22,8 @@ from hive.store.lmdb.schema import Tables, Transaction, number_key, number_of, p
 from hive.wire.ids import DIGEST_BYTES, DeltaId
 
 MARK: Final = 0
+PACK_FLAG: Final = 128
+"""A pack adds this to its count."""
 _FRONT: Final = 2
 _POSITION_BYTES: Final = 8
 BLOCKS_READ: Final = 128
@@ -57,6 +60,11 @@ def is_block(value: bytes) -> bool:
     return value[0] == MARK
 
 
+def is_pack(value: bytes) -> bool:
+    """Whether a value in the `log` table is a block that `packs` decodes, and `run_in` does not."""
+    return is_block(value) and len(value) >= _FRONT and value[1] > PACK_FLAG
+
+
 def pack_block(run: Joined) -> bytes:
     """Encodes a run as a block."""
     return b"".join((bytes((MARK, run.count)), *run.ids, run.envelope))
@@ -64,7 +72,7 @@ def pack_block(run: Joined) -> bytes:
 
 def count_in(value: bytes) -> int:
     """How many deltas a block holds."""
-    return value[1]
+    return value[1] % PACK_FLAG
 
 
 class _Block(NamedTuple):

@@ -15,8 +15,22 @@ from typing import Any, Final
 import lmdb
 
 from hive.store.lmdb import id_index
+from hive.store.lmdb.blocks import is_pack
 from hive.store.lmdb.entries import references_in
-from hive.store.lmdb.schema import TABLE_COUNT_MAX, TABLE_NAMES, Tables, Transaction, number_key
+from hive.store.lmdb.folded_forgets import SCRUBBED
+from hive.store.lmdb.packing import Packing
+from hive.store.lmdb.schema import (
+    FOLDED_NAME,
+    TABLE_COUNT_MAX,
+    TABLE_NAMES,
+    Tables,
+    Transaction,
+    is_packed,
+    number_key,
+    save_packed,
+    under,
+)
+from hive.store.lmdb.transaction import WriteTransaction
 
 ENTRIES_AT_ONCE: Final = 256
 COMMIT_BYTES: Final = 8 << 20
@@ -31,11 +45,13 @@ def copy_entries(
     *,
     checkpoint: Callable[[], None] = lambda: None,
     marks_erased: bool = False,
+    packs: bool = False,
 ) -> None:
     """Writes what a transaction sees into an empty directory, and waits for the disk.
 
     `checkpoint` may raise to cancel. `marks_erased` marks the copy's erased rows as scrubbed.
-    Raises `lmdb.Error` and `OSError`.
+    `packs` makes the copy as small as possible. Otherwise it has no packs, so that earlier releases
+    can open it. Raises `lmdb.Error` and `OSError`.
     """
     env = lmdb.open(
         str(directory),
@@ -49,18 +65,39 @@ def copy_entries(
     try:
         into = Tables(*(env.open_db(name.encode()) for name in TABLE_NAMES))
         copy = _Copy(env, checkpoint)
+        packing = Packing(source, tables, checkpoint)
         for name in TABLE_NAMES:
             with source.cursor(db=getattr(tables, name)) as cursor:
                 entries = id_index.entries_under(source, tables) if name == "ids" else iter(cursor)
                 if marks_erased and name == "erased":
-                    entries = ((key, b"\1") for key, _ in cursor)
+                    entries = ((key, SCRUBBED + value[1:]) for key, value in cursor)
+                if packs:
+                    entries = packing.entries(name, entries)
                 copy.take(entries, getattr(into, name))
         copy.commit()
         with env.begin(write=True) as txn:
             id_index.drop_buffers(txn, into)
+            packing.finish(txn, into)
+        if not packs and is_packed(source, tables):
+            _split_packs(env, into)
         env.sync(True)
     finally:
         env.close()
+
+
+def _split_packs(env: Any, tables: Tables) -> None:
+    """A damaged pack stays. Every release reads it as a damaged block."""
+    with env.begin() as txn:
+        rows = iter([row for row, value in under(txn, tables.log, b"") if is_pack(value)])
+    while some := list(islice(rows, ENTRIES_AT_ONCE)):
+        with env.begin(write=True) as txn:
+            transaction = WriteTransaction(txn, tables)
+            for row in some:
+                transaction.split_pack(row)
+            transaction.flush()
+    with env.begin(write=True) as txn:
+        txn.delete(FOLDED_NAME, db=tables.meta)
+        save_packed(txn, tables, is_packed=False)
 
 
 class _Copy:

@@ -24,6 +24,7 @@ from struct import Struct
 from typing import Final, NamedTuple
 
 from hive.store.lmdb.schema import (
+    FOLDED_NAME,
     SCHEMA_VERSION,
     SCHEMA_VERSION_BUFFERED,
     TABLE_NAMES,
@@ -83,10 +84,11 @@ def entries_under(txn: Transaction, tables: Tables, prefix: bytes = b"") -> Iter
 
 
 def entry_counts(txn: Transaction, tables: Tables) -> dict[str, int]:
-    """The size that each table would have if the buffers were merged."""
+    """The size that each table would have if the buffers were merged, without the packs' mark."""
     counts = {name: txn.stat(getattr(tables, name))["entries"] for name in TABLE_NAMES}
     counts["ids"] += sum(buffer.unmerged_count for buffer in _buffers(txn, tables))
     counts["meta"] -= sum(1 for _ in under(txn, tables.meta, _BUFFERS_KEY))
+    counts["meta"] -= txn.get(FOLDED_NAME, db=tables.meta) is not None
     return counts
 
 

@@ -17,12 +17,14 @@ from hive.errors import REBUILD_HINT, MalformedFrame, RebuildNeeded, StoreError
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Head, State
 from hive.store.lmdb import id_index
-from hive.store.lmdb.blocks import deltas_in, is_block, pack_position, row_at
+from hive.store.lmdb.blocks import is_block, pack_position, row_at
 from hive.store.lmdb.entries import EntryReader, identity_in
+from hive.store.lmdb.packs import has_own_positions
 from hive.store.lmdb.record_index import PREFIX
 from hive.store.lmdb.schema import (
     Tables,
     Transaction,
+    is_packed,
     load_counters,
     number_key,
     number_of,
@@ -65,13 +67,16 @@ class _Entry(NamedTuple):
     header: Header
     state: bytes
     block_count: int
-    """The size of the block that starts here; 0 for a single entry, -1 inside a block."""
+    """The size of the block that starts here; 0 for a row with its own position, otherwise -1."""
+    has_block_body: bool = False
 
 
 def looks_consistent(txn: Transaction, tables: Tables) -> bool:
     """The checks that need no walk through the log: table sizes, and the indexes of heads."""
     sizes = id_index.entry_counts(txn, tables)
-    pairs = [("ids", "times"), ("log", "positions"), ("records", "record_ids")]
+    pairs = [("ids", "times"), ("records", "record_ids")]
+    if not is_packed(txn, tables):
+        pairs.append(("log", "positions"))
     if any(
         sizes[a] != sizes[b] for a, b in (*pairs, ("chains", "by_space"), ("chains", "by_author"))
     ):
@@ -164,14 +169,14 @@ class Reindex:
 
     def _index_log(self) -> None:
         for row, value in self._all("log"):
-            for entry in _decoded(row, value):
+            for entry in _decoded(EntryReader(self._txn, self._tables), row, value):
                 known = self._get("spaces", space_name(entry.header.namespace)) or b""
                 is_timed = self._get("times", time_key(known, entry.header.hlc, entry.id))
                 if is_timed or self._get("ids", entry.id):
                     self._index(entry)
 
     def _index(self, entry: _Entry) -> None:
-        row, id, header, state, block_count = entry
+        row, id, header, state, block_count, has_block_body = entry
         chain = header.chain
         self._intact_count += 1
         self._at_least(row=number_of(row))
@@ -182,7 +187,7 @@ class Reindex:
             self._want("positions", position_key(number, header.sequence), position)
         if chain not in self._tops or self._tops[chain].header.sequence < header.sequence:
             self._tops[chain] = entry
-        has_body = block_count != 0 or self._get("bodies", row) is not None
+        has_body = has_block_body or self._get("bodies", row) is not None
         key = time_key(self._space(header.namespace), header.hlc, id)
         is_live = state == bytes((State.LIVE,))
         if state in _STATES and (self._get("times", key) not in _STATES or (is_live and has_body)):
@@ -337,20 +342,25 @@ class Reindex:
         return other is not None and other.id == id
 
 
-def _decoded(row: bytes, value: bytes) -> list[_Entry]:
+def _decoded(reader: EntryReader, row: bytes, value: bytes) -> list[_Entry]:
     """The entries in a value of the log; none if it does not decode."""
     try:
         if not is_block(value):
             id, header = identity_in(value)
             time_key(header.chain, header.hlc, id)  # raises for a field of the wrong type
             return [_Entry(row, id, header, value[:1], 0)]
-        deltas, first = deltas_in(value), number_of(row)
+        rows = reader.unpack_all(row, value)
         return [
             _Entry(
-                number_key(first + at), one.id, one.header, _STATES[0], -1 if at else len(deltas)
+                number_key(held.row),
+                held.delta.id,
+                held.delta.header,
+                bytes((held.state,)),
+                0 if has_own_positions(value) else -1 if at else len(rows),
+                bool(held.delta.body),
             )
-            for at, one in enumerate(deltas)
-            if one.is_its_own
+            for at, held in enumerate(rows)
+            if held.delta.is_its_own
         ]
     except (*UNREADABLE, AttributeError):
         return []

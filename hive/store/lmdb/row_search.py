@@ -10,7 +10,7 @@ from typing import Final
 from hive.errors import StoreDamaged
 from hive.memory.deltas.log import Head, Held
 from hive.store.lmdb import id_index
-from hive.store.lmdb.blocks import is_block, place_of, run_in
+from hive.store.lmdb.blocks import is_block, is_pack, place_of
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import (
@@ -50,8 +50,8 @@ def _in_blocks(txn: Transaction, tables: Tables, matches: Matcher, rows: range) 
             if key >= end:
                 return
             if is_block(value) and matches(value):
-                bodies = enumerate(run_in(value).columns.bodies, number_of(key))
-                yield from (row for row, body in bodies if row in rows and matches(body))
+                bodies = enumerate(EntryReader(txn, tables).bodies_in(value), number_of(key))
+                yield from (row for row, body in bodies if body and row in rows and matches(body))
 
 
 def _in_single_entries(
@@ -88,9 +88,11 @@ def _bodies_after(reader: LmdbReader, head: Head, after: int, count: int) -> dic
                 break
             row = position[:_ROW_BYTES]
             page[sequence] = txn.get(row, db=tables.bodies) or b""
-            if not page[sequence] and (value := txn.get(row, db=tables.log)) and is_block(value):
+            if not page[sequence] and (place := place_of(txn, tables, row)):
                 with suppress(StoreDamaged):
-                    page.update(enumerate(run_in(value).columns.bodies, sequence))
+                    bodies = EntryReader(txn, tables).bodies_in(place.value)[place.nth :]
+                    count_here = int.from_bytes(position[_ROW_BYTES:]) or 1
+                    page.update(enumerate(bodies[:count_here], sequence))
     return page
 
 
@@ -105,6 +107,13 @@ def entries_at(reader: LmdbReader, rows: Iterable[int]) -> list[Held]:
         return list(filter(None, map(EntryReader(txn, tables).held, map(number_key, rows))))
 
 
+def _has_block_body(txn: Transaction, tables: Tables, row: bytes) -> bool:
+    place = place_of(txn, tables, row)
+    if place is None or not is_pack(place.value):
+        return place is not None
+    return bool(EntryReader(txn, tables).bodies_in(place.value)[place.nth])
+
+
 def without_body(reader: LmdbReader, ids: Iterable[DeltaId]) -> set[DeltaId]:
     """The ids that are not stored, or whose body is erased or missing."""
     with reader.view() as (txn, tables):
@@ -112,7 +121,8 @@ def without_body(reader: LmdbReader, ids: Iterable[DeltaId]) -> set[DeltaId]:
         def has_body(row: bytes | None) -> bool:
             if row is None:
                 return False
-            # An erasure splits a block, so a delta in one has its body.
-            return bool(txn.get(row, db=tables.bodies) or place_of(txn, tables, row))
+            if txn.get(row, db=tables.bodies):
+                return True
+            return txn.get(row, db=tables.erased) is None and _has_block_body(txn, tables, row)
 
         return {id for id in ids if not has_body(id_index.row_of(txn, tables, id))}

@@ -6,7 +6,7 @@ their own table, so erasing one leaves its header in place.
     meta        name -> value; names that begin with a zero byte are the store's own, among
                 them the cut-off deltas (see `hive.store.cut_off`)
     log         row -> state, header, proof, reference to receipt (see `entries`), or
-                a block of several rows (see `blocks`)
+                a block of several rows (see `blocks` and `packs`)
     bodies      row -> body
     ids         delta id -> row; read it through `id_index`
     chains      chain digest -> number, head
@@ -17,14 +17,15 @@ their own table, so erasing one leaves its header in place.
     times       namespace number, hlc, delta id -> state
     missing     row -> delta id
     erased      row that was live and was forgotten or truncated -> nothing, or one byte once
-                the file has no trace of its body (see `rewrite`)
+                the file has no trace of its body (see `rewrite`), then maybe its forget
+                (see `folded_forgets`)
     forgets     target, forgetting id -> forget
     forks       id -> fork proof
     records     order of admission -> envelope
     record_ids  record id -> order of admission
     receipts    receipt number -> signed body and signature
     receipt_ids SHA-256 of a receipt -> receipt number
-    groves      tree key -> known hashes (see `audit_paths`)
+    groves      tree key -> known hashes (see `audit_paths`); the dictionaries of `packs`
 """
 
 from __future__ import annotations
@@ -48,6 +49,8 @@ from hive.wire.ids import DIGEST_BYTES, DeltaId, Digest, Inception
 SCHEMA_VERSION: Final = 2
 SCHEMA_VERSION_BUFFERED: Final = 3
 """The version while some ids are only in the buffers of `id_index`."""
+SCHEMA_VERSION_PACKED: Final = 4
+"""The version once the log has `packs`, with or without buffers."""
 TABLE_COUNT_MAX: Final = 32
 
 Transaction = Any
@@ -63,6 +66,7 @@ _FORGET: Final = Struct(">32s?")
 
 _SCHEMA_NAME: Final = b"\0schema"
 _COUNTERS_NAME: Final = b"\0counters"
+FOLDED_NAME: Final = b"\0folded-forgets"
 _CUT_OFF_PREFIX: Final = b"\0cut-off/"
 
 number_key: Final = _NUMBER.pack
@@ -158,10 +162,10 @@ def _require_known_schema(env: Any) -> None:
     if value is None or len(value) != _NUMBER.size:
         raise StoreDamaged("the file is not a hive store: no schema version", hint=DAMAGED_HINT)
     (version,) = _NUMBER.unpack(value)
-    if version > SCHEMA_VERSION_BUFFERED:
+    if version > SCHEMA_VERSION_PACKED:
         raise StoreError(
             f"the store has schema {version}, but this version of hive supports up to "
-            f"{SCHEMA_VERSION_BUFFERED}",
+            f"{SCHEMA_VERSION_PACKED}",
             hint="open it with the newer hive that wrote it, or upgrade this one",
         )
 
@@ -174,7 +178,19 @@ def _migrate(txn: Transaction, tables: Tables) -> None:
 
 
 def save_schema_version(txn: Transaction, tables: Tables, version: int) -> None:
-    """Writes the version that a release must support to open the store."""
+    """Writes the version that a release must support to open the store, unless it has packs."""
+    if not is_packed(txn, tables):
+        txn.put(_SCHEMA_NAME, number_key(version), db=tables.meta)
+
+
+def is_packed(txn: Transaction, tables: Tables) -> bool:
+    """Whether the log may have packs."""
+    return bool(txn.get(_SCHEMA_NAME, db=tables.meta) == number_key(SCHEMA_VERSION_PACKED))
+
+
+def save_packed(txn: Transaction, tables: Tables, *, is_packed: bool) -> None:
+    """Records whether a copy has packs. A copy has no id buffers."""
+    version = SCHEMA_VERSION_PACKED if is_packed else SCHEMA_VERSION
     txn.put(_SCHEMA_NAME, number_key(version), db=tables.meta)
 
 

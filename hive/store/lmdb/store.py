@@ -230,11 +230,11 @@ class LmdbStore(LmdbReader):
             self._heads.clear()
             self._digests.committed(None)
 
-    def copy_to(self, directory: Path) -> None:
-        """Copies a snapshot into an empty directory, entry by entry, without blocking writes."""
+    def copy_to(self, directory: Path, *, packs: bool = False) -> None:
+        """Copies a snapshot into an empty directory without blocking writes; see `copy_entries`."""
         with self.view() as (txn, tables):
             try:
-                copy_entries(txn, tables, directory, self.config.map_bytes)
+                copy_entries(txn, tables, directory, self.config.map_bytes, packs=packs)
             except (lmdb.Error, OSError) as error:  # the view would take it for the store's fault
                 raise fault_of(error, directory) from None
 

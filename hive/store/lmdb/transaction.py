@@ -41,9 +41,11 @@ from hive.protocol.ports import (
 from hive.protocol.state.digests import ChangedLeaves
 from hive.store.cut_off import CutOffWriter
 from hive.store.errors import DAMAGED_HINT
-from hive.store.lmdb.blocks import is_block, pack_block, pack_position, place_of, row_at
+from hive.store.lmdb.blocks import is_block, is_pack, pack_block, pack_position, place_of, row_at
 from hive.store.lmdb.entries import STATE_BYTES, EntryReader, EntryWriter, identity_in, pack_alone
+from hive.store.lmdb.folded_forgets import unfold
 from hive.store.lmdb.id_index import IdWriter
+from hive.store.lmdb.packs import pack_in
 from hive.store.lmdb.record_index import drop_record, index_new_records
 from hive.store.lmdb.repair import require_true_head, take_out
 from hive.store.lmdb.schema import (
@@ -142,6 +144,13 @@ class WriteTransaction:
         self._ids.flush()
         save_counters(self._txn, self._tables, self._counters)
 
+    def split_pack(self, row: bytes) -> None:
+        """Stores the rows of a pack as single entries, if the row is in one that is intact."""
+        place = place_of(self._txn, self._tables, row)
+        if place is not None and is_pack(place.value):
+            with suppress(StoreDamaged):
+                self._split_block(row)
+
     def _carry_out(self, write: Write) -> None:
         match write:
             case PutDelta(is_repair=True):
@@ -191,6 +200,7 @@ class WriteTransaction:
         if row is not None:
             if not is_mended(self._state_of(row), delta, state):
                 return
+            self.split_pack(row)
             self._ids.delete(delta.id)
             self._delete(row, self._tables.log)
             self._delete(row, self._tables.bodies)
@@ -215,6 +225,8 @@ class WriteTransaction:
             return
         times = time_key(self._space(header.namespace), header.hlc, delta.id)
         self._ids.merge()
+        if row := row_at(self._txn, self._tables, known[0], header.sequence):
+            self.split_pack(row)
         if (old := take_out(self._txn, self._tables, known, delta, times)) is None:
             return
         if state is State.LIVE and (old.was_forgotten or self._is_forgotten(delta)):
@@ -288,13 +300,18 @@ class WriteTransaction:
         place = place_of(self._txn, self._tables, row)
         if place is None:
             raise StoreDamaged("an entry looks like a block", hint=DAMAGED_HINT)
-        run, first, tables, put = place.run, place.first_row, self._tables, self._txn.put
-        known = self._chain(run.chain)
-        assert known is not None
-        for at, delta in enumerate(run.deltas):
-            key = number_key(first + at)
-            put(key, self._entries.pack(delta, State.LIVE, known[0]), db=tables.log)
-            put(key, delta.body, db=tables.bodies)
+        tables, put = self._tables, self._txn.put
+        rows = EntryReader(self._txn, tables).unpack_all(number_key(place.first_row), place.value)
+        if is_pack(place.value):
+            unfold(self._txn, tables, rows, self._ids)
+            self._forget_count = self._txn.stat(tables.forgets)["entries"]
+        for held in rows:
+            key, delta = number_key(held.row), held.delta
+            known = self._chain(delta.header.chain)
+            assert known is not None
+            put(key, self._entries.pack(delta, held.state, known[0]), db=tables.log)
+            if delta.body:
+                put(key, delta.body, db=tables.bodies)
             put(position_key(known[0], delta.header.sequence), key, db=tables.positions)
 
     def _append_to_chain(self, delta: Delta) -> int:
@@ -350,16 +367,16 @@ class WriteTransaction:
 
     def _put_forget(self, forget: Forget) -> None:
         key = forget.target + forget.forgetting
+        row = self._ids.get(forget.target)
+        found = None if row is None else self._read(row)  # this unfolds the target's forget
         self._forget_count += 1
         earlier = self._get(key, self._tables.forgets)
         if earlier is None or forget.reach > unpack_forget(key, earlier).reach:
             self._put(key, pack_forget(forget), self._tables.forgets)
         if self._has_cut_offs:
             self._cut_off.forget(forget)
-        row = self._ids.get(forget.target)
         if row is None:
             return
-        found = self._read(row)
         if found is None:  # damaged: its author is unknown, so erase it to be safe
             self._erase(row)
         elif found.entry[0] == State.LIVE and forget.binds(found.header, self._org_of):
@@ -562,7 +579,13 @@ class WriteTransaction:
 
     def _state_of(self, row: bytes) -> State:
         entry = self._txn.get(row, db=self._tables.log)
-        return State.LIVE if entry is None or is_block(entry) else State(entry[0])
+        if entry is not None and not is_block(entry):
+            return State(entry[0])
+        place = place_of(self._txn, self._tables, row)
+        if place is not None and is_pack(place.value):
+            with suppress(StoreDamaged):
+                return pack_in(self._txn, self._tables, place.value).state_at(place.nth)
+        return State.LIVE
 
     def _get(self, key: bytes, table: object) -> bytes | None:
         value: bytes | None = self._txn.get(key, db=table)

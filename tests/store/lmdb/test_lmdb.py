@@ -28,7 +28,7 @@ from hive.store.backups.backup import back_up
 from hive.store.errors import StoreFull
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.reader import LmdbReader
-from hive.store.lmdb.schema import SCHEMA_VERSION_BUFFERED
+from hive.store.lmdb.schema import SCHEMA_VERSION_PACKED
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, open_environment
 from hive.store.memory_store import MemoryStore, MemoryStoreConfig
 from hive.wire.ids import RecordId, digest
@@ -164,9 +164,9 @@ def test_a_store_of_a_newer_hive_is_refused(tmp_path: Path) -> None:
     with lmdb.open(str(tmp_path), map_size=1 << 36, max_dbs=32) as env:
         meta = env.open_db(b"meta")
         with env.begin(write=True) as txn:
-            txn.put(b"\0schema", (SCHEMA_VERSION_BUFFERED + 1).to_bytes(8), db=meta)
+            txn.put(b"\0schema", (SCHEMA_VERSION_PACKED + 1).to_bytes(8), db=meta)
     refusal = refusal_of(tmp_path)
-    assert f"schema {SCHEMA_VERSION_BUFFERED + 1}" in str(refusal)
+    assert f"schema {SCHEMA_VERSION_PACKED + 1}" in str(refusal)
     assert "upgrade" in refusal.hint
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import tempfile
 from dataclasses import replace
 from pathlib import Path
+from unittest import mock
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -12,7 +13,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, rule
 
 from hive.errors import HiveError
-from hive.memory.deltas.delta import Delta
+from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.joined import Joined
 from hive.memory.deltas.log import State
 from hive.memory.deltas.run import joined
@@ -29,17 +30,20 @@ from hive.protocol.ports import (
     Row,
     StoreReader,
     Truncate,
+    VoidDelta,
     Write,
 )
 from hive.protocol.state import digests
 from hive.protocol.state.digests import replica_digest
-from hive.store.lmdb import id_index, saved_digests
+from hive.store.lmdb import id_index, packing, saved_digests
 from hive.store.lmdb.consistency import check
+from hive.store.lmdb.erasure.rewrite import rewrite
+from hive.store.lmdb.folded_forgets import targets_of
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig
 from hive.store.memory_store import MemoryStore
 from hive.wire.clock import HLC_MAX, Hlc
 from hive.wire.ids import DeltaId, Digest, RecordId, digest
-from tests.support.store.store_deltas import inception, memory, pen, signed
+from tests.support.store.store_deltas import forgetting, inception, memory, pen, signed
 
 AUTHORS = ("ann", "bob")
 SPACES = ("acme", "acme/notes", "beta/x")
@@ -59,6 +63,7 @@ def answers(store: StoreReader, deltas: list[Delta]) -> list[object]:
         [store.has(id) for id in ids],
         [store.forgets_of(id) for id in ids],
         store.named_by_forgets(ids),
+        sorted(store.forgets(), key=lambda forget: (forget.target, forget.forgetting)),
         [store.ids_with_prefix(id[:1], 3) for id in ids],
         [store.head(chain) for chain in chains],
         [[store.at(chain, sequence) for sequence in range(9)] for chain in chains],
@@ -179,6 +184,30 @@ class StoreAgainstModel(RuleBasedStateMachine):
             forgetting = DeltaId(digest("forgetting", author.encode()))
             forget = Forget(delta.id, forgetting, inception(author), is_any, space)
             self.batch.append(PutForget(forget))
+
+    @rule(number=numbers, count=st.integers(1, 4), author=st.sampled_from(AUTHORS))
+    def forget_with_a_delta(self, number: int, count: int, author: str) -> None:
+        self.flush()
+        if targets := list(filter(None, map(self.pick, range(number, number + count)))):
+            by = pen(author, targets[0].header.namespace)
+            head = next((x for x in self.model.heads(by.namespace) if x.author == by.author), None)
+            ids = sorted({delta.id for delta in targets if delta.header.kind != Kind.FORGET})
+            if ids:
+                self.batch += forgetting(ids, head, by)
+                self.made.append(self.batch[0].delta)
+
+    @rule(number=numbers)
+    def void(self, number: int) -> None:
+        if delta := self.pick(number):
+            self.batch.append(VoidDelta(delta, tuple(map(DeltaId, targets_of(delta)))))
+
+    @rule()
+    def compact(self) -> None:
+        self.flush()
+        with mock.patch.object(packing, "ROW_COUNT_MIN", 1):
+            rewrite(self.lmdb, sweeps=True)
+        assert check(self.lmdb) == ()
+        assert self.lmdb.reindex(is_dry_run=True) == 0
 
     @rule(number=numbers)
     def end(self, number: int) -> None:

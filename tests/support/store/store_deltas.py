@@ -9,9 +9,9 @@ from hive.memory.deltas.bodies import ForgetBody, MemoryBody
 from hive.memory.deltas.delta import Delta, Kind
 from hive.memory.deltas.log import Head, State, head_after
 from hive.memory.deltas.receipt import Receipt, receipt_proofs
-from hive.protocol.ports import PutDelta
+from hive.protocol.ports import Forget, PutDelta, PutForget, Write
 from hive.wire import merkle
-from hive.wire.ids import Digest, FederationId, Inception, RecordId, digest
+from hive.wire.ids import DeltaId, Digest, FederationId, Inception, RecordId, digest
 
 FEDERATION = FederationId(digest("test", b"federation"))
 SIGNATURE = bytes(range(64))
@@ -48,6 +48,15 @@ def signed(drafts: list[Draft], head: Head | None = None, by: Pen | None = None)
     wall_us = (head.hlc >> 16) * 1000 if head else 1_700_000_000_000_000
     unsigned = compose(by or pen(), drafts, head, 0, wall_us)
     return with_receipts(list(attach(unsigned, SIGNATURE)))
+
+
+def forgetting(targets: list[DeltaId], head: Head | None, by: Pen | None = None) -> list[Write]:
+    """The writes of a forget that follows `head`, and may erase the deltas of any author."""
+    body = ForgetBody(digest("salt", b"".join(targets)), tuple(targets), "asked")
+    (delta,) = signed([Draft(Kind.FORGET, body)], head, by)
+    author, namespace = Inception(delta.header.author), delta.header.namespace
+    forgets = (Forget(target, delta.id, author, True, namespace) for target in targets)
+    return [PutDelta(delta, State.LIVE), *map(PutForget, forgets)]
 
 
 def with_receipts(deltas: list[Delta]) -> list[Delta]:

@@ -9,7 +9,7 @@ from hive.errors import StoreError
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import commitment_of
 from hive.memory.deltas.log import Held, State
-from hive.store.lmdb.blocks import count_in, is_block, place_of, run_in
+from hive.store.lmdb.blocks import count_in, is_block, is_pack, place_of, run_in
 from hive.store.lmdb.entries import EntryReader
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.lmdb.schema import number_key, number_of
@@ -37,7 +37,12 @@ def scan_bodies(
             row = number_of(key)
             page.last_row = row + count_in(value) - 1 if is_block(value) else row
             try:
-                if is_block(value):
+                if is_pack(value):
+                    rows = entries.unpack_all(key, value) if any(entries.bodies_in(value)) else []
+                    kept = [held for held in rows if held.delta.body and held.row > after]
+                    page.hits += [held for held in kept if is_wanted(held.delta.body)]
+                    page.damaged_count += not all(held.delta.is_its_own for held in kept)
+                elif is_block(value):
                     run = run_in(value)
                     page.hits += [
                         Held(row + nth, run.delta_at(nth), State.LIVE)

@@ -1,7 +1,7 @@
 """Replaces the file of a running store, which removes erased bytes from its free pages.
 
 1. Take a snapshot, and journal every later commit in memory.
-2. Copy the snapshot entry by entry into a new file, and mark its erased rows as scrubbed.
+2. Copy the snapshot entry by entry into a new file, pack and mark its erased rows as scrubbed.
 3. Replay the journal. Its erasures leave bytes in the new file, so those rows stay unmarked.
 4. Hold the writer, replay the rest, compare both files, sync, and rename the new over the old.
 
@@ -31,6 +31,7 @@ from hive.errors import StoreError
 from hive.protocol.ports import PutMeta, Write
 from hive.store.errors import DiskFull, fault_of
 from hive.store.lmdb.compaction import copy_entries, sweep
+from hive.store.lmdb.folded_forgets import SCRUBBED
 from hive.store.lmdb.id_index import entry_counts
 from hive.store.lmdb.journal import Commit, Journal
 from hive.store.lmdb.reader import LmdbReader, OpenFile, View
@@ -55,7 +56,16 @@ SCRUBBED_META: Final = "scrubbed"
 SPARE_BYTES: Final = 16 << 20
 SPARE_BYTES_MIN: Final = 1 << 20
 CATCH_UP_ROUNDS: Final = 4
-_SWEPT_TABLES: Final = ("receipts", "receipt_ids", "groves")
+_RESHAPED_TABLES: Final = (
+    "log",
+    "bodies",
+    "positions",
+    "forgets",
+    "receipts",
+    "receipt_ids",
+    "groves",
+)
+"""Packing and sweeping change the sizes of these tables."""
 _PROGRESS: Final = Struct(">QQ")
 """The number of erased rows and the last row in the snapshot of the last rewrite."""
 
@@ -77,7 +87,7 @@ def is_scrubbed(store: LmdbReader, row: int) -> bool:
     with store.view() as (txn, tables):
         mark = txn.get(number_key(row), db=tables.erased)
         if mark is not None:
-            return bool(mark)
+            return bool(mark[:1] == SCRUBBED)
         # It arrived without a body, but the same delta may have had a row that was truncated.
         count, last_row = _progress(txn, tables)
         return bool(row <= last_row or count == txn.stat(tables.erased)["entries"])
@@ -124,7 +134,7 @@ def rewrite(
             old = store.view()  # keeps the slow release of the old file out of the writer's pause
             with store.commit_lock:
                 _replay(new, journal.take())
-                if _outline(old, sweeps) != _outline(View(new), sweeps):
+                if _outline(old) != _outline(View(new)):
                     raise StoreError("the store's copy is incomplete", hint="run `hive doctor`")
                 _replay(new, [[[progress, *last_writes(folder / DATA_FILE)]]])
                 new.env.sync(True)
@@ -160,7 +170,13 @@ def _copy(
             txn, tables = snapshot.enter_context(store.view())
             store.journal = journal
         copy_entries(
-            txn, tables, folder, store.config.map_bytes, checkpoint=checkpoint, marks_erased=True
+            txn,
+            tables,
+            folder,
+            store.config.map_bytes,
+            checkpoint=checkpoint,
+            marks_erased=True,
+            packs=True,
         )
         count, last_row = txn.stat(tables.erased)["entries"], load_counters(txn, tables).row
     return PutMeta(SCRUBBED_META, _PROGRESS.pack(count, last_row))
@@ -175,10 +191,10 @@ def _replay(file: OpenFile, commits: Sequence[Commit]) -> None:
             transaction.flush()
 
 
-def _outline(view: View, is_swept: bool) -> object:
-    names = [name for name in TABLE_NAMES if not (is_swept and name in _SWEPT_TABLES)]
+def _outline(view: View) -> object:
+    names = [name for name in TABLE_NAMES if name not in _RESHAPED_TABLES]
     with view as (txn, tables):
         counters = load_counters(txn, tables)
-        counters.receipt *= not is_swept  # a replayed delta stores a swept receipt anew
+        counters.receipt = 0  # a replayed write stores a swept or packed receipt anew
         counts = entry_counts(txn, tables)
         return [counts[name] for name in names], counters

@@ -1,0 +1,79 @@
+"""Forgetting makes room: after an erasure and a compaction, the store is no larger than before."""
+
+import random
+from pydoc_data.topics import topics
+
+import pytest
+
+from hive import connect, initialise
+from hive.node.home import Home
+from hive.node.identity.records import compact
+
+pytestmark = pytest.mark.integration
+
+WORDS = [word for word in " ".join(topics.values()).split() if word.isalpha()]
+
+
+def texts(count, word_count):
+    rng = random.Random(1)
+    return [" ".join(rng.choices(WORDS, k=word_count)) for _ in range(count)]
+
+
+def in_batches(client, word_count):
+    items = [{"text": text} for text in texts(1_000, word_count)]
+    return client.remember_many(items)
+
+
+def one_by_one(client, word_count):
+    return [client.remember(text)["id"] for text in texts(100, word_count)]
+
+
+def in_turns(client, word_count):
+    written = enumerate(texts(100, word_count))
+    return [client.remember(text, namespace=f"home/{n % 3}")["id"] for n, text in written]
+
+
+def as_links(client, word_count):
+    return [client.link(text, "is", "known")["id"] for text in texts(100, word_count)]
+
+
+def forget_together(client, ids):
+    for first in range(0, len(ids), 250):
+        client.forget(ids[first : first + 250])
+
+
+def forget_half(client, ids):
+    forget_together(client, ids[::2])
+
+
+def forget_each(client, ids):
+    for id in ids:
+        client.forget([id])
+
+
+def compacted_bytes(path):
+    compact(Home(path))
+    return (path / "store" / "data.mdb").stat().st_size
+
+
+@pytest.mark.parametrize(
+    ("write", "word_count", "forget"),
+    [
+        (in_batches, 5, forget_together),
+        (in_batches, 20, forget_half),
+        (in_batches, 200, forget_together),
+        (one_by_one, 3, forget_together),
+        (in_turns, 20, forget_each),
+        (as_links, 3, forget_together),
+    ],
+)
+def test_a_forget_makes_room(tmp_path, write, word_count, forget):
+    initialise(path := tmp_path / "home", upgraded=True)
+    with connect(path) as client:
+        ids = write(client, word_count)
+    before = compacted_bytes(path)
+    with connect(path) as client:
+        forget(client, ids)
+    assert compacted_bytes(path) <= before
+    with connect(path) as client:
+        assert len(list(client.memories())) == (len(ids) // 2 if forget is forget_half else 0)
