@@ -47,6 +47,7 @@ EXEMPTIONS = {
             "hive/memory/",
             "hive/store/cut_off.py",
             "hive/store/lmdb/blocks.py",
+            "hive/store/lmdb/folded_forgets.py",
             "hive/protocol/ingress/",
         ),
         *("hive/protocol/persistence/", "hive/protocol/erasure/deadlines.py"),

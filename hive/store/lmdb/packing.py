@@ -13,7 +13,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import chain, islice
 from operator import itemgetter
 from typing import Final, NamedTuple
@@ -66,7 +66,7 @@ class Packing:
         self._checkpoint = checkpoint
         self._reader = EntryReader(txn, tables)
         self._org_of = lru_cache(maxsize=1_024)(stored_orgs(txn, tables))
-        self._targets_in = lru_cache(maxsize=1_024)(self._read_targets)
+        self._targets_in = lru_cache(maxsize=1_024)(partial(_targets_in, self._reader))
         self._counts: dict[bytes, int] = {}
         """The size of each newly packed batch, by its first row."""
         self._packed: set[bytes] = set()
@@ -258,13 +258,14 @@ class Packing:
             return None
         return pack_in(self._txn, self._tables, place.value).forget_at(place.nth)[1]
 
-    def _read_targets(self, forget: bytes) -> frozenset[bytes]:
-        held = self._reader.held(forget, with_proof=False)
-        return frozenset(targets_of(held.delta) if held else ())
-
     def _erased(self, entry: Entry) -> Entry:
         row, value = entry
         return (row, folded_value(value, self._folded[row][1])) if row in self._folded else entry
+
+
+def _targets_in(reader: EntryReader, forget: bytes) -> frozenset[bytes]:
+    held = reader.held(forget, with_proof=False)
+    return frozenset(targets_of(held.delta) if held else ())
 
 
 def _place_in_batch(delta: Delta) -> tuple[int, int]:
