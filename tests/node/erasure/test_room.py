@@ -1,6 +1,5 @@
 """Forgetting makes room: after an erasure and a compaction, the store is no larger than before."""
 
-import random
 from pydoc_data.topics import topics
 
 import pytest
@@ -15,8 +14,8 @@ WORDS = [word for word in " ".join(topics.values()).split() if word.isalpha()]
 
 
 def texts(count, word_count):
-    rng = random.Random(1)
-    return [" ".join(rng.choices(WORDS, k=word_count)) for _ in range(count)]
+    starts = range(0, 7 * count, 7)
+    return [" ".join(WORDS[start : start + word_count]) for start in starts]
 
 
 def in_batches(client, word_count):
