@@ -117,18 +117,17 @@ class Project(NamedTuple):
         """Whether a namespace is at or below one of `closed`."""
         return self.has_left(namespace) or self.only_reads(namespace)
 
-    def hides(self, namespace: str) -> bool:
-        """Whether a host in this project does not read the namespace."""
+    @property
+    def single_namespaces(self) -> tuple[str, ...]:
+        """Those that a host in this project reads, but without the namespaces below them."""
         names = (*self.other_names, *self.read_names)
         captured = (f"{self.personal}/{CONVERSATIONS}/{name}" for name in names)
         former = (self._replace(personal=tree).conversations for tree in self.former_personal)
-        if namespace in (
-            self.personal,
-            self.conversations,
-            *captured,
-            *self.former_personal,
-            *former,
-        ):
+        return self.personal, self.conversations, *captured, *self.former_personal, *former
+
+    def hides(self, namespace: str) -> bool:
+        """Whether a host in this project does not read the namespace."""
+        if namespace in self.single_namespaces:
             return False
         if any(covers_namespace(prefix, namespace) for prefix in self.read_namespaces):
             return False

@@ -88,7 +88,7 @@ async def dashboard_close(call: Call) -> View:
     return {"closed": call.node in HOSTS and await HOSTS[call.node].close()}
 
 
-@operation(read_only=True, cost=Cost.ANSWER)
+@operation(read_only=True, cost=Cost.STORE)
 async def dashboard_summary(call: Call) -> View:
     """Report the node's state and its refusals. Unlike `status`, it is cheap enough to poll."""
     report, refused = status.status(call.node, Digest(b"")), call.node.metrics.refused

@@ -156,7 +156,7 @@ async def dashboard_erasure(call: Call) -> Erasure:
     }
 
 
-@operation(read_only=True, cost=Cost.ANSWER)
+@operation(read_only=True, cost=Cost.STORE)
 async def dashboard_subject_requests(call: Call) -> RequestStates:
     """List the states of up to 100 erasure requests, sent and received, without their terms."""
     rows = [await request_view(call, each) for each in await stored_requests(call)]

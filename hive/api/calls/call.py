@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import replace
 from functools import cache, cached_property, partial
+from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 import trio
@@ -46,6 +47,7 @@ from hive.memory.deltas.delta import ACTION_OF, Delta, Header, Kind
 from hive.memory.deltas.log import Held
 from hive.memory.deltas.tasks import task_markers
 from hive.memory.durability import LOCAL, require_class
+from hive.memory.namespaces import prefixes_of
 from hive.memory.projects import ANNOUNCEMENTS, Project
 from hive.node import clocks
 from hive.node.approvals.pending_writes import request_approval
@@ -58,6 +60,7 @@ from hive.node.monitoring.writes import with_nodes
 from hive.node.node import Node
 from hive.node.outbox.reader import OutboxReader
 from hive.node.presentation.views import is_damaged
+from hive.node.storage.log_recency import LogRecency
 from hive.node.storage.memory_reader import MemoryReader
 from hive.policy.model import CLIENT_CUSTODY
 from hive.protocol.commands import Answer, Author, Authored, Declined
@@ -69,6 +72,7 @@ from hive.protocol.refusals import (
     NOT_FRESH,
     Refusal,
 )
+from hive.protocol.state.namespace_scan import namespaces_under
 from hive.store.errors import DAMAGED_HINT
 from hive.trust.capability import RECALL, covers_namespace
 from hive.trust.records import AgentRecord
@@ -145,6 +149,26 @@ class CallScope:
             covers_namespace(self.name, namespace) or covers_namespace(namespace, self.name)
         )
 
+    def branches(self, prefix: str) -> list[tuple[str, Sequence[str]]]:
+        """Where a listing of `prefix` must look: trees, each with the names to skip below.
+
+        They have every namespace that is not hidden, and leave out other scopes and projects.
+        """
+        skipped = [name for name in (self.base, self.excluded) if name]
+        trees = [self.name] if self.base else []
+        singles = list(prefixes_of(self.name)) if self.base else []
+        if project := self.project:
+            skipped.append(project.personal)
+            trees += project.read_namespaces
+            singles += project.single_namespaces
+        if any(covers_namespace(tree, prefix) for tree in trees):
+            return [(prefix, ())]
+        found: list[tuple[str, Sequence[str]]] = []
+        if not (project and project.is_exclusive):
+            found.append((prefix, skipped))
+        found += [(name, [name]) for name in singles if name and covers_namespace(prefix, name)]
+        return found + [(tree, ()) for tree in trees if covers_namespace(prefix, tree)]
+
 
 _NO_SCOPE: Final = CallScope()
 
@@ -159,6 +183,7 @@ class SharedState:
         self.locks = LogLocks()
         self.recent_writes = RecentWrites(node.store, node.retention)
         self.watches = WatchStates()
+        self.log_recency = LogRecency(node.store)
         self.reading_count = 0
         """The reads whose handlers are running, without long polls."""
         self.editing = node.editing
@@ -387,34 +412,65 @@ class Call:
             return self.agent_namespaces(prefix or "", count_max)
         if prefix:
             require_namespace(prefix)
-        return self._in_scope(partial(self.node.store.namespaces, prefix or "", ""), count_max)
+
+        def stored(tree: str, count: int | None, skipped: Sequence[str]) -> tuple[str, ...]:
+            if not skipped:
+                return self.node.store.namespaces(tree, "", count)
+            return tuple(islice(namespaces_under(self.node.store, [tree], skipped=skipped), count))
+
+        return self._in_scope(stored, prefix or "", count_max)
 
     def agent_namespaces(self, prefix: str = "", count_max: int | None = None) -> tuple[str, ...]:
         """Like `namespaces`, but what the acting agent may read, even if the operator calls."""
         if prefix:
             require_namespace(prefix)
-        task, has_ended = (
-            self.caller.task,
-            self.node.identity.last_contact.has_window_ended(self.now_ms),
-        )
-        most = None if task or has_ended else count_max
-        readable = self.node.storage.recaller.readable_namespaces
-        found = self._in_scope(partial(readable, self.agent_chain, prefix, self.now_ms), most)
-        if has_ended:
-            found = tuple(filter(self._is_within_window, found))
-        found = (tuple(filter(task.may_read, found)) if task else found)[:count_max]
+
+        def readable(tree: str, count: int | None, skipped: Sequence[str]) -> tuple[str, ...]:
+            records, chain = self.node.records, self.agent_chain
+            return records.readable_namespaces(chain, tree, self.now_ms, count)
+
+        found = self._in_scope(readable, prefix, count_max, self._further_limit())
         self.granted.update(found)
         return found
 
+    def readable_among(self, names: Iterable[str], *, as_agent: bool = False) -> list[str]:
+        """Those that `namespaces`, or else `agent_namespaces`, would list if they are stored."""
+        found = [name for name in names if not self.scope.hides(name)]
+        if self.sees_everything and not as_agent:
+            return found
+        allowed = self.node.access.recallable(self.agent_chain, found, self.now_ms)
+        found = list(filter(self._further_limit(), allowed))
+        self.granted.update(found)
+        return found
+
+    def _further_limit(self) -> Callable[[str], bool] | None:
+        """The test of what a task token, or the end of the offline window, leaves to the agent."""
+        task = self.caller.task
+        if self.node.identity.last_contact.has_window_ended(self.now_ms):
+            return lambda name: self._is_within_window(name) and (not task or task.may_read(name))
+        return task.may_read if task else None
+
     def _in_scope(
-        self, listed: Callable[[int | None], tuple[str, ...]], count_max: int | None
+        self,
+        listed: Callable[[str, int | None, Sequence[str]], tuple[str, ...]],
+        prefix: str,
+        count_max: int | None,
+        accepts: Callable[[str], bool] | None = None,
     ) -> tuple[str, ...]:
-        names = listed(count_max)
         scope = self.scope
-        if not ((scope.base or scope.project or scope.excluded) and any(map(scope.hides, names))):
-            return names
-        names = listed(None) if len(names) == count_max else names
-        return tuple(name for name in names if not self.scope.hides(name))[:count_max]
+        if not (scope.base or scope.project or scope.excluded or accepts):
+            return listed(prefix, count_max, ())
+        found: set[str] = set()
+        for tree, skipped in scope.branches(prefix):
+            count = count_max
+            while True:
+                names = listed(tree, count, skipped)
+                kept = [name for name in filter(accepts, names) if not scope.hides(name)]
+                if not (count and count_max) or len(names) < count or len(kept) >= count_max:
+                    break
+                count *= 2
+            found.update(kept)
+        return tuple(sorted(found)[:count_max])
 
     def require_in_scope(self, held: Held) -> Held:
         """Returns a delta that the caller named; raises `NotFound` if the scope excludes it."""

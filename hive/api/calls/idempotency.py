@@ -158,15 +158,16 @@ class RecentWrites:
         deltas = self._reader.chain_slice(head.chain, first, count)
         for held in deltas:
             if 0 <= (position := held.delta.header.sequence - first) < count:  # else it is damaged
-                hashes[position] = _hash_of(held)
+                hashes[position] = _hash_of(self._expiry, held)
         return deltas[0].delta.header.previous if deltas else b"", hashes
 
 
-def _hash_of(held: Held) -> int:
+def _hash_of(expiry: Expiries, held: Held) -> int:
     if held.state is State.FORGOTTEN or held.delta.header.kind not in (Kind.MEMORY, Kind.SUPERSEDE):
         return _NO_MEMORY
-    content = content_in(held.delta)
-    return short_hash(content) if content else _UNREADABLE
+    if content := content_in(held.delta):
+        return short_hash(content)
+    return _NO_MEMORY if expiry.has_ended(held.delta.header) else _UNREADABLE
 
 
 async def _reading(delta_count: int, read: Callable[[], T]) -> T:

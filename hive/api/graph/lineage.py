@@ -14,9 +14,9 @@ from hive.api.calls.arguments import Id
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import from_base64, paced_map, to_base64
+from hive.api.calls.readable import ReadableNamespaces
 from hive.api.calls.results import Stance
 from hive.api.calls.schema import Range
-from hive.api.graph.arguments import scope_of
 from hive.api.graph.evidence import are_private, evidence_need, stance, with_revocation
 from hive.api.graph.stances import find_anywhere
 from hive.api.reach.arguments import TIMEOUT_S, Reach, Timeout
@@ -26,6 +26,8 @@ from hive.errors import ConfigError, DeltaTooLarge
 from hive.graph.evidence.lineage import Lineage, Relative
 from hive.graph.evidence.reader import EvidenceReader
 from hive.graph.evidence.tracing import Traced, resting_on, trace
+from hive.graph.model import Scope
+from hive.graph.query.readable import Readable
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.bodies import InvalidateBody, searchable_text
 from hive.memory.deltas.log import Held
@@ -34,7 +36,7 @@ from hive.memory.proofs.lineage import write_lineage
 from hive.memory.stored_text import TextSource, stored
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
-from hive.node.runtime.followers.graph_indexer import IN_ORDER_COUNT_MAX
+from hive.node.runtime.followers.graph_indexer import IN_ORDER_COUNT_MAX, need_of
 from hive.protocol.ports import StoreReader, all_cut_offs
 from hive.trust.capability import RECALL
 from hive.wire.ids import DeltaId, Inception
@@ -190,26 +192,24 @@ async def _read(
     reach: Reach,
     timeout_s: float,
 ) -> tuple[T, bool, _Gap]:
-    namespaces = call.namespaces()
-    await call.node.key_order.settle(namespaces)
-    scope = scope_of(call, namespaces)
+    readable = ReadableNamespaces(call)
+    await call.node.key_order.settle(readable.coordinated())
+    scope = readable.added_to(Scope(()), [start.delta.header.namespace] if start else ())
     now_ms = call.now_ms
     if reach == "local" or start is None:
-        need = await _need(call, start, frozenset(namespaces))
-        read = partial(call.node.graph.read_always, need=need)
+        read = partial(call.node.graph.read_always, need=await _need(call, start, scope))
         return *await read(lambda index: walk(EvidenceReader(index, scope, now_ms))), {}
-    everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope, now_ms)
+    everywhere = RemoteEvidence(call, Gathering(call, "", timeout_s), scope.listed(), now_ms)
     found, is_truncated = await everywhere.read(walk, [start.delta])
     return found, is_truncated, {"evidence_incomplete": everywhere.gap} if everywhere.gap else {}
 
 
-async def _need(call: Call, start: Held | None, readable: frozenset[str]) -> Need:
+async def _need(call: Call, start: Held | None, scope: Scope) -> Need:
     """Leaves out other organisations' rows if everything connected to `start` is private."""
     graph = call.node.graph
     is_current = graph.is_open and graph.backlog_count <= IN_ORDER_COUNT_MAX
     if start is None or is_current or not are_private(call, [start]):
-        return Need(readable)
-    scope = scope_of(call, sorted(readable))
+        return need_of(scope)
 
     def relatives(index: GraphIndex) -> tuple[list[Relative], bool]:
         reader = EvidenceReader(index, scope, call.now_ms)
@@ -220,7 +220,7 @@ async def _need(call: Call, start: Held | None, readable: frozenset[str]) -> Nee
     found, is_truncated = await graph.read_always(relatives, need=own_rows)
     present = [relative.held for relative in found if relative.held]
     is_whole = not is_truncated and len(present) == len(found)
-    return own_rows if is_whole and are_private(call, present) else Need(readable)
+    return own_rows if is_whole and are_private(call, present) else need_of(scope)
 
 
 def _traced_item(call: Call, traced: Traced) -> LineageItem:
@@ -242,13 +242,14 @@ def _traced_item(call: Call, traced: Traced) -> LineageItem:
 @operation(agents=True, read_only=True, needs=RECALL, cost=Cost.ANSWER)
 async def lineage_bundle(call: Call, id: Id) -> LineageBundle:
     """Export a delta with all of its ancestors and their proofs, for offline verification."""
-    held, readable = call.find(id), frozenset(call.namespaces())
+    held = call.find(id)
+    scope = ReadableNamespaces(call).added_to(Scope(()), [held.delta.header.namespace])
 
     def walk(index: GraphIndex) -> tuple[list[Relative], bool]:
-        ancestors = Lineage(index, call.node.store, readable).walk(held, "up")
+        ancestors = Lineage(index, call.node.store, Readable(scope)).walk(held, "up")
         return _take(ancestors, DELTA_COUNT_MAX, DELTA_COUNT_MAX)
 
-    ancestors, is_truncated = await call.node.graph.read_always(walk, need=Need(readable))
+    ancestors, is_truncated = await call.node.graph.read_always(walk, need=need_of(scope))
     if is_truncated:
         raise DeltaTooLarge(
             f"the lineage of {id} exceeds {DELTA_COUNT_MAX:,} entries or {PART_BYTES_MAX:,} bytes",

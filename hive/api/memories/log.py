@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
+from functools import partial
 from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
 
 import trio
@@ -15,6 +16,7 @@ from hive.api.calls.drafts import question
 from hive.api.calls.filters import parse_filter
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
+from hive.api.calls.readable import FEW_COUNT, ReadableNamespaces
 from hive.api.calls.results import Changes, Entry, Provenance, Warned
 from hive.api.calls.schema import Range
 from hive.api.graph.evidence import revocation_reason
@@ -109,11 +111,16 @@ async def log(
     before: Annotated[str, "Only deltas older than the one with this id."] = "",
 ) -> Log:
     """List the newest deltas of all kinds, and every proven fork."""
-    readable, store = call.namespaces(namespace), call.node.store
+    readable, store = ReadableNamespaces(call, namespace or ""), call.node.store
     wanted = views.authors(call.node.trust, author) if author else None
     older = call.find(before) if before else None
     await call.node.graph.await_expired_versions()
-    found = await trio.to_thread.run_sync(views.newest_in, store, readable, wanted, count, older)
+    found = await readable.newest(
+        lambda names: trio.to_thread.run_sync(views.newest_in, store, names, wanted, count, older),
+        partial(trio.to_thread.run_sync, call.shared.log_recency.newest),
+        lambda held: held.delta.header.hlc,
+        count,
+    )
     return {
         "entries": await paced_map(lambda held: entry(call, held), found),
         "forks": [
@@ -149,7 +156,9 @@ async def changes(
         raise ConfigError("the query is blank", hint="say what to watch for, or leave it out")
     if reach == "federation" and not query:
         raise ConfigError("reach `federation` needs a query", hint="say what to watch for")
-    at = Position(0, 0) if from_start else Position(call.node.store.last_row(), call.now_ms)
+    at = Position(call.node.store.last_row(), call.now_ms)
+    if from_start and not cursor:
+        at = Position(_row_before(call, prefix), 0)
     scope = "changes", call.caller.agent, prefix
     key = await call.shared.cursors.key(call.node, *scope)
     pool = call.node.pool
@@ -186,3 +195,17 @@ async def changes(
     if call.caller.on_feed:
         call.caller.on_feed(feed)
     return await feed.next_page(wait_s)
+
+
+def _row_before(call: Call, prefix: str) -> int:
+    """A row that precedes all deltas under a prefix. A new scope's feed skips the store's past."""
+    store = call.node.store
+    row: int = store.last_row()
+    names = store.namespaces(prefix, "", FEW_COUNT + 1)
+    heads = [head for name in names for head in store.heads(name, FEW_COUNT + 1)]
+    if len(heads) > FEW_COUNT:
+        return 0
+    for head in heads:
+        first = store.chain_slice(head.chain, 1, 1)
+        row = min(row, first[0].row - 1 if first else 0)
+    return row

@@ -23,6 +23,7 @@ from typing import Final, NamedTuple
 
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
+from hive.api.calls.readable import ReadableNamespaces
 from hive.api.coordination.listings import confirmed_ids
 from hive.graph.life_cycle.late_versions import ChangedMemory, changed_memories
 from hive.graph.life_cycle.lives import LifeReader
@@ -36,6 +37,8 @@ from hive.node.storage.memory_reader import MemoryReader, Position, Window
 from hive.wire.clock import hlc_wall_ms
 from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
 
+_LATE_ROW_COUNT_MAX: Final = 1_024
+"""With more rows after a snapshot, listing the namespaces costs less than reading theirs."""
 _NODE_BYTES: Final = 4
 _START: Final = struct.Struct(f">{_NODE_BYTES}sQQQ")
 _POSITION_BYTES: Final = 8 + DIGEST_BYTES
@@ -85,7 +88,7 @@ class Listing:
     def __init__(self, call: Call, prefix: str, wanted: RecallFilter, at: Bookmark) -> None:
         self._call = call
         self._prefix = prefix
-        self.namespaces = call.namespaces(prefix)
+        self.readable = ReadableNamespaces(call, prefix)
         self._wanted = wanted
         self._at = at
         self._start = at.start
@@ -95,7 +98,7 @@ class Listing:
     async def page(self, count: int, offset: int) -> tuple[list[DeltaId], Bookmark | None]:
         """The ids on the page, and where the next one starts."""
         select = partial(self._select, count + 1, offset)
-        ids = await confirmed_ids(self._call, self.namespaces, self._wanted, select)
+        ids = await confirmed_ids(self._call, self.readable.coordinated(), self._wanted, select)
         last = next(filter(None, map(self._position, reversed(ids[:count]))), None)
         return ids[:count], Bookmark(last, self._start) if last and len(ids) > count else None
 
@@ -147,7 +150,7 @@ class Listing:
         """What the search index and the outbox list."""
         reader = self._reader(start)
         bounded = replace(self._wanted, snapshot=self._snapshot(start) if start else None)
-        select = partial(self._call.node.indexer.select, self.namespaces, bounded)
+        select = partial(self.readable.newest_memories, bounded)
         return await reader.page(select, self._prefix, self._wanted, window)
 
     async def _with_changes(self, start: Start, ids: list[DeltaId], count: int) -> list[DeltaId]:
@@ -213,18 +216,28 @@ class Listing:
     async def _changed(self, start: Start, period: tuple[int, int]) -> list[ChangedMemory]:
         node, now_ms = self._call.node, self._call.now_ms
         snapshot = self._snapshot(start)
-        cutoffs_ms = node.retention.cutoffs_ms(self.namespaces)
+        namespaces = self._written_since(snapshot)
+        cutoffs_ms = node.retention.cutoffs_ms(namespaces)
         coordinated = [
             name
-            for name in (self.namespaces if node.graph.displaced else ())
+            for name in (namespaces if node.graph.displaced else ())
             if is_coordinated(node, name) and not is_adapter_namespace(name)
         ]
 
         def read(index: GraphIndex) -> list[ChangedMemory]:
             reader = LifeReader(index, now_ms, lambda name: cutoffs_ms.get(name, 0))
-            return changed_memories(index, reader, self.namespaces, coordinated, snapshot, period)
+            return changed_memories(index, reader, namespaces, coordinated, snapshot, period)
 
-        return await node.graph.read_always(read, need=Need(self.namespaces))
+        return await node.graph.read_always(read, need=Need(namespaces))
+
+    def _written_since(self, snapshot: Snapshot) -> Sequence[str]:
+        """At least those of the listed namespaces that have a delta outside the snapshot."""
+        store = self._call.node.store
+        last_row = store.last_row()
+        if self.readable.few is None and 0 <= last_row - snapshot.last_row <= _LATE_ROW_COUNT_MAX:
+            spans = store.row_spans(snapshot.last_row, last_row)
+            return self.readable.among(sorted({span.namespace for span in spans}))
+        return self.readable.names
 
     async def _passing(self, reader: MemoryReader, ids: Sequence[DeltaId]) -> list[DeltaId]:
         """Those that meet the caller's filter, and that no queued write replaces."""

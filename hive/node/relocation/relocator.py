@@ -16,7 +16,7 @@ invalidation therefore reaches the shared copy of its memory without its reason.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from itertools import groupby
 from typing import Final
 
@@ -143,7 +143,7 @@ class Relocator:
                 layouts.append(self.layout_of(entry._replace(sharing=sharing)))
         return layouts
 
-    def hidden_in(self, namespaces: Collection[str], *, memories: bool = True) -> frozenset[bytes]:
+    def hidden_in(self, namespaces: Container[str], *, memories: bool = True) -> frozenset[bytes]:
         """The copies of memories, or else of links, that a read of these namespaces leaves out."""
         groups = [
             ids

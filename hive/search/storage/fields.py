@@ -81,7 +81,10 @@ class FieldColumns:
         places = np.flatnonzero(wanted)
         values = map(self._values.__getitem__, places.tolist())
         slots = np.frombuffer(self._slots, np.int64)[places]
-        holds = [each in options or low <= each < high for each in values]
+        if low >= high:
+            holds = list(map(options.__contains__, values))
+        else:
+            holds = [each in options or low <= each < high for each in values]
         found[slots[np.array(holds, dtype=np.bool_)]] = True
         return found
 
