@@ -135,8 +135,7 @@ class Api:
 
     async def _await_revocations(self) -> None:
         """A token, or this node itself, may have been revoked while the node was away."""
-        if self.node.has_remote_services:
-            await self.node.standbys.settled()
+        await self.node.standbys.settled()
         await self.node.identity.removal.settled()
 
     def _task_caller(self, token: str) -> Caller:

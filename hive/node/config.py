@@ -13,7 +13,7 @@ import tomllib
 from collections.abc import Iterable, Mapping
 from functools import cache
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import urlsplit
 
 from hive import system
@@ -35,10 +35,8 @@ from hive.search.models import (
     WORDLLAMA,
     cache_directory,
 )
+from hive.transport.tls.proxy import Proxy
 from hive.trust.capability import NAME_BYTES_MAX, covers_namespace
-
-if TYPE_CHECKING:
-    from hive.transport.tls.proxy import Proxy
 
 PRESETS: Final = ("lan", "internet")
 LEVELS: Final = ("debug", "info", "warning", "error")
@@ -487,8 +485,6 @@ def proxy_from(setting: str, no_proxy: tuple[str, ...] = ()) -> Proxy | None:
         no_proxy += tuple(direct.split(","))
     if not setting:
         return None
-    from hive.transport.tls.proxy import Proxy
-
     return Proxy.parse(setting, no_proxy)
 
 

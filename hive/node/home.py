@@ -27,6 +27,8 @@ from hive.custody.keyfile import write_private
 from hive.custody.passphrase import Passphrase, from_unlock_file, make_unlock_file
 from hive.custody.signer import KeyExists, MissingPassphrase, check_name
 from hive.errors import ConfigError, StateError, StoreError
+from hive.federation.file import read_envelopes
+from hive.federation.founding_upgrade import founding_upgrade
 from hive.files import DanglingLink, followed, remove, rename_durably
 from hive.lazy_dataclass import dataclass
 from hive.memory.namespaces import COMMONS, GRAMMAR_HINT, is_namespace
@@ -37,6 +39,8 @@ from hive.node.layout import CONFIG_FILE, MOVE_FOLDER, absent, control_socket
 from hive.node.ownership import require_owner
 from hive.node.placement import CELL, ZONE, require_place
 from hive.paths import read_path
+from hive.protocol.certified_log.upgrades import founding_writes
+from hive.protocol.policy.queued_writes import has_queued_writes
 from hive.protocol.ports import PutMeta, PutRecord, StoreReader
 from hive.store.backups.marks import RESTORED
 from hive.store.lmdb.folder import left_stores, remove_store
@@ -260,8 +264,6 @@ def require_vacant(path: Path, *, wants_upgrade: bool = False) -> None:
 def require_unused_store(home: Home) -> None:
     """Raises `StateError` if an unfinished home has a store that its set-up cannot have written."""
     # Every command imports this module, and this import loads much of the protocol.
-    from hive.protocol.policy.queued_writes import has_queued_writes
-
     if not (home.is_unfinished and system.exists(home.store / DATA_FILE)):
         return
     with LmdbStore(home.store, fitting_config(NodeConfig().map_bytes_max)) as store:
@@ -452,10 +454,6 @@ def initialise(
 def _current_formats(records: Sequence[bytes], keyring: FileKeyring, now_ms: int) -> list[PutMeta]:
     """The writes that start a new federation on the current formats, signed with its root key."""
     # Every command imports this module, and these imports load most of the protocol.
-    from hive.federation.file import read_envelopes
-    from hive.federation.founding_upgrade import founding_upgrade
-    from hive.protocol.certified_log.upgrades import founding_writes
-
     founded = read_envelopes(records, now_ms)
     charter = founding_upgrade(founded.root.record).signed(keyring.signer(ROOT))
     return founding_writes(charter, founded.state)

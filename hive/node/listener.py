@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from functools import cached_property
 from typing import Final, Protocol
 
 import trio
@@ -62,26 +61,16 @@ UNSTORED_KEY_RETRY_S: Final = 5
 GOODBYE_S: Final = 1.5
 
 
-class NetworkServices(Protocol):
+class NetworkServices:
     """The listener and the known addresses, available as `node.networking`."""
 
     servers: Servers
     first_catch_up: FirstCatchUp
-
-    @property
-    def listener(self) -> Listener: ...
-
-    @property
-    def server_dialler(self) -> ServerDialler: ...
-
-    @property
-    def addresses(self) -> AdvertisedAddresses: ...
-
-    @property
-    def peer_cache(self) -> PeerCache: ...
-
-    @property
-    def org_peers(self) -> OrgPeers: ...
+    listener: Listener
+    server_dialler: ServerDialler
+    addresses: AdvertisedAddresses
+    peer_cache: PeerCache
+    org_peers: OrgPeers
 
 
 class Listening(Renewing, Copy, Protocol):
@@ -94,18 +83,10 @@ class Listening(Renewing, Copy, Protocol):
     network: Network
     records: Records
     renewer: Renewer
-
-    @property
-    def workloads(self) -> Workloads: ...
-
-    @property
-    def kinds(self) -> SharedKinds: ...
-
-    @property
-    def standbys(self) -> Standbys: ...
-
-    @property
-    def agent_reports(self) -> AgentReports: ...
+    workloads: Workloads
+    kinds: SharedKinds
+    standbys: Standbys
+    agent_reports: AgentReports
 
 
 class Listener:
@@ -128,6 +109,8 @@ class Listener:
         """The record that peers get in handshakes. It lags if a renewal cannot save its key."""
         self.greeted_at_s = -math.inf
         """When the node greeted its known peers at the start, if it has any."""
+        self.requests = self._make_issuer_server()
+        """Answers the requests for this node, from anonymous streams and from relays."""
 
     async def serve(self, *, task_status: trio.TaskStatus[None]) -> None:
         """Opens both ports and carries the peer's traffic until cancelled.
@@ -287,9 +270,7 @@ class Listener:
             return await self._node.workloads.exchange.answer(untrusted)
         return await self._node.identity.org_requests.answer(untrusted)
 
-    @cached_property
-    def requests(self) -> IssuerServer:
-        """Answers the requests for this node, from anonymous streams and from relays."""
+    def _make_issuer_server(self) -> IssuerServer:
         node = self._node
         return IssuerServer(
             node.identity.issuer_service,

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import field
-from typing import TYPE_CHECKING
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import Held
 from hive.protocol.attestation.record_sync import RecordSyncConfig
 from hive.protocol.authoring import AuthoringConfig
+from hive.protocol.connections.link_requests import LinkRequest
 from hive.protocol.core import CustodyPort
+from hive.protocol.discovery.kademlia import Discovery
 from hive.protocol.erasure.expiry import ExpiryConfig
 from hive.protocol.erasure.receipts import Progress
 from hive.protocol.gc.collection import CollectionConfig
@@ -21,6 +22,7 @@ from hive.protocol.limits.quota import QuotaConfig
 from hive.protocol.limits.rate_limits import BudgetConfig
 from hive.protocol.limits.space import Space
 from hive.protocol.machine import Token
+from hive.protocol.membership.view import View
 from hive.protocol.ports import DurabilityPort, EpochPort, LawPort, StoreReader
 from hive.protocol.settings.connections import HandshakeConfig, ProviderConfig
 from hive.protocol.settings.discovery import DiscoveryConfig
@@ -31,11 +33,6 @@ from hive.protocol.settings.reconciliation import ReconciliationConfig
 from hive.protocol.state.freshness import FreshnessConfig
 from hive.trust.verification.state import TrustConfig, TrustState
 from hive.wire.ids import PeerId
-
-if TYPE_CHECKING:
-    from hive.protocol.connections.link_requests import LinkRequest
-    from hive.protocol.discovery.kademlia import Discovery
-    from hive.protocol.membership.view import View
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,7 +106,5 @@ class PeerPorts:
     """Whether the offline window has ended, by that time, for others' entries in a namespace."""
     may_reissue: Callable[[Header], bool] = lambda header: True
     """Whether the repair of a fork may write this node's delta again in its namespace."""
-    make_discovery: Callable[..., Discovery] | None = None
-    """Replaces the machine of the global DHT. A simulated fleet supplies one without traffic."""
-    is_networked: bool = True
-    """False if the host never opens a link. The peer then builds its `Overlay` only on demand."""
+    make_discovery: Callable[..., Discovery] = Discovery
+    """Builds the machine of the global DHT. A simulated fleet supplies one without traffic."""

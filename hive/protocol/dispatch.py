@@ -7,7 +7,7 @@ failed store. A missing record or predecessor is requested from the delta's send
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final, assert_never
+from typing import Final, assert_never
 
 from hive.memory.deltas.run import Run
 from hive.protocol.attestation.fork_proofs import ForkProofs
@@ -37,13 +37,10 @@ from hive.protocol.persistence.write_queue import WriteQueue
 from hive.protocol.ports import PutForget
 from hive.protocol.reconcile_events import ReconcileRequested, Replied
 from hive.protocol.refusals import Refusal
+from hive.protocol.replication import Replication
 from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.schema import Record
-
-if TYPE_CHECKING:
-    from hive.protocol.replication import Replication
-    from hive.protocol.unlinked import Unlinked
 
 WANTED_COUNT_MAX: Final = 64
 """Records in one request. This many of the largest leaf records fit into one answer."""
@@ -64,7 +61,7 @@ class Dispatcher(Component):
         write_queue: WriteQueue,
         authoring: Authoring,
         fork_proofs: ForkProofs,
-        replication: Replication | Unlinked,
+        replication: Replication,
         admitted: Callable[[Sequence[Run], PeerId | None], None] = lambda runs, sender: None,
     ) -> None:
         super().__init__(write_queue.core)

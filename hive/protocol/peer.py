@@ -24,6 +24,7 @@ from hive.protocol.assembly import Assembly
 from hive.protocol.component import ANY_VERSION, REQUEST_DATAGRAM, Component, Cost
 from hive.protocol.config import PeerConfig, PeerPorts
 from hive.protocol.core import Effects, OwnNode, TokenOwner
+from hive.protocol.datagram_frames import needs_stream
 from hive.protocol.ingress.checks import STEPS
 from hive.protocol.ingress.verdicts import Step
 from hive.protocol.machine import SignatureMade, Ticked, Token, Verified
@@ -82,7 +83,6 @@ class Peer(Assembly):
         self._store_watchers: list[Component] = []
         self._upkeep_at_us = 0
         self._shared_version: tuple[int, ...] = ()
-        self._recovered_at: Now | None = None
         for component in self.components:
             self._add_routes(component)
 
@@ -90,18 +90,6 @@ class Peer(Assembly):
         """Adds a component that `Assembly` does not build. Call it before `recover`."""
         self._add_routes(component)
         self.components.append(component)
-
-    def _add_late(self, components: Iterable[Component]) -> None:
-        for component in components:
-            self.add(component)
-            if self._recovered_at is not None:
-                now = self.core.now or self._recovered_at
-                component.load(now)
-                component.recover(now)
-
-    @property
-    def is_networked(self) -> bool:
-        return self._ports.is_networked
 
     def attach_inbox(self, has_pushes_of: Callable[[PeerId | None], bool]) -> None:
         """Lets the peer ask its driver whether a sender's pushes have arrived and are waiting."""
@@ -129,9 +117,6 @@ class Peer(Assembly):
             component.load(now)
         for component in self.components:
             component.recover(now)
-        self._recovered_at = now
-        if self._log_state is not None and self.stored_log.is_quorum_alone:
-            _ = self.governed
         self.core.timers.reschedule_all()
 
     @property
@@ -148,8 +133,8 @@ class Peer(Assembly):
             core.quarantine.version,
             core.policies.revision,
             core.timeout_clock.stretch,
-            self.handshakes.change_count if self._overlay else 0,
-            self.hierarchy.change_count if self._overlay else 0,
+            self.handshakes.change_count,
+            self.hierarchy.change_count,
             self.watermark_check.held_count,
             len(self.watermark_check.wanted),
         )
@@ -165,17 +150,14 @@ class Peer(Assembly):
             effects += component.after_event(now)
         if effects:
             effects = self.write_queue.merge_stores(effects)
-        if self._log_state is None and self.authoring.has_parked:
-            _ = self.log_state  # `PolicyService` resumes or refuses a write that waits for a lease
-        return effects + self.metering.close_shunned() if self._overlay else effects
+        return effects + self.metering.close_shunned()
 
     def _route(self, event: ev.Event, now: Now) -> Effects:
         match event:
             case ev.FrameReceived():
                 return self._frame(event.sender, event.untrusted_payload, now)
             case Verified():
-                if self._overlay:
-                    self.metering.refund_deposit(event)
+                self.metering.refund_deposit(event)
                 owner, token = self._resolve(event.token)
                 return owner.verified(token, event.verdicts, now) if owner else []
             case ev.Stored():
@@ -242,15 +224,7 @@ class Peer(Assembly):
         for cls in type(subject).__mro__:
             if cls in self._by_type:
                 return self._by_type[cls]
-        if self._surveys is None:
-            _ = self.surveys
-        elif self._governed is None:
-            _ = self.governed
-        elif self._queries is None:
-            _ = self.queries  # also builds the overlay
-        else:
-            raise TypeError(f"no component declares {type(subject).__name__}")
-        return self._owner_of(subject)
+        raise TypeError(f"no component declares {type(subject).__name__}")
 
     def _connected(self, peer: PeerId, now: Now, *, is_new_link: bool) -> Effects:
         effects: Effects = []
@@ -262,8 +236,6 @@ class Peer(Assembly):
         return effects
 
     def _datagram(self, event: ev.DatagramOpened, now: Now) -> Effects:
-        from hive.protocol.datagram_frames import needs_stream
-
         sender, kind, untrusted = event.sender, event.kind, event.untrusted_payload
         is_linked, is_misplaced = sender in self.core.connected, needs_stream(kind, untrusted)
         if kind == ev.SMALL_TALK and is_linked and not is_misplaced:

@@ -13,6 +13,8 @@ from hive.api.calls.schema import Range
 from hive.api.graph.arguments import scope_of
 from hive.api.lookup import current_in, life_of
 from hive.api.reach.arguments import TIMEOUT_S, Reach, Timeout
+from hive.api.reach.evidence import RemoteEvidence
+from hive.api.reach.gathering import Gathering
 from hive.api.relocated import find_relocated, to_change, unless_paused
 from hive.errors import ConfigError, NotFound, NotPermitted, StateError
 from hive.graph.evidence.lookups import ERASED, SOURCE
@@ -84,9 +86,6 @@ async def find_anywhere(call: Call, id: str, reach: Reach, timeout_s: float) -> 
             return named
         current = reader.view.lives(call.now_ms).of(named).current
         return reader.cited(current.id) if current else None
-
-    from hive.api.reach.evidence import RemoteEvidence
-    from hive.api.reach.gathering import Gathering
 
     gathering = Gathering(call, "", timeout_s)
     everywhere = RemoteEvidence(call, gathering, scope_of(call, ()), call.now_ms, is_brief=True)

@@ -5,13 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 from types import SimpleNamespace
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from hive.node.identity.agents import Agents
 from hive.node.identity.services import IdentityServices
-
-if TYPE_CHECKING:
-    from hive.node.issuer.head_collector import HeadCollector
+from hive.node.issuer.head_collector import HeadCollector
+from hive.node.relay.dialling import exchange
 
 _RELEASED_NAMES: Final = {
     "issuer_service": "desk",
@@ -63,15 +62,11 @@ class _ReleasedNode:
     @property
     def router(self) -> Any:
         """It dials every address, as the releases did."""
-        from hive.node.relay.dialling import exchange
-
         return SimpleNamespace(exchange=partial(exchange, proxy=self.settings.outbound_proxy))
 
     @property
     def head_collector(self) -> HeadCollector:
         """It asks the connected holders, and does not wait for the node to join."""
-        from hive.node.issuer.head_collector import HeadCollector
-
         no_cache: Any = SimpleNamespace(greeted=())
         return HeadCollector(self.driver, lambda: bool(self.peer.core.connected), no_cache)
 

@@ -37,7 +37,11 @@ def policy_service(
     queue = parts.write_queue
     approvals = Approvals(core.policies)
     handover = Handover(
-        core, log.members.listed, queue, parts.replication.wants, parts.replication.pins
+        core,
+        log.members.listed,
+        queue,
+        parts.replication.disseminator.wants,
+        parts.replication.pins,
     )
     held_writes = HeldWrites(core, approvals, queue, parts.authoring, receipts, lag, None)
     PolicyService.__init__(self, log.stored, parts, approvals, handover, held_writes, None)

@@ -48,7 +48,7 @@ def _of_peer(self: Any) -> Neighbours:
     """A peer's `Neighbours` with its released duties. It shares the component's state."""
     if "_released_neighbours" not in vars(self):
         self._released_neighbours = _Standalone.__new__(_Standalone)
-        self._released_neighbours.__dict__ = vars(self.overlay.neighbours)
+        self._released_neighbours.__dict__ = vars(self._neighbours)
     return cast("Neighbours", self._released_neighbours)
 
 

@@ -17,6 +17,7 @@ from hive.node.memories.admission import error_of
 from hive.node.runtime.driver import Driver
 from hive.policy.actions import PROPOSE, WRITE_COUNT_MAX, OrgBinding, Party, Proposal, WriteRef
 from hive.protocol.commands import Declined
+from hive.protocol.consensus.service import Decided, Propose
 from hive.protocol.peer import Peer
 from hive.protocol.policy.held_writes import CONTENT_BYTES_MAX, DropWrite, HeldDraft, HeldWriteV2
 from hive.protocol.ports import StoreReader
@@ -54,8 +55,6 @@ async def request_approval(
 
     `requested_at_ms` is when the client's call began, before any relative time was resolved.
     """
-    from hive.protocol.consensus.service import Decided, Propose
-
     facades, approvals = node.driver.facades, node.driver.facades.approvals
     now_ms = clocks.read().wall_us // 1_000
     requested_at_ms = requested_at_ms or now_ms

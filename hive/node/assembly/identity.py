@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from hive.node.assembly.parts import NodeParts
 from hive.node.credentials.stored import REVERTED_META
 from hive.node.credentials.tokens import TokenTable
+from hive.node.home import NODE
 from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agent_table import AgentTable
 from hive.node.identity.agents import Agents
@@ -16,9 +19,19 @@ from hive.node.identity.removal import RemovalWatch
 from hive.node.identity.renewal import RecordRenewal
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.sessions import Sessions
+from hive.node.issuer.clone_watch import CloneWatch
+from hive.node.issuer.head_collector import HeadCollector
 from hive.node.issuer.service import IssuerService
+from hive.node.orgs.addresses import MemberAddresses
+from hive.node.orgs.exchange import RequestExchange
+from hive.node.orgs.ledger import RequestLedger
+from hive.node.orgs.renewal import MembershipRenewal
+from hive.node.orgs.root_signer import RootSigner
 from hive.node.retirement.gate import WriteGate
+from hive.node.retirement.holdings import HoldingsService
+from hive.node.retirement.service import RetirementService
 from hive.node.reverts import RevertWatch
+from hive.node.workloads.service import Workloads
 from hive.protocol.policy.vouching import Vouching
 from hive.trust.verification.archive import RecordArchive
 
@@ -94,3 +107,60 @@ def build_guards(node: NodeParts) -> None:
     """What closes a retiring node to writes, and what notices a reverted disk."""
     node.write_gate = WriteGate(node)
     node.reverts = RevertWatch(node)
+
+
+def build_clone_watch(node: NodeParts) -> None:
+    node.identity.head_collector = HeadCollector(
+        node.driver, lambda: node.address is not None, node.networking.peer_cache
+    )
+    node.identity.clone_watch = CloneWatch(
+        node.facades,
+        node.identity.issuer_service,
+        node.admit,
+        node.log,
+        node.identity.head_collector,
+        node.agents.adopt_from_retired_sources,
+    )
+
+
+def build_membership(node: NodeParts) -> None:
+    """The organisation's requests and renewal. Needs the router."""
+    core = node.peer.core
+    ledger = RequestLedger(core, node.store, node.admit)
+    node.identity.org_requests = RequestExchange(
+        node.facades,
+        MemberAddresses(node.facades, node.store, node.networking.peer_cache),
+        ledger,
+        partial(node.keyring.signer, NODE),
+        lambda query, sender: node.identity.org_renewal.answer(query, sender),
+        node.log,
+        node.identity.router,
+    )
+    root_signer = RootSigner(ledger.founded, node.keyring, node.store, node.access.confirmation)
+    node.identity.org_renewal = MembershipRenewal(
+        node.facades, node.identity.org_requests, root_signer, node.log
+    )
+
+
+def build_workloads(node: NodeParts) -> None:
+    node.workloads = Workloads(
+        send=node.identity.router.exchange,
+        home=node.home.path,
+        store=node.store,
+        keyring=node.keyring,
+        signers=node.signers,
+        own=node.own,
+        issuer=node.identity.issuer_service,
+        records=node.records,
+        agents=node.agents,
+        tokens=node.tokens,
+        admit=node.admit,
+        org_addresses=node.org_peer_addresses,
+        spawn=lambda *task: node.nursery.start_soon(*task),
+        log=node.log,
+    )
+
+
+def build_retirement(node: NodeParts) -> None:
+    node.holdings = HoldingsService(node, lambda: node.write_gate.is_closed)
+    node.retirement = RetirementService(node, node.write_gate)

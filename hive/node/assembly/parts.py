@@ -1,17 +1,8 @@
-"""The attributes of a node, and the methods that its services receive as callbacks.
-
-A service that only talks to other nodes is a cached property, so a command without a running node
-does not load it. No check of a local call may depend on such a service having been built.
-
-Most of these *remote services* refer to each other. `build_remote` therefore sets them all at once,
-and each of their properties returns the attribute that has replaced it.
-"""
+"""The attributes of a node, and the methods that its services receive as callbacks."""
 
 from __future__ import annotations
 
-from abc import ABC, abstractmethod
 from collections.abc import Callable, Sequence
-from functools import cached_property
 from typing import TYPE_CHECKING
 
 import trio
@@ -46,21 +37,28 @@ from hive.node.identity.agents import Agents
 from hive.node.identity.renewer import Renewer
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
+from hive.node.issuer.seal_replication import secure_copy
+from hive.node.listener import NetworkServices
 from hive.node.memories.lives import Lives
 from hive.node.outbox.queue import Outbox
 from hive.node.outbox.sender import OutboxSender
+from hive.node.pool.service import Pool
 from hive.node.relocation.relocator import Relocator
 from hive.node.reporting.logs import Log
 from hive.node.reporting.metrics import Metrics
 from hive.node.retirement.gate import WriteGate
+from hive.node.retirement.holdings import HoldingsService
+from hive.node.retirement.service import RetirementService
 from hive.node.reverts import RevertWatch
 from hive.node.runtime.driver import Driver
-from hive.node.runtime.first_catch_up import FirstCatchUp
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.runtime.followers.indexer import Indexer
+from hive.node.standbys.agents.reports import AgentReports
+from hive.node.standbys.kinds.all import SharedKinds
+from hive.node.standbys.service import Standbys
 from hive.node.storage.services import StorageServices
-from hive.node.trust.servers import Servers
 from hive.node.trust.signers import Signers
+from hive.node.workloads.service import Workloads
 from hive.protocol.commands import AdmitRecords, Declined, RecordsTaken
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
@@ -71,65 +69,10 @@ from hive.trust.verification.state import TrustState
 from hive.wire.ids import FederationId, Inception, RecordId
 
 if TYPE_CHECKING:
-    from hive.node.identity.addresses import AdvertisedAddresses
-    from hive.node.listener import Listener, NetworkServices
-    from hive.node.orgs.server_dialler import ServerDialler
-    from hive.node.peer_cache import OrgPeers, PeerCache
-    from hive.node.pool.service import Pool
-    from hive.node.retirement.holdings import HoldingsService
-    from hive.node.retirement.service import RetirementService
-    from hive.node.runtime.queries.questions import Questions
-    from hive.node.standbys.agents.reports import AgentReports
-    from hive.node.standbys.kinds.all import SharedKinds
-    from hive.node.standbys.service import Standbys
-    from hive.node.workloads.service import Workloads
     from hive.search.index import SearchIndex
 
 
-class Networking:
-    """Available as `node.networking`. `hive.node.assembly.networking` sets the attributes."""
-
-    servers: Servers
-    first_catch_up: FirstCatchUp
-
-    def __init__(self, node: NodeParts) -> None:
-        self._node = node
-
-    @cached_property
-    def addresses(self) -> AdvertisedAddresses:
-        self._node.build_remote()
-        return self.addresses
-
-    @cached_property
-    def peer_cache(self) -> PeerCache:
-        """Not a remote service: the refusal of an offline write lists the saved addresses."""
-        from hive.node.peer_cache import PeerCache
-
-        node = self._node
-        return PeerCache(node.home, node.settings.bootstrap, node.log, self.servers.addresses)
-
-    @cached_property
-    def org_peers(self) -> OrgPeers:
-        self._node.build_remote()
-        return self.org_peers
-
-    @cached_property
-    def listener(self) -> Listener:
-        from hive.node.listener import Listener
-
-        return Listener(self._node)
-
-    @cached_property
-    def server_dialler(self) -> ServerDialler:
-        from hive.node.orgs.server_dialler import ServerDialler
-
-        node = self._node
-        ledger = node.identity.org_requests.ledger
-        proxy = node.settings.outbound_proxy
-        return ServerDialler(ledger, self.servers, self.listener.greet_known, node.log, proxy)
-
-
-class NodeParts(ABC):
+class NodeParts:
     """The base of `Node`. The steps in this package set the attributes that are declared here."""
 
     # The peer and its facades.
@@ -161,6 +104,14 @@ class NodeParts(ABC):
     tokens: TokenTable
     reverts: RevertWatch
     write_gate: WriteGate
+    workloads: Workloads
+
+    # The organisation's other nodes.
+    standbys: Standbys
+    kinds: SharedKinds
+    agent_reports: AgentReports
+    holdings: HoldingsService
+    retirement: RetirementService
 
     # Storage.
     indexer: Indexer
@@ -191,9 +142,9 @@ class NodeParts(ABC):
         self.keyring = keyring
         self.store = store
         self.log = log
-        self.identity = IdentityServices(self.build_remote)
-        self.storage = StorageServices(self._make_questions)
-        self.networking: NetworkServices = Networking(self)
+        self.identity = IdentityServices()
+        self.storage = StorageServices()
+        self.networking = NetworkServices()
         self.metrics = Metrics()
         self.connections = ConnectionSlots(file_limit(), settings.connections_max)
         self.editing = trio.Lock()
@@ -208,52 +159,6 @@ class NodeParts(ABC):
         self.nursery: trio.Nursery
         self.pool: Pool | None = None
         """Only while a node with the setting `http_pool` is online."""
-        self.has_remote_services = False
-        """Until it is true, the node has no address, no link and no exchange with its standbys."""
-
-    @abstractmethod
-    def build_remote(self) -> None:
-        """Builds the remote services, unless they exist."""
-
-    @cached_property
-    def standbys(self) -> Standbys:
-        self.build_remote()
-        return self.standbys
-
-    @cached_property
-    def kinds(self) -> SharedKinds:
-        self.build_remote()
-        return self.kinds
-
-    @cached_property
-    def agent_reports(self) -> AgentReports:
-        self.build_remote()
-        return self.agent_reports
-
-    @cached_property
-    def workloads(self) -> Workloads:
-        self.build_remote()
-        return self.workloads
-
-    @cached_property
-    def holdings(self) -> HoldingsService:
-        from hive.node.retirement.holdings import HoldingsService
-
-        return HoldingsService(self, lambda: self.write_gate.is_closed)
-
-    @cached_property
-    def retirement(self) -> RetirementService:
-        from hive.node.retirement.service import RetirementService
-
-        return RetirementService(self, self.write_gate)
-
-    def _make_questions(self) -> Questions:
-        from hive.node.runtime.queries.questions import Questions
-
-        storage = self.storage
-        questions = Questions(self.driver, self.graph, storage.vectoriser, storage.aggregator)
-        questions.is_current = lambda: storage.is_current()
-        return questions
 
     def request_stop(self) -> None:
         """Sets `stop`. A node of a pool first hands its work over."""
@@ -267,8 +172,8 @@ class NodeParts(ABC):
         self.stop.set()
 
     def revocation_obstacle(self) -> HiveError | None:
-        """See `RevocationState.obstacle`. Only a copy or a node with links can have one."""
-        return self.standbys.revocations.obstacle() if self.has_remote_services else None
+        """See `RevocationState.obstacle`."""
+        return self.standbys.revocations.obstacle()
 
     def require_current_revocations(self) -> None:
         """Raises a retryable error while this node must accept no token."""
@@ -290,12 +195,12 @@ class NodeParts(ABC):
     @property
     def address(self) -> tuple[str, int] | None:
         """The advertised UDP address; None while the node is offline."""
-        return self.networking.addresses.udp if self.has_remote_services else None
+        return self.networking.addresses.udp
 
     @property
     def tls_address(self) -> tuple[str, int] | None:
         """The advertised TLS address; None while the node is offline."""
-        return self.networking.addresses.tls if self.has_remote_services else None
+        return self.networking.addresses.tls
 
     def org_peer_addresses(self) -> list[str]:
         """Routes to the organisation's other nodes: current, saved, bootstrap and relayed."""
@@ -316,8 +221,6 @@ class NodeParts(ABC):
 
     async def secure_seal(self, revocation: RecordId) -> list[str]:
         """Waits until another node has the pages of a paged seal. Returns warnings."""
-        from hive.node.issuer.seal_replication import secure_copy
-
         if revocation not in self.trust.seal_pages.roots:
             return []
         own_org = self.networking.org_peers.addresses(self.tls_address)

@@ -38,7 +38,7 @@ SEED_BYTES: Final = 32
 EMBEDDED_ADDRESS: Final = Address("127.0.0.1", 1, 1)
 
 
-def build_peer(node: NodeParts, is_online: bool) -> None:
+def build_peer(node: NodeParts) -> None:
     """Counts this start in the store, finds the node's identity and recovers the peer's state."""
     node.signers = Signers(node.keyring, OutsideKeys(node.home.keys, ssh_agent))
     boot, boot_write = next_boot(node.store)
@@ -49,7 +49,7 @@ def build_peer(node: NodeParts, is_online: bool) -> None:
     identity = find(node.home, node.store, node.keyring, boot)
     node.signers.refresh()
     node.is_copy = identity.is_copy or node.store.is_read_only
-    node.peer = _make_peer(node, identity.own, is_online)
+    node.peer = _make_peer(node, identity.own)
     node.peer.recover(clocks.read(), is_restored=bool(node.store.meta(RESTORED)))
     node.federation = node.peer.core.federation
     node.own = node.peer.core.own
@@ -84,7 +84,7 @@ def build_driver(node: NodeParts) -> None:
     node.writes = node.facades.writes
 
 
-def _make_peer(node: NodeParts, own: OwnNode, is_online: bool) -> Peer:
+def _make_peer(node: NodeParts, own: OwnNode) -> Peer:
     held = node.keyring.signer(NODE)
     return Peer(
         peer_config(node.settings),
@@ -109,7 +109,6 @@ def _make_peer(node: NodeParts, own: OwnNode, is_online: bool) -> Peer:
             is_past_window=lambda name, at_ms: node.identity.last_contact.hides(name, at_ms),
             is_index_awaited=lambda: node.indexer.waiting_count > 0,
             may_reissue=partial(may_reissue, node),
-            is_networked=is_online,
         ),
         seed=clocks.entropy(SEED_BYTES),
     )
@@ -125,8 +124,7 @@ def _on_news(node: NodeParts, news: events.News) -> None:
         case events.Admitted():
             node.reverts.notice(news)
         case events.TrustNews(label=label, outcome="admitted"):
-            if node.has_remote_services:
-                _notify_remote_services(node, label)
+            _wake_trust_followers(node, label)
             if label == RevocationRecord.LABEL:
                 node.identity.departure.revocation_admitted()
         case events.RefusedNews(refusal, None, delta) if refusal.reason is BODY_MISMATCH:
@@ -137,7 +135,7 @@ def _on_news(node: NodeParts, news: events.News) -> None:
             pass
 
 
-def _notify_remote_services(node: NodeParts, label: str) -> None:
+def _wake_trust_followers(node: NodeParts, label: str) -> None:
     """Wakes the tasks that follow trust records. Each reads the trust state when it starts."""
     node.identity.clone_watch.admitted(label)
     if label in (NodeRecord.LABEL, RevocationRecord.LABEL):

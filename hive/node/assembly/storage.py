@@ -28,6 +28,7 @@ from hive.node.runtime.followers.indexer import Indexer, is_made_from
 from hive.node.runtime.followers.vectoriser import Vectoriser
 from hive.node.runtime.maintenance.scrubber import Scrubber
 from hive.node.runtime.queries.aggregator import Aggregator
+from hive.node.runtime.queries.questions import Questions
 from hive.search.backend import SearchBackend
 from hive.search.models import make_reranker
 from hive.search.storage.shares import IndexShares
@@ -113,10 +114,12 @@ def build_maintenance(node: NodeParts) -> None:
 
 
 def build_followers(node: NodeParts) -> None:
-    """Registers the store's followers."""
+    """Registers the store's followers, and builds what answers other nodes' queries from them."""
     aggregator = Aggregator(node.driver, lambda: node.storage.is_current())
     aggregator.uncommitted_rows = node.key_order.uncommitted_rows
     node.storage.aggregator = aggregator
+    node.storage.questions = Questions(node.driver, node.graph, node.storage.vectoriser, aggregator)
+    node.storage.questions.is_current = lambda: node.storage.is_current()
     for follower in filter(None, (node.graph, node.key_order, aggregator, node.storage.postgres)):
         node.driver.followers.add(follower)
 

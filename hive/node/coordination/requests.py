@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import TYPE_CHECKING, Protocol
+from typing import Protocol
 
 from hive.errors import QuorumNotMet, StateError
 from hive.node import clocks
@@ -18,15 +18,13 @@ from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.policy.table import Period
 from hive.protocol.commands import Answer
 from hive.protocol.coordination.messages import Change, Status, Verb
+from hive.protocol.coordination.service import Order, Ordered
 from hive.protocol.coordination.table import KEY_BYTES, SOLO
 from hive.protocol.core import OwnNode
 from hive.protocol.state.access_policy import AccessPolicy
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import digest
-
-if TYPE_CHECKING:
-    from hive.protocol.coordination.service import Order, Ordered
 
 
 class Coordinating(Protocol):
@@ -70,8 +68,6 @@ class Ordering:
 
         A request with the `nonce` of an earlier one counts as its repeat.
         """
-        from hive.protocol.coordination.service import Order, Ordered
-
         if self.prefix not in (SOLO, self._namespace):
             self._require_same_holders()
         answer = await self._order(Order(self.prefix, verb, nonce or self._nonce, tuple(changes)))
@@ -94,8 +90,6 @@ class Ordering:
         return await self._node.driver.ask(order)
 
     def unlock(self) -> None:
-        from hive.protocol.coordination.service import Order
-
         self._node.driver.tell(Order(self.prefix, Verb.UNLOCK, self._nonce))
 
     def unavailable(self, cause: str, is_uncertain: bool) -> QuorumNotMet:

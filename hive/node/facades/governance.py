@@ -11,6 +11,15 @@ from hive.errors import StateError
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.presentation.labels import listed_names
+from hive.protocol.certified_log.entries import Certified, Voter, VoterSet
+from hive.protocol.certified_log.quorum import Configuration
+from hive.protocol.certified_log.reconfiguration import Target
+from hive.protocol.consensus.archive import next_page
+from hive.protocol.consensus.final_past.anchoring import Anchoring
+from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
+from hive.protocol.consensus.log import GovernanceLog
+from hive.protocol.consensus.service import RequestClose
+from hive.protocol.coordination.leases import Lease, OrdererLeases
 from hive.protocol.roster.members import Member
 from hive.protocol.state.past import Past
 from hive.trust.records import OrgRecord
@@ -19,14 +28,6 @@ from hive.wire.version import NEW_FORMATS
 
 if TYPE_CHECKING:
     from hive.node.facades.driving import Driving
-    from hive.protocol.certified_log.entries import Certified, Voter, VoterSet
-    from hive.protocol.certified_log.quorum import Configuration
-    from hive.protocol.certified_log.reconfiguration import Target
-    from hive.protocol.certified_log.stored_log import StoredLog
-    from hive.protocol.consensus.final_past.anchoring import Anchoring
-    from hive.protocol.consensus.log import GovernanceLog
-    from hive.protocol.coordination.leases import Lease, OrdererLeases
-
 CLOSE_WAIT_S: Final = 1.0
 
 
@@ -62,19 +63,11 @@ class Governance:
 
     @property
     def _log(self) -> GovernanceLog:
-        """An offline node builds it on first use. Prefer `_stored`, which loads less."""
         return self._driver.peer.governance.log
 
     @property
-    def _stored(self) -> StoredLog:
-        """An offline node without a stored log builds an empty one on first use."""
-        return self._driver.peer.stored_log
-
-    @property
     def _orderer_leases(self) -> OrdererLeases:
-        from hive.protocol.coordination.leases import OrdererLeases
-
-        return self._stored.find(OrdererLeases)
+        return self._driver.peer.coordination.leases
 
     @property
     def _anchoring(self) -> Anchoring:
@@ -91,11 +84,11 @@ class Governance:
 
     @property
     def is_leader(self) -> bool:
-        return self.is_enabled and self._stored.is_leader
+        return self.is_enabled and self._log.is_leader
 
     @property
     def voters(self) -> VoterSet:
-        return self._stored.ledger.voters
+        return self._log.ledger.voters
 
     def describe_voters(self) -> str:
         """Names the voters that are not connected to this node, or all voters if all are."""
@@ -236,8 +229,6 @@ class Governance:
 
     def checkpoint(self) -> bytes:
         """The checkpoint for an invite; empty until the log is upgraded and has one."""
-        from hive.protocol.consensus.history.checkpoint import TrustedCheckpoint
-
         trusted = TrustedCheckpoint.of(self._log.ledger)
         return trusted.to_body() if trusted else b""
 
@@ -252,8 +243,6 @@ class Governance:
 
     def archive_page(self, charter: bytes, last: int) -> list[tuple[int, bytes]] | None:
         """The entries that an archive needs next; None while this node's log is incomplete."""
-        from hive.protocol.consensus.archive import next_page
-
         return next_page(self._log, charter, last)
 
     def past(self, prefix: str, as_of_ms: int, may_read: Callable[[str], bool]) -> Past:
@@ -264,8 +253,6 @@ class Governance:
 
     async def close_past(self, as_of_ms: int) -> None:
         """Asks the leader to make the history up to `as_of_ms` final, and waits briefly."""
-        from hive.protocol.consensus.service import RequestClose
-
         if self.is_enabled and self._anchoring.is_closable(as_of_ms, clocks.read()):
             with trio.move_on_after(CLOSE_WAIT_S):
                 while self._anchoring.finality.frontier_ms < as_of_ms:

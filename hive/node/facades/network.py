@@ -2,21 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from hive.node import clocks
+from hive.protocol.certified_log.entries import Voter
+from hive.protocol.connections.handshake import KnownPeer
 from hive.protocol.core import Core
+from hive.protocol.dissemination.disseminator import within
+from hive.protocol.membership.hierarchy import Hierarchy
 from hive.protocol.peer import Peer
 from hive.protocol.state.freshness import NEVER_US
 from hive.protocol.state.stalls import Stall
 from hive.trust.identity.standbys import marked_nodes
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.version import Versions
-
-if TYPE_CHECKING:
-    from hive.protocol.certified_log.entries import Voter
-    from hive.protocol.connections.handshake import KnownPeer
-    from hive.protocol.membership.hierarchy import Hierarchy
 
 
 def freshness_age_ms(core: Core) -> int | None:
@@ -29,11 +26,6 @@ class Network:
     def __init__(self, peer: Peer) -> None:
         self._core = peer.core
         self._peer = peer
-
-    @property
-    def is_online(self) -> bool:
-        """False for a node that a command or an embedded client opened without a network."""
-        return self._peer.is_networked
 
     @property
     def is_alone(self) -> bool:
@@ -92,8 +84,6 @@ class Network:
 
     def may_hold_interest(self, contact: KnownPeer) -> bool:
         """Whether a contact's organisation may hold every prefix that this node replicates."""
-        from hive.protocol.dissemination.disseminator import within
-
         holders = self._core.access.holders
         wanted = within(self.interest, holders.prefixes(self._core.own.org))
         return all(contact.chain.org in holders.of(prefix) for prefix in wanted)

@@ -2,31 +2,19 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from hive.policy.grants import Grant, Loss
+from hive.protocol.aggregates.messages import Voucher
 from hive.protocol.peer import Peer
 from hive.wire.ids import Inception
-
-if TYPE_CHECKING:
-    from hive.policy.grants import Grant, Loss
-    from hive.protocol.aggregates import budgets
-    from hive.protocol.aggregates.messages import Voucher
 
 
 class PrivacyBudgets:
     def __init__(self, peer: Peer) -> None:
         self._peer = peer
-
-    @property
-    def _budgets(self) -> budgets.PrivacyBudgets:
-        from hive.protocol.aggregates import budgets
-
-        return self._peer.stored_log.find(budgets.PrivacyBudgets)
+        self._budgets = peer.aggregates.budgets
 
     def grants(self) -> list[tuple[Inception, str, Grant]]:
         """Each active grant, with the organisation that may query and the namespace."""
-        if not self._peer.core.policies.has_log():
-            return []
         return self._budgets.grants()
 
     def spent(self, org: Inception, namespace: str) -> Loss:

@@ -9,6 +9,7 @@ from hive.node import clocks
 from hive.protocol.peer import Peer
 from hive.protocol.recall import readable_namespaces, reading_chain
 from hive.protocol.refusals import Refusal
+from hive.protocol.seals.head_collection import rests_on
 from hive.trust.records import NodeRecord, RevocationRecord
 from hive.trust.verification.chain import Chain
 from hive.wire.clock import Now
@@ -59,6 +60,4 @@ class Records:
 
     def rests_on(self, head: Head, authority: Inception) -> bool:
         """True if this log's author or writer is, or may be, under that issuer or organisation."""
-        from hive.protocol.seals.head_collection import rests_on
-
         return rests_on(self._core, head, authority)

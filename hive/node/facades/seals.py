@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
+from hive.node.trust.seals import fitted, seal_in_slices
 from hive.protocol.peer import Peer
+from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.records import (
     AgentRecord,
     IssuerRecord,
@@ -15,9 +15,6 @@ from hive.trust.records import (
 )
 from hive.trust.seals.head_tree import HeadPage
 from hive.wire.ids import RecordId
-
-if TYPE_CHECKING:
-    from hive.protocol.seals.head_collection import CollectedHeads
 
 
 class Seals:
@@ -30,14 +27,10 @@ class Seals:
         collected: CollectedHeads,
     ) -> list[SealEntry]:
         """The seal of the subject's logs, from this node's heads and the collected ones."""
-        from hive.node.trust.seals import seal_in_slices
-
         return await seal_in_slices(self._core, subject, collected)
 
     def fitted(self, draft: RevocationRecord) -> tuple[RevocationRecord, tuple[HeadPage, ...]]:
         """The revocation to sign, and its pages if the seal is too large for the record."""
-        from hive.node.trust.seals import fitted
-
         return fitted(self._core, draft)
 
     def is_copied(self, revocation: RecordId) -> bool:

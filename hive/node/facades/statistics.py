@@ -9,6 +9,7 @@ from typing import NamedTuple
 
 from hive.node import clocks
 from hive.protocol.limits.space import Resource
+from hive.protocol.membership.cell import Tally
 from hive.protocol.peer import Peer
 from hive.protocol.state.place import Level
 from hive.wire.ids import Inception, PeerId
@@ -123,8 +124,6 @@ class Statistics:
         return sorted(shares, key=lambda share: -share.bytes_count)
 
     def group(self, level: Level) -> Group:
-        from hive.protocol.membership.cell import Tally
-
         """All figures are 0 for a ring that this node is not in."""
         states = Counter(dict.fromkeys(("alive", "suspect", "dead", "left", "introduced"), 0))
         if (swim := self._peer.hierarchy.group(level)) is None:

@@ -18,7 +18,7 @@ import math
 import socket
 from collections.abc import Awaitable, Callable, Sequence
 from ipaddress import ip_address
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -28,16 +28,16 @@ from hive.lazy_dataclass import dataclass
 from hive.node.config import NodeConfig
 from hive.node.identity.records import peer_record
 from hive.node.network.local_addresses import usable_hosts
+from hive.node.network.sockets import SOCKETS, BoundCarrier
 from hive.node.peer_cache import RESOLVE_TIMEOUT_S
 from hive.node.reporting.logs import Log
 from hive.protocol.commands import Announce, Answer, Command
 from hive.protocol.core import OwnNode
 from hive.protocol.peer_records import ADDRESSES_MAX, Address
+from hive.transport.datagrams.interfaces import source_towards
+from hive.transport.datagrams.udp import AddressAbsent
 from hive.trust.crypto.keys import PublicKey
 from hive.trust.identity.invite import ADDRESS_COUNT_MAX
-
-if TYPE_CHECKING:
-    from hive.node.network.sockets import BoundCarrier
 
 WATCH_INTERVAL_S: Final = 2
 """The interval between checks of the node's own address."""
@@ -59,9 +59,6 @@ class Bound:
 
 def bind(carriers: list[BoundCarrier], settings: NodeConfig, log: Log) -> None:
     """Adds a socket for each interface that is up. Raises `TransportError` if none is."""
-    from hive.node.network.sockets import SOCKETS
-    from hive.transport.datagrams.udp import AddressAbsent
-
     absent: list[AddressAbsent] = []
     for host in settings.hosts:
         try:
@@ -144,8 +141,6 @@ class AdvertisedAddresses:
     def _own_host(self, host: str) -> str:
         if host not in ANYWHERE:
             return host
-        from hive.transport.datagrams.interfaces import source_towards
-
         is_v6 = ":" in host
         fitting = [other for other, _ in self._seeds() if (":" in other) == is_v6]
         sources = (source_towards(other) for other in (*fitting[:1], ANYWHERE[host]))
@@ -178,8 +173,6 @@ class AdvertisedAddresses:
         wildcards = [bound for bound in self.bound if bound.host in ANYWHERE]
         if self._settings.advertise or not wildcards:
             return []
-        from hive.node.network.sockets import SOCKETS
-
         try:
             interfaces = SOCKETS.get().interfaces()
         except OSError as error:  # a sandbox may forbid netlink sockets

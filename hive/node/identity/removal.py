@@ -13,7 +13,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 import trio
 
@@ -22,14 +22,13 @@ from hive.errors import HiveError, Refused, StateError
 from hive.node.concurrency.signal import Signal
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.all import Facades
+from hive.node.orgs.exchange import RequestExchange
+from hive.node.orgs.messages import RenewalQuery
 from hive.node.reporting.logs import Log
 from hive.protocol.refusals import REVOKED
 from hive.trust.identity.departures import removal_of
 from hive.trust.records import RevocationRecord
 from hive.trust.revocation import RETIRED
-
-if TYPE_CHECKING:
-    from hive.node.orgs.exchange import RequestExchange
 
 ASKED_COUNT: Final = 8
 """Addresses in one round. Later rounds ask the next ones."""
@@ -149,8 +148,6 @@ class RemovalWatch:
         return [address for address in unreached if address not in self._answered]
 
     async def _ask(self, address: str) -> None:
-        from hive.node.orgs.messages import RenewalQuery
-
         try:
             peer, _ = await self._exchange().ask_renewal(address, RenewalQuery((), (), b""))
         except HiveError as error:

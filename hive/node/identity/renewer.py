@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 from hive.custody.file import FileKeyring
 from hive.errors import HiveError, NotPermitted
@@ -28,8 +28,10 @@ from hive.node.identity.records import (
     datagram_renewed,
 )
 from hive.node.identity.rotation import Rotating, end_former_generations, take_over_rotations
+from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import FIND_AGENT, RENEW_AGENT, RenewalLetter, RenewalReply
 from hive.node.issuer.own_machines import gains_by_renewal
+from hive.node.peer_cache import PeerCache
 from hive.node.trust import signing
 from hive.protocol.core import OwnNode
 from hive.trust.envelope import parse_untrusted
@@ -37,9 +39,6 @@ from hive.trust.records import NodeRecord
 from hive.trust.verification.state import TrustState
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import RecordId
-
-if TYPE_CHECKING:
-    from hive.node.peer_cache import PeerCache
 
 UNANSWERED_US: Final = 45 * SECOND_US
 NEW_KEY_COUNT: Final = 2
@@ -183,8 +182,6 @@ class Renewer:
             refusals.append(service.closed)
         if not is_online:
             return None, refusals
-        from hive.node.issuer.client import ask_for_renewal
-
         is_granted = partial(self.admits_successor, letter)
         chain = service.path_to(RecordId(letter.record_id)) if any(letter.record_id) else ()
         granted, errors = await ask_for_renewal(

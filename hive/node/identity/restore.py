@@ -29,8 +29,10 @@ from hive.node.identity.records import (
     upcoming_datagram_key,
 )
 from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_by_issuer
+from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
 from hive.node.issuer.service import NO_INVITES
+from hive.node.orgs.ledger import NO_REQUESTS, NOTES_META
 from hive.node.presentation.labels import full_label
 from hive.node.trust import signing
 from hive.protocol.ports import DropMeta, PutMeta, Write
@@ -92,8 +94,6 @@ def _dropped_invites(node: Copy) -> list[Write]:
 
     A standby that was restored in place has them, and keeps them: another could send an open copy.
     """
-    from hive.node.orgs.ledger import NO_REQUESTS, NOTES_META
-
     own = node.trust.chain_of(node.own.record)
     if own and has_standby_mark(own.capabilities) and node.store.meta(REVOCATIONS_KEPT):
         return []
@@ -140,8 +140,6 @@ async def _holds_its_record(node: Copy, *, is_online: bool) -> bool:
 
 async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> RenewalReply | None:
     """The reply of this or another issuer of the organisation; None if none grants it."""
-    from hive.node.issuer.client import ask_for_renewal
-
     heard = ["this process is offline; run `hive up`"]
     if node.identity.issuer_service.is_open:
         reply, _ = await signing.run(node.identity.issuer_service.renew, letter)

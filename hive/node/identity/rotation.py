@@ -10,7 +10,7 @@ import threading
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
-from typing import TYPE_CHECKING, Final, Protocol, TypeAlias, cast
+from typing import Final, Protocol, TypeAlias, cast
 
 import trio
 
@@ -25,14 +25,18 @@ from hive.node.identity.agent_directory import AgentDirectory
 from hive.node.identity.agents import Agents
 from hive.node.identity.services import IdentityServices
 from hive.node.identity.sessions import Sessions
+from hive.node.issuer.client import ask_for_renewal, not_granted_error
+from hive.node.issuer.cosigning import end_of
 from hive.node.issuer.messages import RenewalReply, RotationLetter
 from hive.node.reporting.logs import Log
 from hive.node.runtime.driver import Driver
 from hive.node.trust import signing
+from hive.node.trust.seals import sized
 from hive.node.trust.signers import Signers
 from hive.protocol.core import OwnNode
 from hive.protocol.peer import Peer
 from hive.protocol.ports import PutMeta, StoreReader, noted
+from hive.protocol.seals.head_collection import CollectedHeads
 from hive.store.lmdb.store import LmdbStore
 from hive.trust.envelope import Signed, page_envelopes, sign_record
 from hive.trust.identity.rotation import end_of_former
@@ -42,9 +46,6 @@ from hive.trust.revocation import COMPROMISED, ROTATED
 from hive.trust.seals.head_tree import HeadPage
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
-
-if TYPE_CHECKING:
-    from hive.protocol.seals.head_collection import CollectedHeads
 
 ROTATED_META: Final = "rotated"
 _ORIGIN_NOTE: Final = "rotated-from/"
@@ -94,8 +95,6 @@ async def signed_by_issuer(
     `pages` are those of a paged revocation. Raises `NotPermitted` on a refusal, and
     `TransportError` if no issuer is reachable.
     """
-    from hive.node.issuer.client import ask_for_renewal, not_granted_error
-
     here = node.identity.issuer_service.signer_for(subject)
     if here is not None:
         record = make(here[0].id)
@@ -129,8 +128,6 @@ async def _admits(node: Rotating, ended: Member | None, envelopes: Sequence[byte
 
     Without the second check, an impostor could answer with an unrelated revocation.
     """
-    from hive.node.issuer.cosigning import end_of
-
     is_good = await node.admits(envelopes)
     return is_good and (ended is None or end_of(node.trust, ended) is not None)
 
@@ -215,8 +212,6 @@ def _is_compromised(node: Rotating, record: RecordId) -> bool:
 
 async def take_over_rotations(node: Rotating, directory: AgentDirectory) -> None:
     """Continues the agents' unfinished rotations, which a retiring standby may have begun."""
-    from hive.node.issuer.cosigning import end_of
-
     await directory.refresh()
     with_files = node.identity.renewal.agents()
     names = {signed.record.inception: name for name, signed in with_files.items()}
@@ -274,8 +269,6 @@ async def end_former_generations(
 async def _is_ended(
     node: Rotating, name: str, generation: int, collected: dict[str, CollectedHeads]
 ) -> bool:
-    from hive.node.issuer.cosigning import end_of
-
     new, trust = member(node, name), node.trust
     if new is None or new.record.generation < generation:
         return False  # the rotation is in progress or was refused
@@ -291,8 +284,6 @@ async def _is_ended(
 
 async def _end_former(node: Rotating, name: str, new: Signed[Member]) -> CollectedHeads:
     """Revokes the previous generation, with a seal that keeps all its writes."""
-    from hive.node.trust.seals import sized
-
     if node.records.has_session(Inception(new.record.inception)):
         agent = cast("Signed[AgentRecord]", new)
         await node.sessions.open(name.removeprefix(AGENT_PREFIX), agent)

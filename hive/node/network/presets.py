@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
-
 from hive.node.config import NodeConfig
+from hive.node.network.links import LinkConfig
+from hive.transport.datagrams.config import DatagramConfig
 from hive.transport.stream_config import StreamConfig
-
-if TYPE_CHECKING:
-    from hive.node.network.links import LinkConfig
-    from hive.transport.datagrams.config import DatagramConfig
 
 
 def stream_config(settings: NodeConfig) -> StreamConfig:
@@ -17,13 +13,9 @@ def stream_config(settings: NodeConfig) -> StreamConfig:
 
 
 def link_config(settings: NodeConfig) -> LinkConfig:
-    from hive.node.network.links import LinkConfig
-
     return LinkConfig.for_lan() if settings.network == "lan" else LinkConfig.for_internet()
 
 
 def datagram_config(settings: NodeConfig) -> DatagramConfig:
-    from hive.transport.datagrams.config import DatagramConfig
-
     is_lan = settings.network == "lan"
     return DatagramConfig.for_lan() if is_lan else DatagramConfig.for_internet()

@@ -4,21 +4,21 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
 import trio
 
 from hive.addresses import parse_seed
 from hive.errors import HiveError, TransportError
+from hive.node.network.sockets import SOCKETS
 from hive.node.relay.messages import ForwardRefusal, ForwardRequest
 from hive.node.relay.routes import Route
+from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
+from hive.transport.tls.contexts import TlsContexts
 from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.wire.schema import label_of_untrusted
 from hive.wire.version import RELAYED_REQUESTS
-
-if TYPE_CHECKING:
-    from hive.transport.frames import FrameStream
 
 DEADLINE_S: Final = 20
 
@@ -45,9 +45,6 @@ async def anonymous_stream(
     address: str, deadline_s: float, proxy: Proxy | None, version_min: int = 0
 ) -> AsyncIterator[FrameStream]:
     """A stream to an unauthenticated server. Any failure in the block is a `TransportError`."""
-    from hive.node.network.sockets import SOCKETS
-    from hive.transport.tls.contexts import TlsContexts
-
     streams = SOCKETS.get().streams(StreamConfig(), TlsContexts(None, ()), EmptyTrust(), proxy)
     try:
         with trio.fail_after(deadline_s):

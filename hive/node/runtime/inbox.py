@@ -47,6 +47,7 @@ from hive.node.concurrency.origins import (
 )
 from hive.node.runtime.scheduling import Flow
 from hive.protocol import labels
+from hive.protocol.discovery.messages import is_request_untrusted
 from hive.protocol.events import (
     CLUSTER_RING,
     DISCOVERY,
@@ -470,6 +471,4 @@ def _kind_of(event: DatagramOpened) -> _Kind:
 def _is_discovery_request(event: Event) -> bool:
     if not isinstance(event, DatagramOpened) or event.kind not in (DISCOVERY, SCOPED_DISCOVERY):
         return False
-    from hive.protocol.discovery.messages import is_request_untrusted
-
     return is_request_untrusted(event.untrusted_payload)

@@ -3,21 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from functools import cached_property
 from typing import TYPE_CHECKING
 
+from hive.node.erasure.eraser import Eraser
+from hive.node.memories.recall import Recaller
+from hive.node.runtime.embedding import Embedding
+from hive.node.runtime.followers.vectoriser import Vectoriser
+from hive.node.runtime.maintenance.scrubber import Scrubber
+from hive.node.runtime.queries.aggregator import Aggregator
+from hive.node.runtime.queries.questions import Questions
+from hive.node.storage.row_epochs import RowEpochs
+from hive.node.storage.space import SpaceMeter
+from hive.search.storage.shares import IndexShares
+
 if TYPE_CHECKING:
-    from hive.node.erasure.eraser import Eraser
-    from hive.node.memories.recall import Recaller
-    from hive.node.runtime.embedding import Embedding
-    from hive.node.runtime.followers.vectoriser import Vectoriser
     from hive.node.runtime.maintenance.postgres_follower import PostgresFollower
-    from hive.node.runtime.maintenance.scrubber import Scrubber
-    from hive.node.runtime.queries.aggregator import Aggregator
-    from hive.node.runtime.queries.questions import Questions
-    from hive.node.storage.row_epochs import RowEpochs
-    from hive.node.storage.space import SpaceMeter
-    from hive.search.storage.shares import IndexShares
 
 
 class StorageServices:
@@ -32,13 +32,9 @@ class StorageServices:
     vectoriser: Vectoriser
     recaller: Recaller
     aggregator: Aggregator
+    questions: Questions
     postgres: PostgresFollower | None
 
-    def __init__(self, make_questions: Callable[[], Questions]) -> None:
-        self._make_questions = make_questions
+    def __init__(self) -> None:
         self.is_current: Callable[[], bool] = lambda: True
         """An answer to another node cannot carry a warning, so it is declined while this fails."""
-
-    @cached_property
-    def questions(self) -> Questions:
-        return self._make_questions()

@@ -19,6 +19,7 @@ from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.consensus import messages as m
 from hive.protocol.consensus.history.pruning import Pruner
 from hive.protocol.consensus.history.transfer import Chunk, WantChunk
+from hive.protocol.consensus.raft import Role
 from hive.protocol.consensus.relaying import may_relay
 from hive.protocol.consensus.requests import Requests
 from hive.protocol.consensus.schedule import AnchorSchedule
@@ -48,10 +49,11 @@ class GovernanceLog:
         admit_records: Callable[[tuple[bytes, ...], Now], None],
         *,
         is_copy: bool = False,
-        stored: StoredLog | None = None,
+        listed: ListedNodes | None = None,
     ) -> None:
         self.core, self.config, self.admit_records = core, config, admit_records
-        self.stored = stored = stored or StoredLog(core, config, ListedNodes(core), lambda: self)
+        stored = StoredLog(core, config, listed or ListedNodes(core), self)
+        self.stored = stored
         self.storage = stored.storage
         self.ledger = stored.ledger
         self.members = stored.members
@@ -59,10 +61,10 @@ class GovernanceLog:
         self.reconfiguration = stored.reconfiguration
         self.upgrades = stored.upgrades
         self.pruner = Pruner(core, config, self.storage, self.ledger)
-        self.abandoned = self.pruner.abandoned
         self.sync = Sync(core, config, self.storage, self.ledger, self.pruner)
         self.requests = Requests(core, config, self.storage, self.ledger)
-        self.propose, self.read = self.requests.propose, self.requests.read
+        self.propose = self.requests.propose
+        self.read = self.requests.read
         self.has_quorum_answered = self.requests.has_quorum_answered
         self.entry = self.ledger.entry
         self.voter: VoterRole | None = None
@@ -74,6 +76,9 @@ class GovernanceLog:
     def register(self, application: Application) -> None:
         """See `StoredLog.register`."""
         self.stored.register(application)
+
+    def abandoned(self, first: int, last: int) -> None:
+        self.pruner.abandoned(first, last)
 
     @property
     def is_enabled(self) -> bool:
@@ -88,8 +93,6 @@ class GovernanceLog:
         """Whether this node believes that it is the leader."""
         if self.voter is None:
             return False
-        from hive.protocol.consensus.raft import Role
-
         return self.voter.raft.role is Role.LEADER
 
     @property
@@ -183,7 +186,7 @@ class GovernanceLog:
         writes: tuple[PutMeta | DropMeta, ...] = ()
         has_work = True
         while has_work:
-            self.step(now)
+            self._step(now)
             ready, batch = self.storage.flush(now.monotonic_us)
             writes, has_work = writes or batch, False
             for output in ready:
@@ -194,7 +197,7 @@ class GovernanceLog:
                     has_work = True
         return outputs, writes
 
-    def step(self, now: Now) -> None:
+    def _step(self, now: Now) -> None:
         """Does what is due in memory. The next `advance` returns the outputs and writes."""
         if self.voter and self.ledger.is_current and (certified := self.voter.certificate()):
             self.ledger.append(certified)

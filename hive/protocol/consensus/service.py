@@ -11,7 +11,6 @@ from hive.protocol.certified_log.anchors.branches import BranchHeads, WantBranch
 from hive.protocol.certified_log.application import Done, Outcome
 from hive.protocol.certified_log.charter import UPGRADE_ACTION, VOTERS, SignedCharter
 from hive.protocol.certified_log.storage import SignRequest
-from hive.protocol.certified_log.stored_log import StoredLog
 from hive.protocol.commands import Answer, Command
 from hive.protocol.component import Component, Cost
 from hive.protocol.consensus import messages as m
@@ -25,6 +24,7 @@ from hive.protocol.limits.bounded import BoundedMap
 from hive.protocol.machine import Sign, Token
 from hive.protocol.pins import StreamPins
 from hive.protocol.refusals import Refusal
+from hive.protocol.roster.members import ListedNodes
 from hive.protocol.settings.governance import GovernanceConfig
 from hive.wire.clock import MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
@@ -101,17 +101,14 @@ class Governance(Component):
         admit_records: Callable[[tuple[bytes, ...], PeerId | None, Now], Effects],
         *,
         is_copy: bool = False,
-        stored: StoredLog | None = None,
+        listed: ListedNodes | None = None,
     ) -> None:
         super().__init__(core)
         self._pins, self._admit_records = pins, admit_records
-        self.log = GovernanceLog(core, config, self._admit, is_copy=is_copy, stored=stored)
-        self._is_standalone = stored is None
-        self._is_late = self.log.is_enabled
-        """Whether the peer was already running on the stored log."""
+        self.log = GovernanceLog(core, config, self._admit, is_copy=is_copy, listed=listed)
         self.members = self.log.members
         self.anchoring = Anchoring(self.log)
-        self.log.register(self.anchoring.roots)
+        self.log.register(self.anchoring.roots)  # first, so that its index is current for proposals
         self.log.register(self.anchoring)
         self.listeners: list[Callable[[Now], Effects]] = []
         """Called after entries were applied or a request finished."""
@@ -155,14 +152,10 @@ class Governance(Component):
                 return 1, 0
 
     def recover(self, now: Now) -> None:
-        if self._is_standalone:
-            self.log.stored.recover(now)
+        self.log.stored.recover()
         if self.log.is_enabled:
             self.anchoring.index.recover()
             self.anchoring.roots.index.recover()
-        if self._is_late:  # the caller reads the role and the indexes before the next tick
-            self.log.step(now)
-            self.wake()
 
     @property
     def deadline(self) -> MonotonicUs | None:

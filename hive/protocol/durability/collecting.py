@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from dataclasses import field
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from hive.lazy_dataclass import dataclass
 from hive.memory.durability import LMDB, LOCAL, Copy, copies_needed, shortfall
@@ -22,6 +22,7 @@ from hive.policy.regions import admits
 from hive.protocol.commands import Command
 from hive.protocol.component import Component, Relay
 from hive.protocol.core import Core, Effects
+from hive.protocol.dissemination.disseminator import Disseminator
 from hive.protocol.durability.commands import AwaitDurable, Durable, NotDurable
 from hive.protocol.durability.placement import Placement, required_classes
 from hive.protocol.durability.signing import ReceiptSigner, WantReceipt
@@ -37,9 +38,6 @@ from hive.wire.clock import SECOND_US, MonotonicUs, Now
 from hive.wire.ids import PeerId, peer_id
 from hive.wire.schema import Record
 from hive.wire.version import EXTENSIONS
-
-if TYPE_CHECKING:
-    from hive.protocol.dissemination.disseminator import Disseminator
 
 SPARE_COUNT: Final = 2
 RETRY_US: Final = SECOND_US // 2
@@ -79,7 +77,7 @@ class ReceiptCollector(Component):
         core: Core,
         placement: Placement,
         pins: StreamPins,
-        gossip: Disseminator | Callable[[], Disseminator],
+        gossip: Disseminator,
         copied: Callable[[StorageReceipt, Copy], None] = lambda receipt, copy: None,
         relay: Relay | None = None,
         flush: Callable[[PeerId, Now], Effects] = lambda peer, now: [],
@@ -88,12 +86,10 @@ class ReceiptCollector(Component):
         super().__init__(core)
         self._relay = relay
         self._flush = flush
-        self.placement, self._pins = placement, pins
-        self._gossip = gossip if callable(gossip) else lambda: gossip
-        """A function, because a peer without a network builds its `Disseminator` on demand."""
-        self.signer = ReceiptSigner(
-            core, placement, lambda name: self._gossip().wants(name), self._count
-        )
+        self.placement = placement
+        self._pins = pins
+        self._gossip = gossip
+        self.signer = ReceiptSigner(core, placement, gossip.wants, self._count)
         self.copied = copied
         """Called with each valid receipt from a permitted holder."""
         self._waits: dict[Token, _Wait] = {}
@@ -152,7 +148,7 @@ class ReceiptCollector(Component):
 
     def shares(self, peer: PeerId, namespace: str) -> bool:
         """Whether a connected peer has said that it subscribes to the namespace."""
-        link = self._gossip().tree.links.get(peer)
+        link = self._gossip.tree.links.get(peer)
         return link is not None and link.prefixes is not None and link.wants(namespace)
 
     def classes(self, command: AwaitDurable) -> tuple[str, ...]:
@@ -201,7 +197,7 @@ class ReceiptCollector(Component):
                     effects += self._flush(peer, now)
                     effects += self.send(peer, page)
                     is_first = wait.attempts == 1 and wait.command.is_new
-                    is_sent = is_first and self._gossip().tree.pacer.has_pushed(peer, page.ids[-1])
+                    is_sent = is_first and self._gossip.tree.pacer.has_pushed(peer, page.ids[-1])
                     if not is_sent and self.shares(peer, name):
                         lacking.append(peer)
             if lacking and (len(page.ids) <= DIRECT_COUNT_MAX or wait.attempts > 1):

@@ -72,7 +72,10 @@ class WatermarkCommands(Application):
     name = "policy-cuts"
     kinds = idempotent_kinds = (CONFIRM_HEADS, CLOSE_WATERMARK)
 
-    def __init__(self, log: StoredLog, pages: HeadPages, approvals: Approvals) -> None:
+    def __init__(
+        self, log: StoredLog, roots: LiveRoots, pages: HeadPages, approvals: Approvals
+    ) -> None:
+        self._anchor_roots = roots
         self._log, self._core, self._approvals = log, log.core, approvals
         self._pages = pages
         self._table, self._watermarks = approvals.table, approvals.table.watermarks
@@ -140,7 +143,8 @@ class WatermarkCommands(Application):
             self._close(watermark, at)
 
     def _close(self, watermark: Watermark, at: Applied) -> None:
-        table, reported = self._log.find(LiveRoots).table, frozenset(watermark.reporters)
+        table = self._anchor_roots.table
+        reported = frozenset(watermark.reporters)
         prefixes = self._prefixes(watermark)
         self._branches[watermark.epoch] = tuple(
             each

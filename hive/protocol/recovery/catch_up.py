@@ -10,16 +10,13 @@ The first wait takes up to 1 s. The second lasts while the fetch makes progress 
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from hive.protocol.core import Core
 from hive.protocol.limits.bounded import BoundedMap
+from hive.protocol.reconciliation.reconciler import Reconciler
 from hive.wire.clock import SECOND_US, Now
 from hive.wire.ids import Digest
-
-if TYPE_CHECKING:
-    from hive.protocol.reconciliation.reconciler import Reconciler
-    from hive.protocol.unlinked import NoComparisons
 
 COMPARISON_US_MAX: Final = SECOND_US
 """The longest wait for the first comparison, from the first connection after the start."""
@@ -31,7 +28,7 @@ LOG_COUNT_MAX: Final = 4_096
 class CatchUp:
     """Decides from the reconciler's state whether a write should wait. It sends nothing."""
 
-    def __init__(self, core: Core, reconciler: Reconciler | NoComparisons) -> None:
+    def __init__(self, core: Core, reconciler: Reconciler) -> None:
         self._core, self._reconciler = core, reconciler
         self._progress: BoundedMap[Digest, tuple[int, int]] = BoundedMap(LOG_COUNT_MAX)
         """For each log that was behind: its length, and until when the next delta is awaited."""

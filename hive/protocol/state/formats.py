@@ -5,8 +5,6 @@ from __future__ import annotations
 from typing import Final
 
 from hive.lazy_dataclass import dataclass
-from hive.protocol.ports import StoreReader
-from hive.wire.codec import encode
 from hive.wire.version import NEW_FORMATS, OWN, Versions
 
 POSITION_META: Final = "governance/position"
@@ -39,19 +37,3 @@ class Formats:
         """Notes an upgrade. One to an earlier protocol than `NEW_FORMATS` affects only the log."""
         if protocol >= NEW_FORMATS:
             self.protocol = max(self.protocol, protocol)
-
-
-def protocol_without_log(reader: StoreReader) -> int | None:
-    """The protocol that a store needs, if it certainly has no governance log; otherwise None.
-
-    Such a store has no position, or exactly the one of `ledger.first_position`. Any other
-    value, even a damaged one, is left to the ledger.
-    """
-    stored = reader.meta(POSITION_META)
-    if stored is None:
-        return OWN.floor
-    no_entries = 1, 0, 0, (), (), False, 0
-    for protocol in range(NEW_FORMATS, OWN.newest + 1):
-        if stored == encode(("governance-upgraded-position", 1, protocol, no_entries)):
-            return protocol
-    return None

@@ -1,6 +1,4 @@
-"""A peer without links reads the stored log, and builds its part in consensus on first use."""
-
-from dataclasses import replace
+"""A peer without links gets its governance state from the stored log."""
 
 import pytest
 
@@ -11,20 +9,15 @@ from tests.protocol.consensus.consensus_world import Governed
 from tests.protocol.consensus.history.helpers import upgraded
 
 
-def opened_offline(hive, node):
-    """Stops a node, and recovers a peer without links from its store."""
-    running = hive.cluster.peers[node.number]
+def restarted(hive, node):
+    """Stops a node and starts it again, but lets no time pass, so that it has no link yet."""
     hive.world.stop(node)
-    core, ports = running.core, replace(running._ports, is_networked=False)
-    peer = type(running)(
-        running._config, core.federation, core.own, running._own_record, ports, seed=b"offline"
-    )
-    peer.recover(hive.world.now(node))
-    return peer
+    hive.start(node)
+    return hive.cluster.peers[node.number]
 
 
 @pytest.mark.parametrize("is_upgraded", [False, True])
-def test_a_late_participant_takes_over_the_state_and_gives_the_same_final_answer(is_upgraded):
+def test_a_restarted_peer_has_the_state_and_gives_the_same_final_answer(is_upgraded):
     hive = upgraded(Governed(voters=1)) if is_upgraded else Governed(voters=1)
     voter, writer, reader = hive.nodes
     hive.write(writer, "on time")
@@ -36,17 +29,7 @@ def test_a_late_participant_takes_over_the_state_and_gives_the_same_final_answer
     (late,) = hive.until(lambda: reader.store.heads("commons/late"))
     expected = hive.log(reader).ledger.snapshot()
 
-    peer = opened_offline(hive, reader)
-    assert peer.stored_log.participant is None
-    assert peer.stored_log.ledger.snapshot() == expected
+    peer = restarted(hive, reader)
     finality = peer.governance.anchoring.finality
-    assert peer.stored_log.ledger.snapshot() == expected
+    assert peer.governance.log.stored.ledger.snapshot() == expected
     assert finality.past("commons", at_ms, lambda namespace: True) == Past(True, {late.delta})
-
-
-@pytest.mark.parametrize("voters", [1, 3])
-def test_only_a_voter_that_is_a_quorum_takes_part_from_the_start(voters):
-    hive = Governed(voters=voters)
-    peer = opened_offline(hive, hive.nodes[0])
-    assert (peer.stored_log.participant is not None) == (voters == 1)
-    assert peer.governance.log.voter is not None

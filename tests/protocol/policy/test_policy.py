@@ -83,7 +83,7 @@ def test_retention_erases_bodies(world):
 def test_a_node_that_is_fetching_the_log_fails_closed(world, monkeypatch):
     world.enact("acme/x")
     world.write(world.us, "acme/x")
-    log = world.us.peer.stored_log
+    log = world.us.peer.governance.log.stored
     with monkeypatch.context() as patch:
         patch.setattr(type(log), "is_catching_up", property(lambda each: each is log))
         ids = world.write(world.eu, "acme/y").ids

@@ -8,23 +8,22 @@ Call these on the event loop.
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from hive.federation.file import newest, orgs_of
 from hive.node import clocks
 from hive.node.identity import removal
+from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
 from hive.node.presentation.views import View
 from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
+from hive.protocol.certified_log.entries import Voter
 from hive.protocol.roster.nodes import RosterEntry
 from hive.protocol.state.place import Place
 from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import PeerId
-
-if TYPE_CHECKING:
-    from hive.protocol.certified_log.entries import Voter
 
 START_US: Final = 10 * SECOND_US
 """How long a starting node has to find its peers before it warns about them."""
@@ -70,14 +69,10 @@ def _is_watching(node: Node) -> bool:
 
 def _has_live_link(node: Node, peer: PeerId) -> bool:
     """The link to a frozen process stays open after failure detection has declared it dead."""
-    from hive.node.monitoring.topology import state_of
-
     return node.network.is_connected(peer) and state_of(node, peer) != "dead"
 
 
 def _is_absent(node: Node, entry: RosterEntry, now_ms: int, *, is_voter: bool) -> bool:
-    from hive.node.monitoring.topology import state_of
-
     if entry.is_removed or _has_live_link(node, entry.peer):
         return False
     if (state := state_of(node, entry.peer)) in ("alive", "suspect"):

@@ -54,7 +54,7 @@ async def retry_disk(node: Node) -> None:
 
 
 def _is_cut_off(node: Node) -> bool:
-    presented = node.networking.listener.presented_record if node.network.is_online else None
+    presented = node.networking.listener.presented_record
     signed = node.trust.signed(presented or node.own.record)
     record = signed.record if signed else None
     is_valid = isinstance(record, NodeRecord) and clocks.now_ms() <= record.not_after_ms

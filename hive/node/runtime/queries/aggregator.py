@@ -20,6 +20,8 @@ from hive.node.concurrency.pacing import paced_map
 from hive.node.concurrency.waiting import delays_s
 from hive.node.runtime.driver import Driver
 from hive.node.runtime.followers.follower import StoreFollower
+from hive.protocol.aggregates.holder import Compute, Computed
+from hive.protocol.aggregates.messages import Figures
 from hive.protocol.limits.backoff import Delays
 from hive.protocol.ports import Row
 from hive.trust.capability import covers_namespace
@@ -27,9 +29,6 @@ from hive.wire.ids import DeltaId, RecordId
 
 if TYPE_CHECKING:
     from hive.privacy.table import RecordTable
-    from hive.protocol.aggregates.holder import Compute
-    from hive.protocol.aggregates.messages import Figures
-
 READ_COUNT: Final = 512
 GATHER_S: Final = 1.0
 RETRIES: Final = delays_s(60, 240)
@@ -63,8 +62,6 @@ class Aggregator(StoreFollower):
 
     async def serve(self, job: Compute) -> None:
         """Computes the figures and hands them to the peer."""
-        from hive.protocol.aggregates.holder import Computed
-
         try:
             result = self._refusal(job) or await self.compute(job)
         except Exception as error:  # noqa: BLE001 (P13: no peer's input may stop the node)

@@ -1,4 +1,4 @@
-"""An offline node builds its network and governance parts only when something asks for them."""
+"""A node that a command opens has the parts of an online one, and makes the same checks."""
 
 import json
 import shutil
@@ -15,15 +15,8 @@ from hive.node.credentials.stored import REVERTED_META
 from hive.node.first_node import open_founder
 from hive.node.home import Home
 from hive.node.workloads import rule_store
-from hive.protocol.certified_log.ledger import first_position
-from hive.protocol.commands import Done, Subscribe
-from hive.protocol.consensus.service import Governance
 from hive.protocol.policy.known_policies import KnownPolicies
 from hive.protocol.ports import PutMeta
-from hive.protocol.replication import Replication
-from hive.protocol.state.formats import protocol_without_log
-from hive.store.memory_store import MemoryStore
-from hive.wire.version import NEW_FORMATS, OWN
 from tests.support.node.node_world import federation, found, living, run, until
 
 pytestmark = pytest.mark.virtual_time
@@ -39,31 +32,30 @@ def component_types(node):
     return sorted((type(each) for each in node.peer.components), key=str)
 
 
-def test_a_late_overlay_wants_what_was_written_before_and_after_it_was_built(home):
+def test_an_offline_node_wants_what_is_written_through_it(home):
     async def main():
         async with living(home, is_online=False, interest=("commons",)) as one:
-            await one.call("remember", text="the pump leaks", namespace="home/before")
-            assert Replication not in component_types(one.node)
-            assert one.node.network.interest == ["commons", "home/before"]
-            await one.call("remember", text="the seal is new", namespace="home/after")
-            assert sorted(one.node.network.interest) == ["commons", "home/after", "home/before"]
+            await one.call("remember", text="the pump leaks", namespace="home/pumps")
+            assert one.node.network.interest == ["commons", "home/pumps"]
 
     run(main)
 
 
-def test_a_command_for_a_missing_component_builds_all_that_an_online_node_has(home):
+def test_an_offline_node_starts_with_every_part_of_an_online_one(home):
+    def parts(node):
+        groups = node, node.identity, node.storage, node.networking, node.peer
+        return component_types(node), [sorted(vars(group)) for group in groups]
+
     async def main():
         async with living(home, is_online=False) as one:
-            answer = await one.node.driver.ask(Subscribe(one.node.own.inception, "home"))
-            assert answer == Done()
-            built = component_types(one.node)
+            offline = parts(one.node)
         async with living(home) as one:
-            assert component_types(one.node) == built
+            assert parts(one.node) == offline
 
     run(main)
 
 
-def test_a_member_of_a_governed_federation_writes_and_reads_without_an_overlay(tmp_path):
+def test_a_member_of_a_governed_federation_writes_and_reads_offline(tmp_path):
     async def main():
         realm = found(tmp_path, orgs=("acme", "bell"))
         homes = [realm.member("acme"), realm.member("bell")]
@@ -79,7 +71,6 @@ def test_a_member_of_a_governed_federation_writes_and_reads_without_an_overlay(t
             id = (await bell.call("remember", text="the pump leaks", namespace="bell"))["id"]
             await trio.sleep(5)  # the peer asks for a link to the voter meanwhile
             assert [hit["id"] for hit in (await bell.call("recall", text="pump"))["hits"]] == [id]
-            assert Replication not in component_types(bell.node)
 
     run(main)
 
@@ -87,26 +78,13 @@ def test_a_member_of_a_governed_federation_writes_and_reads_without_an_overlay(t
 def test_a_log_that_is_enabled_offline_is_read_by_the_next_command(home):
     async def main():
         async with living(home, is_online=False) as one:
-            assert Governance not in component_types(one.node)
             assert one.node.governance.is_upgraded
             await one.call("policy_propose", source='namespace = "home/legal"', approve=True)
             index = one.node.governance.status().index
         async with living(home, is_online=False) as one:
-            assert Governance in component_types(one.node)
             assert one.node.governance.status().index >= index > 0
 
     run(main)
-
-
-def test_only_the_exact_position_of_an_empty_log_counts_as_no_log():
-    store = MemoryStore()
-    assert protocol_without_log(store) == OWN.floor
-    empty = first_position(NEW_FORMATS)
-    store.apply([empty])
-    assert protocol_without_log(store) == NEW_FORMATS
-    for other in (first_position(OWN.newest + 1).value, empty.value[:-1], b""):
-        store.apply([PutMeta(empty.name, other)])
-        assert protocol_without_log(store) is None
 
 
 def test_a_write_that_may_have_missed_a_policy_is_refused_without_a_stored_log(home, monkeypatch):
@@ -120,7 +98,7 @@ def test_a_write_that_may_have_missed_a_policy_is_refused_without_a_stored_log(h
     run(main)
 
 
-def test_a_doubted_token_is_refused_without_the_remote_services(home):
+def test_a_doubted_token_is_refused(home):
     async def main():
         async with living(home, is_online=False) as one:
             token = (await one.call("token_create", agent="me"))["token"]
@@ -130,7 +108,6 @@ def test_a_doubted_token_is_refused_without_the_remote_services(home):
         async with living(home, is_online=False) as one:
             with pytest.raises(ResourceError, match="revert"):
                 Api(one.node).authenticate(token)
-            assert not one.node.has_remote_services
 
     run(main)
 

@@ -1,1 +1,0 @@
-"""Builds the services that only talk to other nodes; see `hive.node.assembly.parts`."""
