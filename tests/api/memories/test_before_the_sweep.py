@@ -3,7 +3,9 @@
 import pytest
 
 from hive.errors import HiveError
+from hive.memory.queries.filters import NO_FILTER
 from hive.protocol.ports import Row
+from hive.search.index import SearchIndex
 from hive.wire.randomness import Stream
 
 pytestmark = pytest.mark.integration
@@ -29,6 +31,8 @@ WORDS = [
 ]
 QUESTIONS = "Who repairs the harbour crane?", "Does Ada know which pump leaks at night?"
 ABOUT_THE_NODE = "cursor", "final", "freshness_age_ms", "warnings"
+SEARCHES = {"list", "search", "recall", "context", "taxonomy", "key_prefixes", "find_paths"}
+SEARCHES |= {"kg_links", "kg_query", "kg_timeline", "kg_contradictions"}
 
 
 class History:
@@ -39,6 +43,7 @@ class History:
         self.random = Stream(seed.to_bytes(4), "history")
         self.memories = []
         self.links = []
+        self.statements = []
 
     def pick(self, options):
         return options[self.random.below(len(options))]
@@ -92,10 +97,12 @@ class History:
         self.links.append((await self.call("link", namespace=namespace, **fact), namespace))
 
     async def invalidate(self):
-        await self.call("kg_invalidate", id=self.pick(self.memories + self.links)[0])
+        id, _ = self.pick(self.memories + self.links)
+        self.statements.append(await self.call("kg_invalidate", id=id))
 
     async def dispute(self):
-        await self.call("dispute", id=self.pick(self.memories)[0], because=self.text())
+        id, _ = self.pick(self.memories)
+        self.statements.append(await self.call("dispute", id=id, because=self.text()))
 
     def reads(self, as_of_ms):
         views = [{}, {"include_superseded": True}, {"as_of": as_of_ms}, {"valid_at": "now"}]
@@ -207,5 +214,103 @@ def test_what_a_wrong_clock_hid_is_readable_when_the_clock_is_right(in_world, re
         await world.settle()
         assert body_count(world) == stored_count
         assert_same(reads, before, await answers(world, reads))
+
+    in_world(scenario, names=(NODE,))
+
+
+@pytest.mark.parametrize("seed", range(2))
+def test_a_hidden_entry_changes_an_answer_no_more_than_a_forgotten_one(in_world, seed):
+    async def scenario(world):
+        history = History(world, seed)
+        await history.write(80)
+        # The reads of single entries and of the log also report the forget itself.
+        reads = [each for each in history.reads(world.now_ms) if each[0] in SEARCHES]
+        named = [id for id, _ in history.memories[4::2] + history.links[::2]]
+        named += history.statements[::2]
+        targets = (await world.call(NODE, "forget", ids=named, dry_run=True))["targets"]
+        hidden = world.node(NODE).peer.core.hidden
+        for target in targets:
+            hidden.add(bytes.fromhex(target["id"]))
+        before = await answers(world, reads)
+        for target in targets:
+            hidden.remove(bytes.fromhex(target["id"]))
+        await world.call(NODE, "forget", ids=named)
+        assert_same(reads, before, await answers(world, reads))
+
+    in_world(scenario, names=(NODE,))
+
+
+def test_many_expired_memories_take_no_place_and_are_not_loaded(in_world, monkeypatch):
+    question = "Who services the harbour crane?"
+    lasting = [f"The harbour crane {x} is serviced by crew {x}" for x in ("one", "two", "three")]
+
+    async def scenario(world):
+        await world.call(NODE, "remember_many", items=[{"text": text} for text in lasting])
+        notes = [{"text": f"{question} ticket {x}", "ttl_s": DAY_S} for x in range(5_000)]
+        for start in range(0, len(notes), 1_000):
+            await world.call(NODE, "remember_many", items=notes[start : start + 1_000])
+        await world.machines[NODE].set_clock(3, restart=True)
+        await world.call(NODE, "recall", text=question)
+        rankings, rank = [], SearchIndex.query
+        monkeypatch.setattr(SearchIndex, "query", lambda *x: rankings.append(x) or rank(*x))
+
+        hits = (await world.call(NODE, "recall", text=question))["hits"]
+
+        assert sorted(hit["text"] for hit in hits) == sorted(lasting)
+        assert len(rankings) == 1
+        shown = await world.call(NODE, "context", prompt="Who services the harbour crane two?")
+        assert lasting[1] in str(shown)
+        assert body_count(world) > len(notes)
+
+    in_world(scenario, names=(NODE,))
+
+
+def test_a_recall_during_a_bulk_removal_has_the_scores_that_it_has_afterwards(in_world):
+    async def scenario(world):
+        notes = [{"text": f"The crane needs part {x}", "ttl_s": 3} for x in range(600)]
+        await world.call(NODE, "remember_many", items=notes)
+        for text in ("The crane leaks", "The pump needs a part"):
+            await world.call(NODE, "remember", text=text)
+        reads = [("recall", {"text": "Which part does the crane need?"})]
+        await answers(world, reads)
+        while body_count(world) > 2:
+            await world.advance(0.05)
+        during = await answers(world, reads)
+        assert world.node(NODE).indexer.projection.counts(["acme"], NO_FILTER)["acme"] > 2
+        await world.advance(10)
+        assert_same(reads, during, await answers(world, reads))
+
+    in_world(scenario, names=(NODE,))
+
+
+def test_a_node_that_is_not_fresh_hides_what_is_past_retention_and_keeps_it(in_world):
+    async def scenario(world):
+        source = 'namespace = "commons/chat"\nretention_days = 1'
+        await world.call(NODE, "policy_propose", source=source, approve=True)
+        for action in (await world.call("bell-1", "policy_pending"))["actions"]:
+            await world.call("bell-1", "policy_approve", id=action["id"])
+        await world.settle()
+        id = (await world.call(NODE, "remember", text="Gate two", namespace="commons/chat"))["id"]
+        await world.settle()
+        world.partition("acme-2")
+        await world.jump(1.5)
+        await world.advance(70)
+
+        assert (await world.call("acme-2", "recall", text="Gate two"))["hits"] == []
+        assert (await world.call("acme-2", "list"))["memories"] == []
+        assert "Gate two" not in str(await world.call("acme-2", "log"))
+        assert world.node("acme-2").store.delta(bytes.fromhex(id)).delta.body
+
+    in_world(scenario, names=(NODE, "acme-2", "bell-1"))
+
+
+def test_a_forget_by_filter_erases_what_a_wrong_clock_hides(in_world):
+    async def scenario(world):
+        await world.call(NODE, "remember", text="Gate two", tags=["gate"], ttl_s=DAY_S // 4)
+        await world.machines[NODE].set_clock(0.3, restart=True)
+        assert (await world.call(NODE, "list"))["memories"] == []
+        await world.call(NODE, "forget_matching", prefix="acme", tags=["gate"])
+        await world.machines[NODE].set_clock(0, restart=True)
+        assert (await world.call(NODE, "list"))["memories"] == []
 
     in_world(scenario, names=(NODE,))
