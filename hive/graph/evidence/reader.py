@@ -318,6 +318,9 @@ class EvidenceReader:
                 stored(body.reason, TextSource.of(first)) if isinstance(body, ForgetBody) else ""
             )
             return [Flaw("forgotten", reason, self.view.deltas.org(first))]
+        if held and held.delta.id in self.view.index.hidden.ids:
+            # Its forget is not stored yet, so it is part of no past state.
+            return [Flaw("forgotten", "")] if self.view.scope.as_of_ms is None else []
         if held is None or held.state is not State.LIVE:
             return []
         standing, found = self.standing(held), []

@@ -2,7 +2,8 @@
 
 A *lane* holds one organisation's statements in one namespace. A *group* is the links of one lane
 that have the same relation and the same name at one end. Every limit applies within readable lanes
-of one organisation, so neither unreadable links nor another organisation's use it up.
+of one organisation, so neither unreadable links nor another organisation's use it up. Nor do
+the links that are hidden or past their retention period, which the index still has.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import cache
 from itertools import chain, islice
 from typing import Final, NamedTuple
 
@@ -17,7 +19,7 @@ from hive.graph.marks import MarkKind
 from hive.graph.model import OPEN_END, Link
 from hive.graph.query.entities import Entities
 from hive.graph.query.view import End, View, WorkLimitReached, skip_scan
-from hive.graph.storage.index import Lane
+from hive.graph.storage.index import LANE_NUMBER_SQL, Lane
 from hive.graph.words import folded, name_terms, plain_spelling
 
 SCAN_COUNT_MAX: Final = 512
@@ -92,6 +94,11 @@ class Lookups:
         self._known_hlc = _last_hlc(view.scope.as_of_ms)
         self._first_hlc = _last_hlc(filter.since_ms or 0) - 0xFFFF
         self._last_hlc = min(self._known_hlc, _last_hlc(filter.until_ms))
+        self._has_hidden = bool(view.index.hidden.targets or view.index.hidden_rows)
+
+    def _expired_hlc(self, lane: int) -> int:
+        """The last stamp that is past a lane's retention period; negative without one."""
+        return _last_hlc(self._view.readable.expired_up_to_ms(self._lanes[lane].namespace) or -1)
 
     def names(self, keys: Iterable[int]) -> dict[str, set[str]]:
         """For each organisation, its shortest names with each of these terms."""
@@ -100,13 +107,10 @@ class Lookups:
         for key, number in self._index.db.execute(lanes, {"wanted": json.dumps([*keys])}):
             present[key].append(number)
         pairs = [(key, number) for key in present for number in self._readable(present[key])]
-        sql = f"""SELECT (SELECT json_group_array(name) FROM (
-                SELECT name FROM terms
-                WHERE key = json_extract(value, '$[0]') AND lane = json_extract(value, '$[1]')
-                AND first_hlc <= ? ORDER BY word_count, name LIMIT {NAMES_PER_TERM}))
-            FROM json_each(?)"""
+        wanted = [(key, number, self._expired_hlc(number)) for key, number in pairs]
         found: dict[str, set[str]] = defaultdict(set)
-        rows = self._index.db.execute(sql, (self._known_hlc, json.dumps(pairs)))
+        values = self._known_hlc, json.dumps(wanted)
+        rows = self._index.db.execute(_names_sql(self._has_hidden), values)
         for (key, number), (text,) in zip(pairs, rows, strict=True):
             org = self._lanes[number].org
             found[org].update(names := json.loads(text))
@@ -226,7 +230,8 @@ class Lookups:
 
     def _relations(self, name: str, lane: int, start: str, count: int) -> set[tuple[str, End]]:
         values = {"name": name, "lane": lane, "start": start, "count": count}
-        texts = self._index.db.execute(_RELATIONS_SQL, values).fetchone()
+        values["expired"] = self._expired_hlc(lane)
+        texts = self._index.db.execute(_relations_sql(self._has_hidden), values).fetchone()
         by_end = zip(_ENDS, map(json.loads, texts), strict=True)
         return {(relation, end) for end, relations in by_end for relation in relations}
 
@@ -267,13 +272,14 @@ class Lookups:
             "lane": self._numbers[group.lane],
             "relation": group.relation,
             "count": count,
+            "expired": self._expired_hlc(self._numbers[group.lane]),
             "first": self._first_hlc,
             "last": self._last_hlc,
             "at": self.now_ms if scope.valid_at_ms is None else scope.valid_at_ms,
         }
-        # An invalidation that was written after `as_of` has moved its link among the ended ones.
-        needs_ended = scope.valid_at_ms is None or scope.as_of_ms is not None
-        texts = self._index.db.execute(_ROWS_SQL[group.end], values).fetchone()
+        # An invalidation that is hidden, or later than `as_of`, has put its link among the ended.
+        needs_ended = scope.valid_at_ms is None or scope.as_of_ms is not None or self._has_hidden
+        texts = self._index.db.execute(_rows_sql(group.end, self._has_hidden), values).fetchone()
         parts = [json.loads(text) for text in texts[: 2 + needs_ended] if text != "[]"]
         return list(chain(*parts)), any(len(part) == count for part in parts)
 
@@ -303,11 +309,12 @@ class Lookups:
     def _rows_between(self, pairs: Iterable[tuple[str, str]]) -> list[int]:
         sql = f"""SELECT row FROM links INDEXED BY links_by_ends
             WHERE subject = ? AND object = ? AND lane = ? AND hlc BETWEEN ? AND ?
-            ORDER BY hlc DESC LIMIT {PARALLEL_COUNT_MAX}"""
+            AND {_is_shown("?", self._has_hidden)} ORDER BY hlc DESC LIMIT {PARALLEL_COUNT_MAX}"""
         rows: list[int] = []
         for subject, object in pairs:
             for number in self._lanes_at(subject):
-                values = subject, object, number, self._first_hlc, self._last_hlc
+                stamps = self._first_hlc, self._last_hlc, self._expired_hlc(number)
+                values = subject, object, number, *stamps
                 rows += [row for (row,) in self._index.db.execute(sql, values)]
         return rows
 
@@ -363,17 +370,52 @@ def _last_hlc(at_ms: int | None) -> int:
     return largest if at_ms is None else min(max(at_ms, -1) << 16 | 0xFFFF, largest)
 
 
-def _relations_sql(end: End) -> str:
+def _is_shown(expired_hlc: str, has_hidden: bool) -> str:
+    """The condition that a statement is neither past its retention period nor hidden."""
+    hidden = " AND +id NOT IN hidden_ids AND +row NOT IN hidden_rows" if has_hidden else ""
+    return f"+hlc > {expired_hlc}{hidden}"
+
+
+@cache
+def _names_sql(has_hidden: bool) -> str:
+    """For each (term, lane, expired stamp) in a list: the shortest names that are still in use."""
+    expired_hlc = "json_extract(j.value, '$[2]')"
+    is_shown = _is_shown(expired_hlc, has_hidden)
+    uses = [
+        f"EXISTS (SELECT 1 FROM links WHERE {end} = t.name AND lane = t.lane AND {is_shown})"
+        for end in _ENDS
+    ]
+    uses.append(
+        f"""EXISTS (SELECT 1 FROM names
+            WHERE name = t.name AND {LANE_NUMBER_SQL} = t.lane AND {is_shown})"""
+    )
+    if not has_hidden:
+        uses.insert(0, f"first_hlc > {expired_hlc}")
+    return f"""SELECT (SELECT json_group_array(name) FROM (
+            SELECT name FROM terms t
+            WHERE key = json_extract(j.value, '$[0]') AND lane = json_extract(j.value, '$[1]')
+            AND first_hlc <= ? AND ({" OR ".join(uses)})
+            ORDER BY word_count, name LIMIT {NAMES_PER_TERM}))
+        FROM json_each(?) j"""
+
+
+@cache
+def _relations_sql(has_hidden: bool) -> str:
+    return "SELECT " + ", ".join(_relations_at(end, has_hidden) for end in _ENDS)
+
+
+def _relations_at(end: End, has_hidden: bool) -> str:
     """A skip scan over the relations of a name in one lane."""
     least = f"""SELECT min(relation) FROM links INDEXED BY groups_by_{end}
-        WHERE {end} = :name AND lane = :lane AND relation"""
+        WHERE {end} = :name AND lane = :lane AND {_is_shown(":expired", has_hidden)} AND relation"""
     return f"""(WITH RECURSIVE found(text) AS (
         SELECT ({least} >= :start)
         UNION ALL SELECT ({least} > text) FROM found WHERE text IS NOT NULL LIMIT :count)
         SELECT json_group_array(text) FROM found WHERE text IS NOT NULL)"""
 
 
-def _rows_sql(end: End) -> str:
+@cache
+def _rows_sql(end: End, has_hidden: bool) -> str:
     ranges = (
         f"""ends_at = {OPEN_END} AND hlc BETWEEN :first AND :last
             ORDER BY hlc DESC, fingerprint DESC""",
@@ -382,14 +424,12 @@ def _rows_sql(end: End) -> str:
     )
     return "SELECT " + ", ".join(
         f"""(SELECT json_group_array(row) FROM (SELECT row FROM links INDEXED BY groups_by_{end}
-            WHERE {end} = :name AND lane = :lane AND relation = :relation AND {condition}
-            LIMIT :count))"""
+            WHERE {end} = :name AND lane = :lane AND relation = :relation
+            AND {_is_shown(":expired", has_hidden)} AND {condition} LIMIT :count))"""
         for condition in ranges
     )
 
 
-_RELATIONS_SQL: Final = "SELECT " + ", ".join(map(_relations_sql, _ENDS))
-_ROWS_SQL: Final = {end: _rows_sql(end) for end in _ENDS}
 _LANES_SQL: Final = " UNION ".join(
     f"SELECT * FROM ({skip_scan('links', end, 'lane')} SELECT number FROM lanes)" for end in _ENDS
 )

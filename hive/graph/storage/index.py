@@ -76,6 +76,8 @@ KNOWN_NAME_COUNT_MAX: Final = 1 << 15
 """The names that a bulk transaction remembers, so that it writes their terms once."""
 
 _ORG_BITS: Final = 20
+LANE_NUMBER_SQL: Final = f"(space << {_ORG_BITS} | org)"
+"""The lane of a row in a table without that column."""
 _AUTOCHECKPOINT: Final = f"PRAGMA wal_autocheckpoint = {WAL_BYTES // 4_096}"
 _UPDATE_END: Final = """UPDATE links SET ends_at = min(valid_until, coalesce(
         (SELECT min(i.valid_until) FROM invalidations i

@@ -225,6 +225,7 @@ def test_a_hidden_entry_changes_an_answer_no_more_than_a_forgotten_one(in_world,
         await history.write(80)
         # The reads of single entries and of the log also report the forget itself.
         reads = [each for each in history.reads(world.now_ms) if each[0] in SEARCHES]
+        await world.advance(1)  # so that the forget is later than `as_of`
         named = [id for id, _ in history.memories[4::2] + history.links[::2]]
         named += history.statements[::2]
         targets = (await world.call(NODE, "forget", ids=named, dry_run=True))["targets"]
@@ -312,5 +313,34 @@ def test_a_forget_by_filter_erases_what_a_wrong_clock_hides(in_world):
         await world.call(NODE, "forget_matching", prefix="acme", tags=["gate"])
         await world.machines[NODE].set_clock(0, restart=True)
         assert (await world.call(NODE, "list"))["memories"] == []
+
+    in_world(scenario, names=(NODE,))
+
+
+def test_links_past_their_retention_take_no_place_in_a_recall(in_world):
+    async def scenario(world):
+        source = f'namespace = "{CHAT}"\nretention_days = 2'
+        await world.call(NODE, "policy_propose", source=source, approve=True)
+        await world.settle()
+        old = [(f"crane {number}", "lifts", "cargo") for number in range(20)]
+        old += [("Ada", f"visited_{number}", "Bruno") for number in range(300)]
+        links = [dict(zip(("subject", "relation", "object"), x, strict=True)) for x in old]
+        await world.call(NODE, "link_many", namespace=CHAT, links=links)
+        await world.jump(0.25)
+        await world.settle()
+        for subject in ("the old harbour crane", "Ada"):
+            fact = {"subject": subject, "relation": "works_at", "object": "Pier Nine"}
+            await world.call(NODE, "link", namespace=CHAT, **fact)
+        await world.machines[NODE].set_clock(1.9)
+        questions = "Where does the old harbour crane work?", "What about Ada?"
+        reads = [("recall", {"text": text}) for text in questions]
+
+        before = await answers(world, reads)
+
+        assert all(answer["links"] for answer in before)
+        await world.call(NODE, "confirm_clock")
+        await world.advance(70)
+        assert body_count(world) < 20
+        assert_same(reads, before, await answers(world, reads))
 
     in_world(scenario, names=(NODE,))
