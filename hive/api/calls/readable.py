@@ -101,7 +101,7 @@ class ReadableNamespaces:
             count_max = NAMES_PER_QUESTION * self._listing_at
             self._listing_at *= GROWTH_FACTOR
             if len(names := self._listed(self.prefix, count_max)) < count_max:
-                self._known = dict(self._with_expiry(names)) | self._known
+                self._known = {**dict(self._with_expiry(names)), **self._known}
                 self._is_all_known = True
 
     def list_all(self) -> tuple[tuple[str, int], ...]:

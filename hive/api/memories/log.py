@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import math
 from collections.abc import Mapping
-from functools import partial
 from typing import Annotated, Any, Final, NotRequired, TypedDict, cast
 
 import trio
@@ -117,7 +116,7 @@ async def log(
     await call.node.graph.await_expired_versions()
     found = await readable.newest(
         lambda names: trio.to_thread.run_sync(views.newest_in, store, names, wanted, count, older),
-        partial(trio.to_thread.run_sync, call.shared.log_recency.newest),
+        lambda size: trio.to_thread.run_sync(call.shared.log_recency.newest, size),
         lambda held: held.delta.header.hlc,
         count,
     )
