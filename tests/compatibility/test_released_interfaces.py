@@ -21,13 +21,10 @@ from tests.compatibility.release import (
 
 # Maps whose keys depend on what the network happened to do before the command ran.
 DYNAMIC = (".providers.provided.", ".stream_ends.", ".stream_drops.", ".datagram_drops.")
-# Released attributes that are now computed from other state, so an assignment could have no effect.
+# Released attributes that cannot be assigned. The compatibility page gives the reason for each.
 DERIVED = (
     "AnchorIndex.groups",
-    "Anchoring.frontier_ms",
     "Api.verbs",
-    "Core.law",
-    "Directory.name",
     "Disseminator.deadline",
     "Marks.manifests",
     "Peer.extensions",

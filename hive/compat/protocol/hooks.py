@@ -18,7 +18,10 @@ from hive.protocol.replication import Replication
 from hive.wire.clock import Now
 from hive.wire.ids import PeerId
 
-directory_name = property(lambda self: "discovery" + self.scope.tag.hex())
+directory_name = property(
+    lambda self: vars(self).get("_released_name", "discovery" + self.scope.tag.hex()),
+    lambda self, name: setattr(self, "_released_name", name),
+)
 recordkeeping = property(lambda self: self._record_sync)
 
 

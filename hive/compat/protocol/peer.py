@@ -66,10 +66,14 @@ class _OlderPort:
         return getattr(self._port, name)
 
 
+def _completed(port: Any) -> Any:
+    return port if hasattr(port, "extra_holders") else _OlderPort(port)
+
+
 def init_rule_table(
     init: Callable[..., None], self: RuleTable, settings: Any, policies: PolicyTable
 ) -> None:
-    init(self, settings if hasattr(settings, "extra_holders") else _OlderPort(settings), policies)
+    init(self, _completed(settings), policies)
 
 
 def denial(self: object, header: Header, kind: int, region: str) -> str:
@@ -92,10 +96,19 @@ class GovernedRules(RuleTable):
     admissible_sets = RuleTable.region_sets
 
 
-@property  # type: ignore[misc]
-def law(self: Core) -> GovernedRules:
+def _law(self: Core) -> GovernedRules:
     """The settings and policies, without the signed regions."""
     return GovernedRules(self.access.rules.settings, self.policies)
+
+
+def _set_law(self: Core, port: Any) -> None:
+    """Replaces the node's own settings. The policies continue to apply."""
+    rules = self.access.rules
+    rules.settings = port.settings if isinstance(port, GovernedRules) else _completed(port)
+    rules._rules = {}
+
+
+law = property(_law, _set_law)
 
 
 def recover(self: Core) -> None:

@@ -10,5 +10,5 @@ reconfiguration         built in: voter changes
 upgrades                built in: the oldest protocol that may take part
 members                 built in: the list of nodes, for `hive.protocol.roster`
 anchors/                built in: the anchored heads of author logs, and the frontier
-stored_log              the ledger with its built-in applications, as a component of the peer
+stored_log              the ledger with its built-in applications
 """
