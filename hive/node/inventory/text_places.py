@@ -7,7 +7,7 @@ through `hive.node.erasure.places`. A class here counts once `hive.node.inventor
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from typing import Final, Protocol
+from typing import TYPE_CHECKING, Final, Protocol
 
 import trio
 
@@ -26,8 +26,6 @@ from hive.node.inventory.items import Restore
 from hive.node.inventory.stored import meta_that_is
 from hive.node.outbox.families import Families
 from hive.node.outbox.queue import Outbox
-from hive.node.pool.service import Pool
-from hive.node.pool.table import has_staged, scrub_unused
 from hive.node.runtime.followers.graph_indexer import GraphIndexer
 from hive.node.storage.pool_state import STATE_META, TABLE_FILE
 from hive.node.storage.services import StorageServices
@@ -43,6 +41,9 @@ from hive.store.lmdb.erasure.rewrite import erased_count, is_scrubbed, unscrubbe
 from hive.store.lmdb.reader import LmdbReader
 from hive.store.postgres.progress import erasure_backlog, is_attached
 from hive.trust.capability import covers_namespace
+
+if TYPE_CHECKING:
+    from hive.node.pool.service import Pool
 
 
 class Holding(Reviewing, Protocol):
@@ -171,6 +172,8 @@ class StagedWrites(_NodePlace):
         if node.pool:
             await node.pool.table.scrub(self._store)
         elif (node.home.path / TABLE_FILE).exists() and not self._store.is_read_only:
+            from hive.node.pool.table import scrub_unused
+
             await scrub_unused(
                 node.home.path, self._store, has_left=self._store.meta(STATE_META) is None
             )
@@ -185,6 +188,8 @@ class StagedWrites(_NodePlace):
             return node.pool.may_have_abandoned_text()
         if self._store.meta(STATE_META) is None:
             return False
+        from hive.node.pool.table import has_staged
+
         try:
             return has_staged(node.home.path)
         except HiveError:  # `review` reports it
