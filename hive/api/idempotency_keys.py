@@ -8,7 +8,7 @@ A key's entry in the node's table has one of two forms:
 
 A repeat that finds a journal runs the operation again, which skips what is stored (`Call.earlier`).
 
-Nothing here may outlive a forget. Responses are stored without a memory's text or key, and a
+Nothing here may outlive a forget. Responses are stored without any stored text, and a
 request only as an HMAC under its key, which is itself stored only as a hash.
 """
 
@@ -34,6 +34,7 @@ from hive.api.calls.pacing import encode_json, encode_result
 from hive.api.errors import to_problem
 from hive.errors import HiveError, LocalError, NotYetDurable, Refused, ResourceError
 from hive.memory.deltas.run import Run
+from hive.memory.stored_text import without_text
 from hive.node import clocks
 from hive.node.concurrency.turns import Overloaded
 from hive.node.node import Node
@@ -301,10 +302,3 @@ def may_have_effect(error: HiveError) -> bool:
     if isinstance(error, Refused):
         return error.reason == APPROVAL_REQUIRED.code or bool(error.ids)
     return not isinstance(error, LocalError | Overloaded)
-
-
-def without_text(result: View) -> View:
-    result = {name: value for name, value in result.items() if name not in ("key", "memory")}
-    if "forgets" not in result:
-        return result
-    return result | {"targets": [target | {"text": ""} for target in result["targets"]]}

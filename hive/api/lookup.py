@@ -16,6 +16,7 @@ from hive.errors import ConfigError, Conflict, NotFound
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import Life
 from hive.memory.reissue import former_ids
+from hive.memory.stored_text import derived
 from hive.node.coordination.requests import is_coordinated
 from hive.wire.ids import DeltaId
 
@@ -81,7 +82,7 @@ def require_version(key: str, current: Held | None, version: str) -> None:
     if not any(id.startswith(digits_of(version)) for id in (found, *former)):
         state = f"is at version {found[:12]}" if current else "has no memory"
         raise Conflict(
-            f"the key {key[:ECHO_MAX]!r} {state}, not version {version[:12]}",
+            derived(f"the key {key[:ECHO_MAX]!r} {state}, not version {version[:12]}", key),
             hint="get the key again, and repeat the call with its current id",
         )
 

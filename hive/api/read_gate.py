@@ -7,36 +7,38 @@ So `ReadGate.release` checks the finished answer, and nothing is awaited after i
 - The caller's token and agent are valid. A write is still acknowledged without them, but with no
   stored text.
 - The caller may still read each namespace that the handler was granted.
-- No delta that the answer quotes is forgotten or hidden. An answer names what it quotes by `id` or
-  `ids`, or through `Call.quote`.
+- No delta that the answer quotes is forgotten or hidden. The gate finds stored text by its type
+  (`hive.memory.stored_text`), and the deltas of a bundle through `Call.quote`.
 - The answer has a warning for each doubt that the node is current.
 
 An outdated read runs again, which also corrects its counts and suggestions. The last attempt
-instead drops the outdated entries, so that a stream of forgets cannot starve a reader. A page of
-the change feed is never read again, because the feed has moved on.
+instead drops the outdated entries, so that a stream of forgets cannot starve a reader. It also
+drops the names that have no single delta, with a warning. A page of the change feed is never read
+again, because the feed has moved on.
 
 Most calls see no change of the node's state. The gate then looks at none of their entries.
 """
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Mapping
-from typing import Any, Final, cast
+from collections.abc import Iterator, Mapping
+from typing import Any, Final
 
-from hive.api.audit.recording import CONTENT_KEYS, OPAQUE_KEYS, UNATTRIBUTED_KEYS, objects_in
 from hive.api.calls.call import Call
 from hive.api.calls.operation import Operation
 from hive.errors import NOT_CURRENT, HiveError, LocalError, NotFound, ResourceError
+from hive.memory.stored_text import INDEX, Stored, TextSource, emptied, sources_in, without_text
 from hive.node.monitoring import currency
 from hive.node.presentation.views import View
-from hive.wire.ids import DIGEST_BYTES, DeltaId
+from hive.wire.ids import DeltaId
 
 ATTEMPT_COUNT: Final = 3
 RIGHTS_LIFE_MS: Final = 10
 """Rights also end with time, so a call that has taken longer than this decides them again."""
-_QUOTING_KEYS: Final = (*CONTENT_KEYS, "because", "aliases", "content")
-_CHANGE_KEYS: Final = ("key", "metadata", "reason", "about", "subject", "relation", "object")
-"""The optional keys of a change that hold stored text."""
+NAMES_LEFT_OUT: Final = (
+    "Suggestions and counted names are left out, because entries were forgotten or became "
+    "unreadable while this answer was prepared. Ask again."
+)
 
 
 class Outdated(ResourceError):
@@ -74,7 +76,7 @@ class ReadGate:
         self._call = call
         self._operation = operation
         self._is_read = changes_nothing(operation, arguments)
-        self._may_repeat = self._is_read and not (is_last_attempt or operation.is_feed)
+        call.may_repeat = self._is_read and not (is_last_attempt or operation.is_feed)
         self._warns = operation.returns_data or bool(arguments.get("dry_run"))
         self._began_ms = call.now_ms
         self._chain = None if call.sees_everything else call.agent_chain
@@ -96,10 +98,12 @@ class ReadGate:
         return result
 
     def release_error(self, error: LocalError) -> None:
-        """Like `release`, because an error's message or hint can quote stored text."""
+        """Like `release`, because an error can reveal stored text, or have it as its message."""
         if not self._call.stored:
             self.require_caller()
-        if self._may_repeat and (self._has_lost_text() or self._lost_namespaces()):
+            if sources_in(error.args) and self._lost_sources(error.args):
+                raise Outdated from None
+        if self._call.may_repeat and (self._has_lost_text() or self._lost_namespaces()):
             raise Outdated from None
         if isinstance(error, NotFound):
             error.hint = " ".join([*self._warnings(), error.hint]).strip()
@@ -111,30 +115,32 @@ class ReadGate:
         self._call.authorise()
 
     def checked(self, result: View) -> View:
-        """`release` without the warnings."""
+        """`release` without the warnings about the node's state."""
         if not self._is_read:
             return self._acknowledgement(result) if self._operation.destructive else result
         self.require_caller()
-        if not (lost := self._lost_ids(result)):
+        if not (lost := self._lost_sources(result)):
             return result
-        if self._may_repeat or not lost.isdisjoint((*self._call.quoted, result.get("id"))):
+        lost_ids = {source.id.hex() for source in lost}
+        if self._call.may_repeat or not lost_ids.isdisjoint((*self._call.quoted, result.get("id"))):
             raise Outdated
         if self._operation.is_feed:
             return {**result, "changes": list(self._current_changes(result["changes"], lost))}
-        return cast("View", _without(result, lost))
+        result = _without(result, lost)
+        if INDEX in lost:
+            result["warnings"] = [*result.get("warnings", ()), NAMES_LEFT_OUT]
+        return result
 
     def _acknowledgement(self, result: View) -> View:
         """A forget reports the text that it erased. Its caller must learn the outcome."""
         try:
             self.require_caller()
         except HiveError:
-            shown = _without(result, {id for id, _ in _quotes(result)} - {result.get("id")})
-            targets = [_blank(target) for target in result.get("targets", ())]
-            return {**shown, "targets": targets} if targets else shown
+            return without_text(result)
         return result
 
-    def _lost_ids(self, result: View) -> set[str]:
-        """The quoted deltas that may no longer leave. Raises `Outdated` if only a repeat tells."""
+    def _lost_sources(self, answer: object) -> set[TextSource]:
+        """Those whose text may no longer leave. Raises `Outdated` if only a repeat can tell."""
         call = self._call
         namespaces = self._lost_namespaces()
         has_lost_text = self._has_lost_text()
@@ -142,14 +148,18 @@ class ReadGate:
             return set()
         # The edits that repeat a hidden text are known only after the next read of the graph.
         is_hiding = self._hidden_mark != call.node.retention.hidden_mark()
-        if self._may_repeat and (namespaces or is_hiding or self._has_unnamed_text(result)):
+        if call.may_repeat and (namespaces or is_hiding or self._describes_namespaces()):
             raise Outdated
+        encoded = (
+            TextSource(bytes.fromhex(id), namespace) for id, namespace in call.quoted.items()
+        )
         is_forgotten = call.node.retention.is_forgotten
         return {
-            id
-            for id, namespace in (*_quotes(result), *call.quoted.items())
-            if namespace in namespaces
-            or (has_lost_text and is_forgotten(DeltaId(bytes.fromhex(id))))
+            source
+            for source in (*sources_in(answer), *encoded)
+            if not source.id  # a name from an index can come from any of the lost entries
+            or source.namespace in namespaces
+            or (has_lost_text and is_forgotten(DeltaId(source.id)))
         }
 
     def _has_lost_text(self) -> bool:
@@ -170,63 +180,44 @@ class ReadGate:
             return set()
         return call.no_longer_granted()
 
-    def _has_unnamed_text(self, result: View) -> bool:
-        """Whether the answer has text from a whole namespace, such as suggestions or keys."""
+    def _describes_namespaces(self) -> bool:
+        """Whether the answer has counts or digests of whole namespaces."""
         call = self._call
-        if any(map(result.get, UNATTRIBUTED_KEYS)):
-            return True
-        return any(not ids and name not in call.copied for name, ids in call.disclosed.items())
+        unlisted = (name for name, ids in call.disclosed.items() if not ids)
+        return call.summarises_scope or not call.copied.issuperset(unlisted)
 
-    def _current_changes(self, changes: list[View], lost: set[str]) -> Iterator[View]:
+    def _current_changes(self, changes: list[View], lost: set[TextSource]) -> Iterator[View]:
         """A forgotten entry keeps its place in the feed, as if it had been read later."""
         unreadable = self._lost_namespaces()
         for change in changes:
             if change["namespace"] in unreadable:
                 continue
-            if change["id"] in lost:
-                yield {**_blank(change), "state": "forgotten"}
+            if _is_lost(change, lost):
+                yield {**without_text(change), "text": "", "is_cut": False, "state": "forgotten"}
             else:
                 yield _without(change, lost)
 
 
-def _quotes(result: View) -> Iterator[tuple[str, str]]:
-    """The hex id of each delta that a result names, and its namespace if that is beside it."""
-    for item in objects_in(result):
-        if item.get("state") != "forgotten" and any(map(item.get, _QUOTING_KEYS)):
-            for id in _ids_of(item):
-                yield id, item.get("namespace", "")
-        if item.get("state_reason") and (id := item.get("invalidated_by", "")):
-            yield id, ""
-
-
-def _ids_of(item: View) -> list[str]:
-    named = (item.get("id"), *(item.get("ids", ()) if "aliases" in item else ()))
-    return [id for id in named if isinstance(id, str) and len(id) == 2 * DIGEST_BYTES]
-
-
-def _blank(entry: View) -> View:
-    """A line of the log or of the feed without its text."""
-    kept = {key: value for key, value in entry.items() if key not in _CHANGE_KEYS}
-    return {**kept, "text": "", "is_cut": False}
-
-
-def _without(value: Any, lost: Container[object]) -> Any:
-    """A copy of a result without the objects that quote these deltas."""
+def _without(value: Any, lost: set[TextSource]) -> Any:
+    """A copy of a result without the lost entries. Lost text within another entry is emptied."""
+    if isinstance(value, Stored):
+        return emptied(value) if value.source in lost else value
     if isinstance(value, list):
         return [_without(item, lost) for item in value if not _is_lost(item, lost)]
     if not isinstance(value, dict):
         return value
     return {
-        key: item if key in OPAQUE_KEYS else _without(item, lost)
-        for key, item in value.items()
-        if key in OPAQUE_KEYS or not _is_lost(item, lost)
+        name: _without(item, lost)
+        for name, item in value.items()
+        if not (_is_entry(item) and _is_lost(item, lost))
     }
 
 
-def _is_lost(item: object, lost: Container[object]) -> bool:
-    """An object without an id, such as a path, is lost with any of its parts."""
-    if not isinstance(item, dict):
-        return False
-    if ids := _ids_of(item):
-        return any(id in lost for id in ids) and any(map(item.get, _QUOTING_KEYS))
-    return any(id in lost for id, _ in _quotes(item))
+def _is_entry(item: object) -> bool:
+    return isinstance(item, dict) and not isinstance(item, Stored) and "id" in item
+
+
+def _is_lost(item: Any, lost: set[TextSource]) -> bool:
+    """An entry is lost with its own delta. Anything else, such as a path, is with any part."""
+    sources = lost.intersection(sources_in(item))
+    return any(x.id.hex() == item["id"] for x in sources) if _is_entry(item) else bool(sources)

@@ -4,7 +4,8 @@ The read gate, the read log and the retry cache find the stored text of an answe
 wherever it is. They are a `str` and a `dict`, so handlers and JSON encoders treat them as usual.
 
 Slicing, joining or formatting gives a plain `str`, which nothing would withhold after a forget.
-Pass such a text through `stored` or `derived`, and keep it out of hints, warnings and errors.
+Pass such a text through `stored` or `derived`, also if it becomes the message of an error. Keep it
+out of hints and warnings.
 """
 
 from __future__ import annotations
@@ -78,7 +79,7 @@ def stored_fields(record: T, source: TextSource) -> T:
     return cast("T", replace(fields, **changes))
 
 
-def derived(text: str, original: str | None) -> str:
+def derived(text: str, original: str) -> str:
     """`text` with the source of the text that it was made from, if that has one."""
     return stored(text, original.source) if isinstance(original, StoredText) else text
 

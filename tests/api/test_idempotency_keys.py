@@ -9,7 +9,7 @@ import pytest
 import trio
 
 from hive.api.coordination.ordered_keys import OrderedKeys
-from hive.api.idempotency_keys import Attempt, IdempotentCalls, LoneKeyTable, without_text
+from hive.api.idempotency_keys import Attempt, IdempotentCalls, LoneKeyTable
 from hive.api.registry import find_operation, operations
 from hive.errors import Conflict, HiveError, QuorumNotMet, Refused, StateError
 from hive.node import clocks
@@ -126,7 +126,7 @@ async def assert_repeats_change_nothing(world, node, done):
             assert again["forgets"] == first["forgets"]
             assert len(again["targets"]) == len(first["targets"])
         else:
-            assert without_text(again) == without_text(first), operation
+            assert again == {name: x for name, x in first.items() if name != "key"}, operation
     assert world.node(node).store.last_row() == rows
     assert await texts(world, node) == ["four", "later draft"]
 
@@ -315,3 +315,21 @@ def test_a_followers_keys_from_an_earlier_release_work_at_every_node(in_pool):
         with pytest.raises(StateError, match="interrupted"):
             await post(world, follower, "interrupted", "remember", text="x")
         assert path.exists()
+
+
+def test_a_saved_forget_keeps_no_text_of_the_copies_that_it_lists(in_world):
+    async def scenario(world):
+        text = "Greta Holm has shingles and stays at home."
+        await world.call(LONE, "remember", text=f"{text} Cover is arranged.")
+        await world.call(LONE, "remember", text=text, key="absence")
+        (copy,) = (await post(world, LONE, "first", "forget", key="absence"))["copies"]
+        assert "shingles" in copy["text"]
+        await world.call(LONE, "subject_erase", term="Greta Holm", allow_broad=True)
+        await world.call(LONE, "compact")
+        again = await post(world, LONE, "first", "forget", key="absence")
+        assert again["copies"] == [copy | {"text": ""}]
+        assert "shingles" not in json.dumps(again)
+        files = (path for path in world.node(LONE).home.path.rglob("*") if path.is_file())
+        assert [path.name for path in files if b"shingles" in path.read_bytes()] == []
+
+    in_world(scenario, names=(LONE,))

@@ -3,6 +3,8 @@
 import base64
 import json
 from contextlib import suppress
+from functools import partial
+from unittest.mock import patch
 
 import pytest
 import trio
@@ -11,8 +13,8 @@ from hive.api import service
 from hive.api.admin.own_entries import read_own_entries
 from hive.api.calls.call import Call
 from hive.api.change_stream import ChangeStream
-from hive.api.read_gate import ATTEMPT_COUNT
-from hive.errors import HiveError, NotFound, Refused, ResourceError, Unauthenticated
+from hive.api.read_gate import ATTEMPT_COUNT, NAMES_LEFT_OUT
+from hive.errors import ConfigError, HiveError, NotFound, Refused, ResourceError, Unauthenticated
 from simulations.nodes import homes
 from simulations.nodes.retirements.templates import set_policy
 from tests.node.storage.helpers import ACME, BELL, has_text, until
@@ -194,6 +196,75 @@ def test_a_stream_of_forgets_does_not_starve_a_reader(in_world, meanwhile):
             with pytest.raises(ResourceError) as raised:  # a signed bundle cannot be edited
                 await world.call(ACME, name, **arguments)
             assert raised.value.is_retryable
+
+    in_world(scenario, names=(ACME,))
+
+
+async def forget_in_every_attempt(world, meanwhile, name, ids):
+    """Each attempt of the next call sees a forget. The last one erases `ids`."""
+    others = [[await remember(world, f"Note {n}")] for n in range(ATTEMPT_COUNT - 1)]
+    meanwhile[name] = [partial(world.call, ACME, "forget", ids=x) for x in (*others, ids)]
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("arguments", [{"entity": "Vogel"}, {"entity": DORA, "relation": "x"}, {}])
+def test_the_last_attempt_names_nothing_that_was_just_forgotten(in_world, meanwhile, arguments):
+    async def scenario(world):
+        link = {"subject": f"Vogel {SECRET}", "relation": f"near {SECRET}", "object": DORA}
+        id = (await world.call(ACME, "link", **link, namespace=SHARED))["id"]
+        assert SECRET in json.dumps(await world.call(ACME, "kg_query", **arguments))
+        await forget_in_every_attempt(world, meanwhile, "kg_query", [id])
+        answer = await world.call(ACME, "kg_query", **arguments)
+        assert not meanwhile["kg_query"]
+        assert SECRET not in json.dumps(answer)
+        assert answer["warnings"] == [NAMES_LEFT_OUT]
+
+    in_world(scenario, names=(ACME,))
+
+
+def test_the_last_attempt_drops_only_the_key_prefix_that_was_forgotten(in_world, meanwhile):
+    async def scenario(world):
+        await remember(world, "Pump seven leaks", key="pumps/seven")
+        id = await remember(world, DORA, key=f"{SECRET}/home")
+        await forget_in_every_attempt(world, meanwhile, "key_prefixes", [id])
+        assert await world.call(ACME, "key_prefixes", namespace=SHARED) == {"prefixes": ["pumps/"]}
+        assert not meanwhile["key_prefixes"]
+
+    in_world(scenario, names=(ACME,))
+
+
+def test_the_last_attempt_keeps_a_link_without_its_forgotten_canonical_name(in_world, meanwhile):
+    async def scenario(world):
+        here = {"namespace": SHARED}
+        named = await world.call(ACME, "entity_register", name=SECRET, aliases=["home"], **here)
+        await world.call(ACME, "link", subject=DORA, relation="in", object="home", **here)
+        meanwhile["kg_links"] = [partial(world.call, ACME, "forget", ids=[named["id"]])]
+        with patch.object(service, "ATTEMPT_COUNT", 1):
+            (link,) = (await world.call(ACME, "kg_links"))["links"]
+        assert (link["object"], link["object_entity"]) == ("home", "")
+
+    in_world(scenario, names=(ACME,))
+
+
+def test_an_error_does_not_name_an_entity_that_was_forgotten_meanwhile(in_world):
+    async def scenario(world):
+        register = partial(world.call, ACME, "entity_register", aliases=["home"], namespace=SHARED)
+        id = bytes.fromhex((await register(name=SECRET))["id"])
+        with pytest.raises(ConfigError, match=SECRET):
+            await register(name="Graz")
+        graph = world.node(ACME).graph
+        read = graph.read_always
+
+        async def slow_read(*arguments, **options):
+            try:
+                return await read(*arguments, **options)
+            finally:
+                world.node(ACME).peer.core.hidden.add(id)
+
+        with patch.object(graph, "read_always", slow_read), pytest.raises(ResourceError) as raised:
+            await register(name="Graz")
+        assert raised.value.is_retryable
+        assert SECRET not in str(raised.value)
 
     in_world(scenario, names=(ACME,))
 

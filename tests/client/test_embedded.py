@@ -59,3 +59,17 @@ def test_writing_threads_get_a_hive_error_when_the_client_closes(home: Home) -> 
     assert {type(error) for error in told} <= {StateError, TransportError}
     with pytest.raises(StateError, match="closed"):
         hive.status()
+
+
+def types_in(value: object) -> set[type]:
+    items = value.values() if isinstance(value, dict) else value if isinstance(value, list) else ()
+    return {type(value)}.union(*map(types_in, items))
+
+
+@pytest.mark.integration
+def test_results_have_only_built_in_types(home: Home) -> None:
+    with connect(home.path) as hive:
+        written = hive.remember("otters hold hands", key="a/b", tags=["sea"], metadata={"n": 1})
+        hive.link(subject="otter", relation="holds", object="hands")
+        results = [written, hive.recall("otters"), hive.show(id=written["id"]), hive.kg_links()]
+    assert types_in(results) <= {dict, list, str, int, float, bool, type(None)}

@@ -1,9 +1,9 @@
 """Records what a call disclosed or was denied, before `Api.call` returns its result.
 
-Every interface runs its operations through `Api.call`, so an operation needs no code to be audited
-if its result names each delta that it quotes under `id` or `ids`. One that returns content in
-another form, such as a bundle, reports it with `Call.disclose`. `tests/architecture/test_audit.py`
-checks that every operation does one or the other.
+Every interface runs its operations through `Api.call`, so an operation needs no code to be audited.
+The log gets the source of each stored text in a result (`hive.memory.stored_text`), and each `id`
+that a read lists. An operation that returns content in another form, such as a bundle, reports it
+with `Call.disclose`.
 
 An error can quote stored content too, so a failed call records what its handler had looked up.
 
@@ -36,6 +36,7 @@ from hive.graph.query.view import View
 from hive.graph.storage.index import GraphIndex
 from hive.memory.deltas.audit import Read
 from hive.memory.namespaces import is_namespace
+from hive.memory.stored_text import INDEX, Stored, TextSource, parts_of, sources_in
 from hive.node import clocks
 from hive.node.hosts.aliases import real_namespace
 from hive.node.memories.admission import is_denial
@@ -47,17 +48,6 @@ from hive.protocol.commands import Declined
 from hive.trust.capability import RECALL, covers_namespace
 from hive.wire.ids import DeltaId, Inception
 
-OPAQUE_KEYS: Final = frozenset(("metadata", "body", "content", "chain", "tags", "reach", "records"))
-"""Parts of a result that are not searched for ids: users' own JSON, and reports."""
-CONTENT_KEYS: Final = ("text", "title", "key", "subject", "reason", "metadata", "body")
-UNATTRIBUTED_KEYS: Final = (
-    "suggestions",
-    "entities",
-    "other_relations",
-    "differently_spelled",
-    "at_other_times",
-)
-"""Parts of a result that quote names from the whole scope of the query, without ids."""
 _ID: Final = re.compile("[0-9a-f]{64}")
 _ID_PREFIX: Final = re.compile("[0-9A-Fa-f]{6,64}")
 _NOT_WRITABLE: Final = (refusals.STORE_FULL, refusals.STORE_FAILED, refusals.OVER_QUOTA)
@@ -69,8 +59,13 @@ async def record_answer(
     """Records the audited reads and denials of a call. Raises `ResourceError` if it cannot."""
     node, is_read = call.node, operation.is_read
     found = {name: dict.fromkeys(ids) for name, ids in call.disclosed.items()}
-    objects = list(objects_in(result))
-    quoted = [*_quoted(call, operation, objects), *_unchanged(call, operation, result)]
+    objects = [part for part in parts_of(result) if not isinstance(part, Stored)]
+    sources = sources_in(result)
+    quoted = list(_listed(call, objects)) if is_read else []
+    # A pending write has no header yet, and a name from an index has no single delta.
+    unlisted = set(sources).difference(TextSource(id, namespace) for namespace, id in quoted)
+    quoted += [(x.namespace, x.id) for x in sources if x in unlisted and _has_header(node, x.id)]
+    quoted += _unchanged(call, operation, result)
     # A recall resolves the names of its links in every readable namespace.
     quoted += await _namings(call, "" if "hits" in result else call.scope.name, objects)
     for namespace, id in quoted:
@@ -85,8 +80,7 @@ async def record_answer(
             denied.setdefault(prefix, [])
         elif is_read and not found and not operation.is_feed:
             found[prefix] = {}
-    counts_unseen_links = "relations" in result and result["link_count"] > len(result["links"])
-    if counts_unseen_links or any(result.get(key) for key in UNATTRIBUTED_KEYS):
+    if call.summarises_scope or INDEX in sources:
         for name in _audited_in_scope(call, prefix):
             found.setdefault(name, {})
     if not (found or denied):
@@ -167,22 +161,6 @@ async def record_copy(call: Call, operation: str, namespaces: Sequence[str]) -> 
         await _record(call.node, RecordReads(reads))
 
 
-def objects_in(result: object) -> Iterator[dict[str, Any]]:
-    """The objects of a result, at any depth outside its opaque parts."""
-    waiting: list[Any] = [result]
-    while waiting:
-        item = waiting.pop()
-        if not isinstance(item, dict):
-            waiting += [each for each in reversed(item) if isinstance(each, dict | list | tuple)]
-            continue
-        waiting += [
-            value
-            for key, value in item.items()
-            if value and isinstance(value, (dict, list, tuple)) and key not in OPAQUE_KEYS
-        ]
-        yield item
-
-
 async def _namings(
     call: Call, prefix: str, objects: Sequence[Mapping[str, Any]]
 ) -> list[tuple[str, bytes]]:
@@ -233,26 +211,20 @@ def _unchanged(
             yield header.namespace, id
 
 
-def _quoted(
-    call: Call, operation: Operation, objects: Sequence[Mapping[str, Any]]
-) -> Iterator[tuple[str, bytes]]:
-    """The namespace and id of each delta that a result discloses.
-
-    For an operation that is not a read, such as a forget, an id counts only with its content.
-    """
-    node, is_read = call.node, operation.is_read
+def _listed(call: Call, objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, bytes]]:
+    """The namespace and id of each delta that a read lists, with or without its text."""
     for item in objects:
-        if not (is_read or any(map(item.get, CONTENT_KEYS))):
-            continue
         id, namespace = item.get("id"), item.get("namespace")
-        if is_read and isinstance(id, str) and isinstance(namespace, str):
-            yield namespace, bytes.fromhex(id)
+        if not (isinstance(id, str) and _ID.fullmatch(id)):
             continue
-        for each in (id, *(item.get("ids", ()) if "aliases" in item else ())):
-            if isinstance(each, str) and _ID.fullmatch(each):
-                header = node.history.header_of(DeltaId(bytes.fromhex(each)))
-                if header is not None:
-                    yield header.namespace, bytes.fromhex(each)
+        if isinstance(namespace, str):
+            yield namespace, bytes.fromhex(id)
+        elif header := call.node.history.header_of(DeltaId(bytes.fromhex(id))):
+            yield header.namespace, bytes.fromhex(id)
+
+
+def _has_header(node: Node, id: bytes) -> bool:
+    return bool(id) and node.history.header_of(DeltaId(id)) is not None
 
 
 def _prefix_in(arguments: Mapping[str, Any]) -> str:

@@ -23,7 +23,7 @@ from hive.graph.query.walks import Graph
 from hive.memory.deltas.authoring import NO_ITEM, Draft
 from hive.memory.deltas.bodies import ALIAS_COUNT_MAX, EntityBody
 from hive.memory.deltas.delta import SALT_BYTES, Kind
-from hive.memory.stored_text import TextSource, stored
+from hive.memory.stored_text import TextSource, derived, stored
 from hive.node import clocks
 from hive.node.runtime.followers.graph_indexer import need_of
 from hive.trust.capability import ENTITY, RECALL
@@ -120,7 +120,7 @@ def _registration(graph: Graph, org: str, name: str, aliases: Sequence[str]) -> 
 
 def _alias_taken(alias: str, owner: str) -> ConfigError:
     return ConfigError(
-        f"{alias!r} is already a name of {owner!r}",
+        derived(f"{alias!r} is already a name of {owner!r}", owner),
         hint="use that entity, merge the two, or split the name off first",
     )
 

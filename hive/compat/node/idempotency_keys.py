@@ -11,8 +11,9 @@ from starlette.responses import Response
 from hive.api.calls.idempotency import LogLocks
 from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
-from hive.api.idempotency_keys import Attempt, LoneKeyTable, may_have_effect, without_text
+from hive.api.idempotency_keys import Attempt, LoneKeyTable, may_have_effect
 from hive.errors import HiveError, StoreError
+from hive.memory.stored_text import without_text
 from hive.node.reporting.logs import Log
 from hive.server.http.idempotency import to_response
 from hive.wire.ids import Digest

@@ -12,6 +12,7 @@ from hive.memory.deltas.bodies import Body, Content
 from hive.memory.deltas.delta import Header
 from hive.memory.deltas.expiry import has_expired
 from hive.memory.deltas.log import Held, State
+from hive.memory.stored_text import TextSource, stored_fields
 from hive.node import clocks
 from hive.node.presentation import views
 from hive.protocol.erasure.deadlines import may_expire
@@ -55,12 +56,14 @@ class Retention:
         return views.as_of_now(self, self.as_shown(held))
 
     def body(self, held: Held) -> Body | None:
-        """The decoded body, if it may be shown and is intact."""
-        return views.body_of(self.as_of_now(held).delta)
+        """The decoded body, if it may be shown and is intact. Its strings are `StoredText`."""
+        body = views.body_of(self.as_of_now(held).delta)
+        return body and stored_fields(body, TextSource.of(held.delta))
 
     def content(self, held: Held) -> Content | None:
         """Like `body`, for a version of a memory."""
-        return views.content_in(self.as_of_now(held).delta)
+        content = views.content_in(self.as_of_now(held).delta)
+        return content and stored_fields(content, TextSource.of(held.delta))
 
     def as_shown(self, held: Held) -> Held:
         """Like `as_of_now`, for the reads that also report expired bodies."""
