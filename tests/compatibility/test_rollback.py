@@ -1,10 +1,12 @@
-"""The upgrade notes' rollbacks to releases 0.9 to 0.11. Each home is then upgraded again."""
+"""The upgrade notes' rollbacks to releases 0.9 to 0.12. Each home is then upgraded again."""
+
+import shutil
 
 import pytest
 
-from tests.compatibility.installation import from_0_9, from_0_10, from_0_11
+from tests.compatibility.installation import from_0_9, from_0_10, from_0_11, from_0_12
 from tests.compatibility.pool_states import remember
-from tests.compatibility.release import eventually
+from tests.compatibility.release import CURRENT, eventually
 from tests.compatibility.test_project_repairs import (
     LAPTOP,
     Project,
@@ -120,3 +122,38 @@ def test_synced_rows_and_links_survive_a_rollback_to_0_11(site, release):
     sync("Kestrel", "1,Pump one is dry", "2,Pump two stalls")
     assert site.texts() == ["Pump one is dry", "Pump two stalls"]
     assert makers() == ["Kestrel"]
+
+
+@from_0_12
+def test_a_packed_store_rolls_back_to_0_12_through_a_backup(site, release):
+    def forget_all_but_one(name):
+        items = [{"text": f"{name} {number}"} for number in range(100)]
+        ids = site.call("ann", "remember_many", items=items)["ids"]
+        site.call("ann", "forget", ids=ids[1:])
+        site.run("compact")
+        return ids
+
+    site.create("ann", "init --upgraded")
+    token = site.run("token create")["token"]
+    forget_all_but_one("Before")
+    site.install()
+    forgotten = forget_all_but_one("Since")[1]
+    site.stop("ann")
+    site.build = release
+    with pytest.raises(AssertionError, match="the store has schema 4"):
+        site.run("list")
+
+    site.build = CURRENT
+    site.run(f"backup {site.folder / 'plain'}")
+    shutil.copyfile(site.folder / "plain/data.mdb", site.home("ann") / "store/data.mdb")
+    site.build = release
+    site.up("ann")
+    assert site.texts() == ["Before 0", "Since 0"]
+    assert site.run("recall Since")["hits"][0]["text"] == "Since 0"
+    states = site.call("ann", "import_states", versions=[forgotten])
+    assert states["forgotten"] == [forgotten]
+    assert remember(site.addresses["ann/http"], token, "Meanwhile").status_code == 200
+
+    site.install()
+    site.run("compact")
+    assert site.texts() == ["Before 0", "Meanwhile", "Since 0"]
