@@ -4,13 +4,13 @@ from contextvars import ContextVar
 
 import pytest
 
-from hive.api.graph.evidence import FEW_NAMESPACES
+from hive.api.calls.readable import FEW_COUNT
 from hive.node.home import Home, initialise
 from tests.support.node.node_world import living, run
 
 pytestmark = pytest.mark.virtual_time
 
-COUNT = 4 * FEW_NAMESPACES
+COUNT = 4 * FEW_COUNT
 
 
 def test_a_recall_in_one_namespace_finds_evidence_in_others_without_listing_all(tmp_path):

@@ -427,7 +427,7 @@ class Call:
 
         def readable(tree: str, count: int | None, skipped: Sequence[str]) -> tuple[str, ...]:
             records, chain = self.node.records, self.agent_chain
-            return records.readable_namespaces(chain, tree, self.now_ms, count)
+            return records.readable_namespaces(chain, tree, self.now_ms, count, skipped)
 
         found = self._in_scope(readable, prefix, count_max, self._further_limit())
         self.granted.update(found)

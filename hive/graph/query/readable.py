@@ -16,12 +16,9 @@ class Readable:
     def __init__(self, scope: Scope) -> None:
         self._listed = dict(scope.namespaces)
         self._unlisted = scope.unlisted
-        self.refused: set[str] = set()
 
     def __contains__(self, name: object) -> bool:
-        if not (is_inside := self.look_up(str(name)) is not None):
-            self.refused.add(str(name))
-        return is_inside
+        return isinstance(name, str) and self.look_up(name) is not None
 
     def __iter__(self) -> Iterator[str]:
         return iter(dict(self._unlisted.list_all()) if self._unlisted else self._listed)

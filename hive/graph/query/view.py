@@ -11,10 +11,12 @@ It ignores the rows that they add. SQLite cannot pause inside a statement, so a 
 from __future__ import annotations
 
 import copy
+import heapq
 import json
 import sqlite3
 from array import array
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from functools import cached_property
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar
 
@@ -39,6 +41,10 @@ VERSION_COUNT_MAX: Final = 512
 """The newest versions of a memory that a graph query follows, beside those with links."""
 SPELLINGS_PER_ORG: Final = 8
 COMMON_TERM_COUNT: Final = 512
+FEW_LANE_COUNT: Final = 16
+MANY_SPACE_COUNT: Final = 64
+"""Many namespaces can each have the same name, such as `user`. A query of a few lanes then seeks
+each of its own, and does not pass over the others."""
 PAUSE_STEP_COUNT: Final = 512
 HEARTBEAT_ROW_COUNT: Final = 251
 _HEARTBEAT_STEP_COUNT: Final = 48
@@ -83,6 +89,13 @@ class Naming(NamedTuple):
     entity: str | None
     id: bytes
     origin: Origin
+
+
+class RowLookup(NamedTuple):
+    """An SQL condition on `links l` that an index can serve, and its parameters."""
+
+    sql: str
+    values: Mapping[str, object]
 
 
 class Restatement(NamedTuple):
@@ -327,14 +340,52 @@ class View:
             self._sparse_lookups[columns, end, name, org] = found
 
     def _look_up(self, columns: str, end: End, name: str, org: str | None) -> Iterator[_Row]:
-        return self._scan(columns, f"{end} = :name", {"name": name}, self._of_org(org))
+        return self._scan(columns, *self._at_name(end, name), self._of_org(org))
+
+    def _at_name(self, end: End, name: str) -> RowLookup:
+        """Finds at least the links in scope that have this name at one end."""
+        by_name = RowLookup(f"{end} = :name", {"name": name})
+        if self._own_lanes is None:
+            return by_name
+        sql = f"""SELECT row FROM links INDEXED BY groups_by_{end}
+            WHERE {end} = ? AND lane IN ({",".join(map(str, self._own_lanes))})"""
+        return self._by_rows(sql, [name]) or by_name
+
+    def _by_rows(self, sql: str, values: Sequence[object] = ()) -> RowLookup | None:
+        """Finds the rows that `sql` selects; None if sorting them could delay a pause."""
+        found = self._index.db.execute(f"{sql} LIMIT {PAUSE_STEP_COUNT}", values).fetchall()
+        rows = json.dumps([row for (row,) in found])
+        return RowLookup(_IN_ROWS, {"rows": rows}) if len(found) < PAUSE_STEP_COUNT else None
+
+    @cached_property
+    def _own_lanes(self) -> list[int] | None:
+        """The scope's lanes, if they are few among many."""
+        if self.scope.unlisted or len(self._spaces) > FEW_LANE_COUNT:
+            return None
+        lanes = (self._index.lanes.get(name, {}) for name, _ in self.scope.namespaces)
+        return self.if_few([number for own in lanes for number in own.values()])
+
+    def if_few(self, lanes: Collection[int]) -> list[int] | None:
+        """The lanes, if seeking each costs less than a skip scan of the index's."""
+        is_few = len(lanes) <= FEW_LANE_COUNT and len(self._index.spaces) > MANY_SPACE_COUNT
+        return sorted(lanes) if is_few else None
+
+    @property
+    def _is_narrow(self) -> bool:
+        """Whether the scope has a few of the index's namespaces, and not all."""
+        count = len(self._spaces)
+        return not self.scope.unlisted and count < min(FEW_LANE_COUNT, len(self._index.spaces))
 
     def _of_org(self, org: str | None) -> str:
         return "" if org is None else f" AND l.org = {self._index.orgs[org]}"
 
     def links_after(self, hlc: int = 0, id: bytes = b"") -> Iterator[Link]:
         """All links in order of their stamps, after a position."""
-        found = self._scan(_LINK_COLUMNS, AFTER_POSITION, {"hlc": hlc, "id": id})
+        lookups = [AFTER_POSITION]
+        if self._is_narrow:
+            lookups = [f"l.space = {space} AND {AFTER_POSITION}" for space in self._spaces]
+        scans = [self._scan(_LINK_COLUMNS, lookup, {"hlc": hlc, "id": id}) for lookup in lookups]
+        found = heapq.merge(*scans)  # each row starts with its stamp
         return self._as_links(self._charged(found))
 
     def links_by_subject(self) -> Iterator[Link]:
@@ -537,8 +588,7 @@ class View:
         """The `count` shortest names of each organisation that have all of these terms."""
         if len(keys) > 1:  # the scan follows the first term, and `pump` is in every `pump 17`
             keys = sorted(keys, key=self._name_count)
-        numbers = f"{skip_scan('terms', 'key', 'lane')} SELECT number FROM lanes"
-        present = {number for (number,) in self._execute(numbers, {"wanted": f"[{keys[0]}]"})}
+        present = {number for _, number in self.lanes_with_terms(keys[:1], self._own_lanes)}
         has_others = "".join(
             f""" AND EXISTS (SELECT 1 FROM terms o WHERE o.key = {key:d}
                 AND (o.lane, o.word_count, o.name) = (t.lane, t.word_count, t.name))"""
@@ -547,7 +597,7 @@ class View:
         sql = f"""SELECT name FROM terms t WHERE key = :key AND lane = :lane
             AND first_hlc <= :as_of {has_others} ORDER BY word_count, name"""
         found: dict[str, list[NameUse]] = {}
-        namespaces = {self._index.namespace_of(number) for number in present if number is not None}
+        namespaces = {self._index.namespace_of(number) for number in present}
         for namespace in filter(self.readable.__contains__, sorted(namespaces)):
             for lane, number in sorted(self._index.lanes.get(namespace, {}).items()):
                 uses = found.setdefault(lane.org, [])
@@ -556,6 +606,18 @@ class View:
                     used = self._used((name for (name,) in rows), self._index.orgs[lane.org])
                     uses += islice(used, count - len(uses))
         return sorted(use for uses in found.values() for use in uses)
+
+    def lanes_with_terms(
+        self, keys: Sequence[int], lanes: Sequence[int] | None
+    ) -> list[tuple[int, int]]:
+        """Each term with each lane that has it, among `lanes` or else all."""
+        if lanes is None:
+            sql = f"{skip_scan('terms', 'key', 'lane')} SELECT * FROM lanes WHERE number >= 0"
+        else:
+            sql = """SELECT k.value, l.value FROM json_each(:wanted) k, json_each(:lanes) l
+                WHERE EXISTS (SELECT 1 FROM terms t WHERE t.key = k.value AND t.lane = l.value)"""
+        values = {"wanted": json.dumps(keys), "lanes": json.dumps(lanes)}
+        return self._index.db.execute(sql, values).fetchall()
 
     def _name_count(self, key: int) -> int:
         """How many names have a term, in or out of scope. It stops counting at a common one."""

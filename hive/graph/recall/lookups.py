@@ -83,6 +83,7 @@ class Lookups:
             for lane, number in view.index.lanes.get(namespace, {}).items()
             if filter.accepts_lane(lane)
         }
+        self._few_lanes = view.if_few(self._lanes)
         self._numbers = {lane: number for number, lane in self._lanes.items()}
         self._entities: dict[str, Entities] = {}
         self._groups: dict[tuple[str, int], list[Group]] = {}
@@ -102,9 +103,8 @@ class Lookups:
 
     def names(self, keys: Iterable[int]) -> dict[str, set[str]]:
         """For each organisation, its shortest names with each of these terms."""
-        lanes = f"{skip_scan('terms', 'key', 'lane')} SELECT * FROM lanes WHERE number >= 0"
         present: dict[int, list[int]] = defaultdict(list)
-        for key, number in self._index.db.execute(lanes, {"wanted": json.dumps([*keys])}):
+        for key, number in self._view.lanes_with_terms([*keys], self._few_lanes):
             present[key].append(number)
         pairs = [(key, number) for key in present for number in self._readable(present[key])]
         wanted = [(key, number, self._expired_hlc(number)) for key, number in pairs]
@@ -239,7 +239,9 @@ class Lookups:
         if len(self._lanes) == 1:
             return list(self._lanes)
         if name not in self._present:
-            rows = self._index.db.execute(_LANES_SQL, {"wanted": json.dumps([name])})
+            sql = _LANES_SQL if self._few_lanes is None else _FEW_LANES_SQL
+            values = {"wanted": json.dumps([name]), "lanes": json.dumps(self._few_lanes)}
+            rows = self._index.db.execute(sql, values | {"name": name})
             self._present[name] = self._readable(number for (number,) in rows)
         return self._present[name]
 
@@ -430,6 +432,9 @@ def _rows_sql(end: End, has_hidden: bool) -> str:
     )
 
 
+_FEW_LANES_SQL: Final = """SELECT value FROM json_each(:lanes)
+    WHERE EXISTS (SELECT 1 FROM links WHERE subject = :name AND lane = value)
+    OR EXISTS (SELECT 1 FROM links WHERE object = :name AND lane = value)"""
 _LANES_SQL: Final = " UNION ".join(
     f"SELECT * FROM ({skip_scan('links', end, 'lane')} SELECT number FROM lanes)" for end in _ENDS
 )

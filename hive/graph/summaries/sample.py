@@ -12,7 +12,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from hive.graph.model import Scope
-from hive.graph.query.view import AFTER_POSITION, FAR_END, PAUSE_STEP_COUNT, End, View
+from hive.graph.query.view import AFTER_POSITION, FAR_END, PAUSE_STEP_COUNT, End, RowLookup, View
 
 OTHER_TIMES_COUNT_MAX: Final = 1_000
 PROBED_MULTIPLE: Final = 4
@@ -88,11 +88,15 @@ class Sample(View):
             if not self._index.db.execute(sql, (name,)).fetchall():
                 self.charge()
                 return iter(())
-        return self._sample(FAR_END[end], f"{end} = :name", self._of_org(org), name)
+        return self._sample(FAR_END[end], self._at_name(end, name), self._of_org(org))
 
     def all_rows(self) -> Iterator[Batch]:
         """All links, each with its subject and object."""
-        return self._sample("subject, object", "1", "", "")
+        lookup = None
+        if self._is_narrow:
+            spaces = ",".join(map(str, self._spaces))
+            lookup = self._by_rows(f"SELECT row FROM links WHERE space IN ({spaces})")
+        return self._sample("subject, object", lookup or RowLookup("1", {}), "")
 
     def has_more_than(self, count: int, ends: Sequence[End], names: Sequence[str]) -> bool:
         """True if one organisation certainly has over `count` links at these distinct names.
@@ -121,13 +125,13 @@ class Sample(View):
         self._totals.clear()
         self._room = min(self._room, link_count)
 
-    def _sample(self, ends: str, lookup: str, condition: str, name: str) -> Iterator[Batch]:
+    def _sample(self, ends: str, lookup: RowLookup, condition: str) -> Iterator[Batch]:
         """Continues with a narrower condition whenever a quota runs out."""
-        values: dict[str, object] = {"name": name}
+        values = dict(lookup.values)
         after = ""
         while not self.is_exhausted:
             self.charge()
-            rows = self._execute(self._scan_sql(ends, lookup + after, condition), values)
+            rows = self._execute(self._scan_sql(ends, lookup.sql + after, condition), values)
             while True:
                 count = max(1, min(self.batch_count, self.steps_left, self._quota.total + 1))
                 batch, stop_row = self._take(rows, count)

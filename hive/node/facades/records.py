@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 
 from hive.memory.deltas.log import Head
 from hive.node import clocks
@@ -33,10 +33,15 @@ class Records:
         return self._sync.clones_to_revoke()
 
     def readable_namespaces(
-        self, agent: Chain, prefix: str, now_ms: int, count_max: int | None
+        self,
+        agent: Chain,
+        prefix: str,
+        now_ms: int,
+        count_max: int | None,
+        skipped: Sequence[str] = (),
     ) -> tuple[str, ...]:
         """The stored namespaces at or below a prefix that the agent may read, sorted."""
-        return readable_namespaces(self._core, agent, prefix, now_ms, count_max)
+        return readable_namespaces(self._core, agent, prefix, now_ms, count_max, skipped)
 
     def live_chain(self, record: RecordId, now: Now | None = None) -> Chain | None:
         """The trust chain of a record that is valid here and not revoked."""
