@@ -21,27 +21,45 @@ from hive.api.registry import find_operation
 from hive.errors import HiveError
 from hive.memory.stored_text import Stored, sources_in
 from hive.wire.ids import DeltaId
+from simulations.nodes.retirements.templates import set_policy
 from tests.support.api import valid_calls
-from tests.support.api.valid_calls import HERE, NAMES, NODE, VALID_CALLS, Request
+from tests.support.api.valid_calls import (
+    GUARDED,
+    HERE,
+    NAMES,
+    NODE,
+    REPOSITORY,
+    VALID_CALLS,
+    Request,
+)
 
 pytestmark = pytest.mark.integration
 
 MARK = "zorblat"
-MARKER = re.compile(rf"{MARK}[a-z]*")
+MARKER = re.compile(rf"{MARK}[a-z]*|quillfeather")
+"""The valid calls use the second as a subject's name."""
 BASE64 = re.compile(r"[A-Za-z0-9+/]{100,}=*")
 KEY, SUBJECT, ENTITY, ALIAS = f"{MARK}dir/{MARK}key", "valve", f"{MARK}entity", "V1"
+FEDERATED = {"reach": "federation"}
 OTHER_ARGUMENTS = {
-    "recall": [{"text": SUBJECT}, {"text": "gasket", "include_superseded": True}],
+    "recall": [
+        {"text": SUBJECT},
+        {"text": "Which parts does the boiler have?", "count": 1},
+        {"text": "gasket", "include_superseded": True},
+        FEDERATED,
+    ],
     "search": [{"text": "gasket"}],
-    "context": [{"prompt": f"Which gasket does the {SUBJECT} need?"}, {"topic": "gasket"}],
+    "context": [{"prompt": "Order a rubber gasket ring"}, {"prompt": SUBJECT}, {"topic": "gasket"}],
     "dashboard_search": [{"text": "gasket"}, {"text": ""}],
-    "changes": [{"query": "gasket"}],
+    "changes": [{"query": "gasket"}, {"query": f"{SUBJECT} {MARK}relation"}],
+    "lineage": [FEDERATED],
     "list": [{"brief": True}],
     "get": [{"key": KEY}, {"key": "absent"}],
     "kg_query": [
         *({"entity": name} for name in (None, SUBJECT, ALIAS, "valves")),
         {"entity": SUBJECT, "relation": "absent"},
         {"entity": SUBJECT, "count": 1},
+        {"entity": SUBJECT, **FEDERATED},
         {"entity": None, "disagreements": True},
     ],
     "kg_timeline": [{"entity": SUBJECT}],
@@ -54,6 +72,7 @@ OTHER_ARGUMENTS = {
     "update": [{"if_current": True}],
     "forget": [{"ids": None, "key": KEY, "dry_run": True, **HERE}],
     "forget_matching": [{"tags": ["seals"], "dry_run": True}],
+    "project_invite": [{"dry_run": True}],
     "subject_find": [{"term": ALIAS}, {"term": "gasket"}],
     "subject_export": [{"term": ALIAS}, {"term": "gasket"}],
     "subject_erase": [{"term": ALIAS, "dry_run": True, "allow_broad": True}],
@@ -113,11 +132,21 @@ async def write_marked_entries(samples):
 
     parent = await write("remember", **marked_memory("parent", "A gasket was ordered."))
     old = await write("remember", key=KEY, **marked_memory("old", "The gasket is fine."))
-    listed = f"The {SUBJECT} needs:\n- a gasket, {MARK}item\n- oil\n- a spring\n-"
+    listed = (
+        f"The {SUBJECT} needs:\n- a rubber gasket ring, {MARK}item\n- machine oil\n- two springs"
+    )
     new = await write("remember", key=KEY, parents=[parent], **marked_memory("new", listed))
     child = await write("remember", parents=[new], **marked_memory("child", "Fit the gasket."))
     ids = [parent, old, new, child, await link(SUBJECT, "first"), await link(SUBJECT, "second")]
     ids += [await link(ALIAS, "first"), await link(f"{SUBJECT}s {MARK}similar", "third")]
+    ids += [await link(f"{MARK}twin", "third"), await link(f"{MARK.title()}Twin", "fourth")]
+    many = (
+        {"subject": "boiler", "relation": f"has part {MARK}list", "object": f"p{n}"}
+        for n in range(30)
+    )
+    await samples.call("link_many", links=list(many), **HERE)
+    project = await samples.call("project", repository=REPOSITORY)
+    await samples.memory(namespace=project["namespace"])
     return [
         *ids,
         await write("entity_register", name=ENTITY, aliases=[ALIAS, f"{MARK}alias"], **HERE),
@@ -134,6 +163,34 @@ async def forget_with_copies(samples):
     await samples.memory(text=f"{text} Cover is arranged.")
     await samples.memory(text=text, key="absence")
     return Request("forget", {"key": "absence", **HERE})
+
+
+async def check_special_states(checker, samples, ids):
+    """Reads that have text only while something is queued, pending, ordered or offered."""
+    world = samples.world
+    await checker.check(Request("get", {"id": ids[2], **FEDERATED}))
+    assert (await checker.check(await forget_with_copies(samples)))["copies"]
+
+    request = await valid_calls.prepare(samples, "subject_decline")
+    await samples.call("subject_decline", **request.arguments | {"reason": f"{MARK}reply"})
+    asked = await checker.check(Request("subject_requests", {"id": request.arguments["id"]}))
+    assert asked["requests"][0]["reason"]
+
+    id = await samples.memory(namespace="acme/reviewed")
+    rules = '[approval]\napprovers = ["acme"]\nthreshold = 1\nactions = ["forget"]'
+    await set_policy(world, "acme/reviewed", rules)
+    await checker.check(Request("forget", {"ids": [id]}))
+    await checker.check(Request("remember", {"text": f"{MARK}draft", "namespace": GUARDED}))
+    for action in (await samples.call("policy_pending"))["actions"]:
+        assert markers_in(await checker.check(Request("policy_action", {"id": action["id"]})))
+        await samples.call("policy_approve", id=action["id"])
+
+    ordered = {"key": f"{MARK}lock", "namespace": "acme/locks"}
+    await set_policy(world, "acme/locks", "coordinated = true")
+    replaced = await samples.memory(**ordered)
+    await samples.memory(**ordered)
+    update = Request("update", {"id": replaced, "text": "Taken", "if_current": True})
+    assert markers_in((await checker.check(update))["error"])
 
 
 def variants(request, ids):
@@ -302,6 +359,8 @@ def test_stored_text_leaves_only_by_its_type_and_never_after_its_erasure(in_worl
 
         async def run(name):
             valid, *others = variants(await valid_calls.prepare(samples, name), ids)
+            if name == "outbox_discard":  # its entry is queued now
+                assert markers_in(await checker.check(Request("outbox_list", {}, valid.node)))
             assert "error" not in (answer := await checker.check(valid)), (name, answer)
             for request in others:
                 await checker.check(request)
@@ -310,7 +369,7 @@ def test_stored_text_leaves_only_by_its_type_and_never_after_its_erasure(in_worl
         for name in reads:  # first, because the writes replace the marked entries
             await run(name)
         assert checker.seen >= written
-        assert (await checker.check(await forget_with_copies(samples)))["copies"]
+        await check_special_states(checker, samples, ids)
         for name in VALID_CALLS:
             if name not in (*reads, "stop"):
                 await run(name)
