@@ -38,6 +38,7 @@ from hive.node.erasure.former_holders import (
     record_former_holders,
 )
 from hive.node.presentation import views
+from hive.node.relocation.former_copies import successions_in
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import PutMeta
 from hive.trust.capability import covers_namespace
@@ -104,7 +105,7 @@ class Erasures:
         """Names what the organisation's other nodes may still have, and must not bring along."""
         entries = self._entries
         if self._plan.survey["is_personal"] and not self._colleagues:
-            return []
+            return self._forgotten_while_away()
         forgotten, ended = (
             [id for id in sorted(ids) if not self._reissues.of(id)]
             for ids in (
@@ -115,6 +116,20 @@ class Erasures:
         targets = [*forgotten, *map(Tombstone.ENDED_ENTRY.of, ended)]
         targets += map(self._retirement, self._retired_here())
         return [each for each in targets if not self._is_named(each)]
+
+    def _forgotten_while_away(self) -> list[DeltaId]:
+        """The ids under which a former federation may still have what this home has forgotten."""
+        store = self._old.store
+        if next(successions_in(store), None) is None:
+            return []
+        forgotten = filter(None, map(store.delta, sorted(self._entries.forgotten)))
+        ids = [origin.id for held in forgotten for origin in origins_of(held.delta.header)]
+        forgets = (id for id, entry in self._entries.stored.items() if entry.kind == Kind.FORGET)
+        for held in filter(None, map(store.delta, forgets)):
+            body = views.body_of(held.delta)
+            if isinstance(body, ForgetBody) and body.reason == FORGOTTEN_BEFORE_MOVE:
+                ids += map(DeltaId, body.targets)
+        return [id for id in dict.fromkeys(ids) if not self._is_named(id)]
 
     def _retired_here(self) -> list[str]:
         """The organisation's retired prefixes that no tombstone names yet."""

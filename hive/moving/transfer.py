@@ -37,6 +37,7 @@ from hive.moving.revocations import (
     wait_for_revocations,
 )
 from hive.moving.settings import moved_settings
+from hive.moving.succession import grant_succession
 from hive.moving.switch import Switch
 from hive.node import config
 from hive.node.config import NodeConfig
@@ -118,6 +119,7 @@ async def transfer(
             }
             plan.unsent_count = len(new.outbox.entries)
             kept = [*meta_that_is(old.store, Move.KEPT), copier.erasures.holders_left_behind()]
+            kept += await grant_succession(old)
             if trees := former_trees(old.store):
                 kept.append(add_former_trees(new.store, map(plan.namespace, trees)))
             await trio.to_thread.run_sync(new.store.apply, kept)

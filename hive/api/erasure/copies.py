@@ -55,12 +55,17 @@ async def with_copies(call: Call, targets: Sequence[Held]) -> list[Held]:
 
 
 def has_former_copy(call: Call, held: Held) -> bool:
-    """Whether its author's former organisation still has a copy. If so, the caller is warned."""
+    """Whether its author's former organisation still has a copy.
+
+    The caller is warned unless this node can prove the succession, and so forgets the copy next.
+    """
     node = call.node
     copies = [old.delta for old in node.relocator.returns.replaced_by(held.delta.id)]
     stored = [delta for delta in copies if delta.body and call.may_read(delta.header.namespace)]
     for delta in stored[-1:]:
         author = node.trust.chain_of(RecordId(delta.header.leaf))
+        if author and author.org in node.relocator.former_copies.proofs():
+            continue
         name = author.org_name if author else "NAME"
         warning = (
             f"a copy stays from the membership of {name}, although hosts do not get it. "

@@ -331,6 +331,15 @@ INVENTORY: Final = (
         kinds=("former-holders",),
         retire=Retire.HISTORY,
     ),
+    Item(
+        "The keys with which a returned member forgets what they shared before a move",
+        Scope.OWN,
+        Backup.COPIED,
+        Restore.KEPT,
+        Move.KEPT,
+        Erasure.NO_TEXT,
+        meta=("successions/*",),
+    ),
     # Files.
     Item(
         "The store's files, which hold all of the above",

@@ -40,6 +40,7 @@ from hive.node.presentation import views
 from hive.node.relocation import planning
 from hive.node.relocation.copies import Copies, CopyFinder, hint_across_gap
 from hive.node.relocation.decision_markers import DecisionMarkers
+from hive.node.relocation.former_copies import FormerCopies
 from hive.node.relocation.layouts import Layout, layout_of
 from hive.node.relocation.returns import Returns
 from hive.node.relocation.state import Hidden, RelocationState, connect, placeholder
@@ -71,6 +72,7 @@ class Relocator:
         self._retry_at_ms = 0
         self.decision_markers = DecisionMarkers(node)
         self.returns = Returns(node)
+        self.former_copies = FormerCopies(node)
         self.layouts: list[Layout] = []
         """The projects that have several namespaces."""
         self._layouts_from: object = None
@@ -301,6 +303,7 @@ class Relocator:
             await self._finish_bindings()
             self._is_unreviewed = False
             await self.returns.publish(self.finder(), self.layouts)
+            await self.former_copies.forget_due()
 
     def _update_layouts(self) -> None:
         self.layouts = self._current_layouts()

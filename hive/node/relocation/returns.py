@@ -1,12 +1,13 @@
 """Lists a memory once after its author has left the team and joined it again.
 
 Suppose that bob shares a memory, leaves, and returns as bob2. The team still has bob's copy, which
-bob2 can neither update nor forget, and sharing adds a second. Only bob2's node can tell that the
-two are one memory, because he may have changed it meanwhile. It says so in a marker. Nodes with the
-project then treat the old copy as superseded, and show its disputes with the new one.
+bob2 cannot update, and sharing adds a second one. Only bob2's node can tell that the two are one
+memory, because he may have changed it meanwhile. It says so in a marker. Nodes with the project
+then treat the old copy as superseded, and show its disputes with the new one.
 
-Nothing proves that bob2 is bob. So a marker erases nothing, and counts only for a former member's
-memory, and only from an organisation that gained the namespace after that member's exit.
+A marker does not prove that bob2 is bob. So it erases nothing, and counts only for a former
+member's memory, and only from an organisation that gained the namespace after that member's exit.
+`former_copies.py` has the forgets, which carry a proof.
 
 A marker's first target is `ANCHOR`. Pairs of an old and a new id follow, each XORed with `ANCHOR`.
 """

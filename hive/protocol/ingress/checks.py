@@ -35,6 +35,7 @@ from hive.memory.deltas.delta import ACTION_OF, DELTA_BYTES_MAX, Header, Kind, c
 from hive.memory.deltas.log import Continuation, Head, State, continuation
 from hive.memory.deltas.receipt import Receipt
 from hive.memory.deltas.run import Run, decode_run_typed, name_in_untrusted
+from hive.memory.deltas.succession import Proof
 from hive.memory.namespaces import is_namespace
 from hive.policy.decisions import APPROVAL, DENY
 from hive.policy.epochs import FIRST_EPOCH
@@ -545,8 +546,13 @@ def continues_log(judgement: Judgement, view: View) -> Verdict | None:
 
 
 def _owners_approved(judgement: Judgement, view: View) -> Verdict | None:
-    """A forget of a departed organisation's deltas waits for the approval that empowers it."""
+    """A forget of a departed organisation's deltas waits for the approval that empowers it.
+
+    A successor's forget needs no approval, but waits until this node knows of the departure.
+    """
     delta = judgement.run.opening
+    if (proof := Proof.in_forget(delta)) and proof.org not in departures(view.trust):
+        return Waiting(refusals.POLICY_UNKNOWN, until_us=judgement.now.wall_us + 5 * SECOND_US)
     if not is_for_departed(delta) or view.access.departed_org(delta):
         return None
     if judgement.is_own:
