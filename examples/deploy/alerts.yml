@@ -17,7 +17,7 @@ groups:
 
       # Postgres, a key device, the embedder, the disk, the voters or the issuer.
       - alert: HiveDependencyFailing
-        expr: hive_health_findings{dependency!="none", code!~"renewal_overdue|voter_lost"} > 0
+        expr: hive_health_findings{dependency!="none", code!~"renewal_declined|renewal_overdue|voter_lost"} > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -26,7 +26,7 @@ groups:
       # Every other finding. The codes that this rule and the last one leave out have their own alerts.
       # `python docs/generate.py` writes both patterns from the table of findings.
       - alert: HiveDoctorWarns
-        expr: hive_health_findings{dependency="none", code!~"behind|claims_stalled|connections_near_limit|first_catch_up|issuer_ending|leases_stalled|node_quota_filling|org_ending|org_held_back|partner_expiring|pool_degraded|receipts_stalled|replication_stalled|root_ending|store_full"} > 0
+        expr: hive_health_findings{dependency="none", code!~"behind|catching_up|claims_stalled|connections_near_limit|first_catch_up|issuer_ending|leases_stalled|node_quota_filling|org_ending|org_held_back|partner_expiring|pool_degraded|receipts_stalled|replication_stalled|root_ending|store_full"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:

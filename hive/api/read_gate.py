@@ -9,7 +9,7 @@ So `ReadGate.release` checks the finished answer, and nothing is awaited after i
 - The caller may still read each namespace that the handler was granted.
 - No delta that the answer quotes is forgotten or hidden. The gate finds stored text by its type
   (`hive.memory.stored_text`), and the deltas of a bundle through `Call.quote`.
-- The answer has a warning for each doubt that the node is current.
+- The answer has a warning for each obstacle that `currency.obstacles` finds for the read.
 
 An outdated read runs again, which also corrects its counts and suggestions. The last attempt
 instead drops the outdated entries, so that a stream of forgets cannot starve a reader. It also
@@ -22,6 +22,7 @@ Most calls see no change of the node's state. The gate then looks at none of the
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Any, Final
 
 from hive.api.calls.call import Call
@@ -30,6 +31,8 @@ from hive.errors import NOT_CURRENT, HiveError, LocalError, NotFound, ResourceEr
 from hive.memory.stored_text import INDEX, Stored, TextSource, emptied, sources_in, without_text
 from hive.node.monitoring import currency
 from hive.node.presentation.views import View
+from hive.node.reporting.findings import READS
+from hive.trust.capability import RECALL, covers_namespace
 from hive.wire.ids import DeltaId
 
 ATTEMPT_COUNT: Final = 3
@@ -56,9 +59,28 @@ def changes_nothing(operation: Operation, arguments: Mapping[str, Any]) -> bool:
     return operation.read_only or bool(arguments.get("dry_run"))
 
 
-def currency_warnings(call: Call) -> list[str]:
-    doubts = currency.doubts(call.node, call.may_read)
-    return [f"{NOT_CURRENT} {doubt['cause']}" for doubt in doubts]
+def currency_warnings(call: Call, *, is_local: bool = True) -> list[str]:
+    """A read that asks other nodes does not depend on whether this one holds its namespace."""
+    namespace = call.scope.name if is_local else ""
+    obstacles = currency.obstacles(call.node, READS, namespace, partial(_may_read_under, call))
+    return list(dict.fromkeys(f"{NOT_CURRENT} {obstacle['cause']}" for obstacle in obstacles))
+
+
+def _may_read_under(call: Call, prefix: str) -> bool:
+    """Whether the request and the caller's rights cover anything at or below a prefix.
+
+    Unlike `Call.may_read`, it is also true of a namespace that this node cannot serve.
+    """
+
+    def overlaps(other: str) -> bool:
+        return covers_namespace(other, prefix) or covers_namespace(prefix, other)
+
+    if not overlaps(call.scope.name) or call.scope.hides(prefix):
+        return False
+    if call.sees_everything:
+        return True
+    rights = (right for right in call.chain.capabilities if right.actions & RECALL)
+    return any(overlaps(right.prefix) for right in rights) or call.has_read_right(prefix)
 
 
 class ReadGate:
@@ -78,6 +100,7 @@ class ReadGate:
         self._is_read = changes_nothing(operation, arguments)
         call.may_repeat = self._is_read and not (is_last_attempt or operation.is_feed)
         self._warns = operation.returns_data or bool(arguments.get("dry_run"))
+        self._is_local = arguments.get("reach", "local") == "local"
         self._began_ms = call.now_ms
         self._chain = None if call.sees_everything else call.agent_chain
         self._policy_revision = node.access.policies.revision
@@ -109,7 +132,9 @@ class ReadGate:
             error.hint = " ".join([*self._warnings(), error.hint]).strip()
 
     def _warnings(self) -> list[str]:
-        return self._catch_up_warnings or (currency_warnings(self._call) if self._warns else [])
+        if self._catch_up_warnings or not self._warns:
+            return self._catch_up_warnings
+        return currency_warnings(self._call, is_local=self._is_local)
 
     def require_caller(self) -> None:
         self._call.authorise()

@@ -328,13 +328,8 @@ class Api:
                         raise
             return await attempt(is_last_attempt=True)
         except HiveError as error:
-            is_revoked = isinstance(error, Refused) and error.reason == refusals.REVOKED.code
-            departure = self.node.identity.departure.own if is_revoked else None
-            if departure and not self.node.identity.removal.own:
-                error.hint = (
-                    f"{departure}. Agents that it has not revoked can still use its private "
-                    "namespaces, and `hive init --move` makes this home independent again"
-                )
+            if isinstance(error, Refused):
+                currency.explain(self.node, error)
             if self.node.access.policies.audited and isinstance(arguments, Mapping):
                 call = calls[-1] if calls else None
                 await record_failure(self.node, caller, call, found, arguments, error)

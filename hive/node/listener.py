@@ -33,6 +33,7 @@ from hive.node.peer_cache import OrgPeers, PeerCache, parsed
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
 from hive.node.runtime.first_catch_up import FirstCatchUp
+from hive.node.runtime.later_catch_up import LaterCatchUp
 from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.standbys import channel
 from hive.node.standbys.agents.reports import AgentReports
@@ -111,6 +112,12 @@ class Listener:
         """When the node greeted its known peers at the start, if it has any."""
         self.requests = self._make_issuer_server()
         """Answers the requests for this node, from anonymous streams and from relays."""
+        self.catch_up = LaterCatchUp(
+            node,
+            presented_record=lambda: self.presented_record,
+            renew_now=lambda: self._maintenance_due.set(),
+            is_issuer=lambda: node.identity.issuer_service.is_open,
+        )
 
     async def serve(self, *, task_status: trio.TaskStatus[None]) -> None:
         """Opens both ports and carries the peer's traffic until cancelled.
@@ -141,6 +148,7 @@ class Listener:
                 for carrier in carriers:
                     nursery.start_soon(datagrams.receive, carrier, interfaces, driver.post_and_run)
                     nursery.start_soon(datagrams.flush, carrier)
+                self.catch_up.start(has_lapsed=node.renewer.has_lapsed)
                 nursery.start_soon(self._maintain, links)
                 nursery.start_soon(node.identity.clone_watch.run)
                 nursery.start_soon(node.storage.scrubber.run)
@@ -348,6 +356,7 @@ class Listener:
             if servers != node.networking.servers.by_name():
                 servers = node.networking.servers.by_name()
                 self._servers_changed.set()
+            self.catch_up.observe(nursery)
             was_alone = is_alone
             is_alone = node.network.is_alone
             has_jumped = watch.has_jumped()

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from itertools import filterfalse
-from typing import Final
 
 import trio
 
@@ -21,11 +20,6 @@ from hive.protocol.reach.holder import Findings
 from hive.protocol.reach.messages import ANSWERED, STATUS_OF, enclosing
 from hive.wire.clock import SECOND_US
 from hive.wire.schema import Record
-
-HELD_BACK: Final = (
-    "This answer may be incomplete: the node had no room for some of a partner's writes. "
-    "Ask on another node, or run `hive doctor` on this one."
-)
 
 
 class Gathering:
@@ -133,8 +127,6 @@ class Gathering:
             answer = self._prefixes.get(enclosing(self._prefixes, namespace))
             if answer and answer["local"] and call.may_read(namespace):
                 self._lacks_deltas = True
-        if self._lacks_deltas and HELD_BACK not in call.warnings:
-            call.warnings.append(HELD_BACK)
 
     def report(self) -> ReachReport:
         prefixes = [self._prefixes[each] for each in sorted(self._prefixes)]

@@ -211,6 +211,11 @@ class TokenTable:
                 hint=REVERTED_HINT,
             )
 
+    def has_doubted_token(self) -> bool:
+        """Whether `require_undoubted` refuses a token that has not expired."""
+        where = "WHERE created_at_ms < ? AND (expires_at_ms = 0 OR expires_at_ms > ?) LIMIT 1"
+        return bool(self._select(where, self.doubted_before_ms, clocks.now_ms()))
+
     def is_cached(self, sha256: str) -> bool:
         """True for a recently used token that has not been removed."""
         return sha256 in self._recent

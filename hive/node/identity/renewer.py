@@ -28,8 +28,14 @@ from hive.node.identity.records import (
     datagram_renewed,
 )
 from hive.node.identity.rotation import Rotating, end_former_generations, take_over_rotations
-from hive.node.issuer.client import ask_for_renewal
-from hive.node.issuer.messages import FIND_AGENT, RENEW_AGENT, RenewalLetter, RenewalReply
+from hive.node.issuer.client import IssuerDeclined, ask_for_renewal
+from hive.node.issuer.messages import (
+    FIND_AGENT,
+    RENEW_AGENT,
+    RENEW_NODE,
+    RenewalLetter,
+    RenewalReply,
+)
 from hive.node.issuer.own_machines import gains_by_renewal
 from hive.node.peer_cache import PeerCache
 from hive.node.trust import signing
@@ -74,10 +80,28 @@ class Renewer:
         """`present_identity` makes the listener use a new record or certificate."""
         self._node, self._present_identity = node, present_identity
         self._started_us, self._new_keys_left = clocks.read().monotonic_us, NEW_KEY_COUNT
+        self.has_lapsed = False
+        """Whether a pass has found this node's record expired."""
+        self._declined: tuple[bytes, str] = (b"", "")
+        """The record of this node that an issuer last declined to renew, and its reason."""
+        self._silence: tuple[int, RecordId] | None = None
+        """When the issuer was first found silent, and this node's record at that time."""
+
+    @property
+    def declined_reason(self) -> str:
+        """Why an issuer declined the latest request to renew this node's record; "" if none did."""
+        record, reason = self._declined
+        return reason if record == self._node.own.record else ""
+
+    def note_answers(self, letter: RenewalLetter, errors: Sequence[HiveError]) -> None:
+        """Takes the errors of a request for this node's own record that nobody has granted."""
+        reasons = (error.reason for error in errors if isinstance(error, IssuerDeclined))
+        self._declined = letter.record_id, next(reasons, "")
 
     async def renew_what_is_due(self) -> None:
         """One pass over every record for which this node is responsible."""
         node = self._node
+        self.has_lapsed |= node.records.live_chain(node.own.record) is None
         try:
             node.identity.renewal.follow_rotations()
             if node.address is not None:
@@ -103,7 +127,11 @@ class Renewer:
         is_due = lacks_certificate or lacks_tag or (is_online and self._tries_new_key())
         is_due = is_due or (is_online and gains_by_renewal(node.trust, former))
         is_due = is_due or service.is_own_mark_due()
-        for letter in await node.identity.renewal.due_letters(is_leaf_missing=is_due):
+        is_due = is_due or (is_online and self._asks_silent_issuer())
+        letters = await node.identity.renewal.due_letters(is_leaf_missing=is_due)
+        if not any(letter.kind == RENEW_NODE for letter in letters):
+            self._declined = (b"", "")
+        for letter in letters:
             await self.renew(letter)
         if node.own.record != former:  # the agents that this node issued may now last longer
             for letter in await node.identity.renewal.due_letters():
@@ -131,6 +159,23 @@ class Renewer:
         self._new_keys_left -= tries
         return tries
 
+    def _asks_silent_issuer(self) -> bool:
+        """Whether to renew early, because the linked nodes of this organisation send no statements.
+
+        A restored issuer withholds them, and gives its reason only when it declines a renewal.
+        """
+        node = self._node
+        network = node.network
+        is_silent = not network.is_fresh_within_org() and any(
+            network.is_connected(contact.peer) for contact in network.org_contacts()
+        )
+        if not is_silent or node.identity.issuer_service.is_open:
+            self._silence = None
+            return False
+        now_us = clocks.read().monotonic_us
+        since_us, record = self._silence = self._silence or (now_us, node.own.record)
+        return now_us - since_us >= UNANSWERED_US and record == node.own.record
+
     async def renew_for_reading(self) -> None:
         """Renews agent records in memory, so that they can recall from a read-only home.
 
@@ -152,7 +197,10 @@ class Renewer:
         reply, errors = await self.request(letter, is_online=self._asks_other_nodes(letter))
         if reply is not None:
             await self.accept(reply)
-        elif errors:
+            return
+        if letter.kind == RENEW_NODE:
+            self.note_answers(letter, errors)
+        if errors:
             reasons = [*map(str, errors)]
             self._node.log.write("warning", "renewal_unanswered", kind=letter.kind, reason=reasons)
 

@@ -28,6 +28,7 @@ from hive.node.identity.records import (
     new_identity_request,
     upcoming_datagram_key,
 )
+from hive.node.identity.renewer import Renewer
 from hive.node.identity.rotation import NOTHING_BEGUN, Rotating, member, signed_by_issuer
 from hive.node.issuer.client import ask_for_renewal
 from hive.node.issuer.messages import RenewalLetter, RenewalReply
@@ -52,6 +53,7 @@ class Copy(Rotating, Protocol):
     keyring: FileKeyring
     stop: trio.Event
     has_new_identity: bool
+    renewer: Renewer
 
 
 async def take_new_identity(node: Copy, *, is_online: bool) -> bool:
@@ -156,6 +158,7 @@ async def _granted(node: Copy, letter: RenewalLetter, *, is_online: bool) -> Ren
         )
         if granted is not None:
             return granted
+        node.renewer.note_answers(letter, errors)
         heard = [str(error) for error in errors]
     node.log.write("warning", "rebirth_unanswered", reason=heard)
     return None

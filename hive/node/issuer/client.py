@@ -12,6 +12,8 @@ from typing import Final
 
 from hive.errors import HiveError, MalformedFrame, NotPermitted, TransportError
 from hive.node.issuer.messages import (
+    FOREIGN_RECORD,
+    NO_ISSUER_KEY,
     PAGES_WANTED,
     UNKNOWN_RECORD,
     UPLOAD_PAGE_COUNT,
@@ -30,6 +32,14 @@ from hive.trust.seals.head_tree import HeadPage
 
 SEAL_DEADLINE_S: Final = 60
 """For a paged seal, which the issuer first compares with the holders' logs."""
+
+
+class IssuerDeclined(NotPermitted):
+    """An issuer has refused a request. Every release sends its reason as text."""
+
+    def __init__(self, address: str, untrusted_reason: str) -> None:
+        self.reason = "".join(filter(str.isprintable, untrusted_reason))
+        super().__init__(f"{address}: {self.reason}")
 
 
 async def upload_pages(
@@ -92,8 +102,15 @@ async def ask_for_renewal(
             return reply, heard
         if reply.refusal and reply.records and on_evidence:
             await on_evidence(reply.records)
-        heard.append(NotPermitted(f"{address}: {reply.refusal or 'no record of the key'}"))
+        heard.append(_refusal_error(address, reply.refusal))
     return None, heard
+
+
+def _refusal_error(address: str, refusal: str) -> NotPermitted:
+    """A node that is not this organisation's issuer refuses too, but declines nothing."""
+    if not refusal or refusal.startswith((NO_ISSUER_KEY, FOREIGN_RECORD)):
+        return NotPermitted(f"{address}: {refusal or 'no record of the key'}")
+    return IssuerDeclined(address, refusal)
 
 
 def not_granted_error(what: str, heard: Sequence[HiveError]) -> HiveError:

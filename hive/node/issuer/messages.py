@@ -27,6 +27,9 @@ ANSWER_BYTES_MAX: Final = SEAL_BYTES_MAX + 256 * 1024
 LEAF_BYTES_MAX: Final = 8_192
 UNKNOWN_RECORD: Final = "the record is unknown to this node"
 """The refusal that makes a client retry with `RenewalWithChain`."""
+NO_ISSUER_KEY: Final = "this node holds no valid issuer key"
+FOREIGN_RECORD: Final = "the record belongs to another organisation"
+"""With `NO_ISSUER_KEY`, the refusals that tell a client that it has not reached its issuer."""
 PAGES_WANTED: Final = "send the pages of the seal"
 """The refusal that makes a client send `PageUpload`s, and then its `RotationLetter` again."""
 UPLOAD_PAGE_COUNT: Final = 12

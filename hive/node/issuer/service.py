@@ -29,6 +29,8 @@ from hive.node.issuer.co_owners import with_co_owners
 from hive.node.issuer.messages import (
     FIND_AGENT,
     FIND_NODE,
+    FOREIGN_RECORD,
+    NO_ISSUER_KEY,
     PROMOTION,
     REBIRTH,
     RENEW_AGENT,
@@ -195,7 +197,7 @@ class IssuerService:
         found = self.issuer()
         if found is None:
             raise self.closed or NotPermitted(
-                "this node holds no valid issuer key",
+                NO_ISSUER_KEY,
                 hint="run this on the node that holds your organisation's issuer key",
             )
         return found
@@ -629,7 +631,7 @@ class IssuerService:
         if old is None or chain is None:
             raise StateError(UNKNOWN_RECORD)
         if chain.org != parent.record.org:
-            raise NotPermitted("the record belongs to another organisation")
+            raise NotPermitted(FOREIGN_RECORD)
         if self.trust.is_locally_revoked(chain):
             raise NotPermitted("the record was revoked", hint=REVIVAL_HINT)
         is_other_node = isinstance(old.record, NodeRecord) and chain.identity != self._own.inception

@@ -134,7 +134,7 @@ async def require_admissible(
         return Admission([], is_allowed=True)
     kinds = [each.kind for each in summaries]
     settings = (node.settings, *pool_settings)
-    _require_interest(node, settings, namespace, kinds)
+    require_interest(node, settings, namespace, kinds)
     try:
         sets_expiry = any(each.sets_expiry for each in summaries)
         is_allowed = require_rights(node, agent, namespace, kinds, sets_expiry)
@@ -248,7 +248,7 @@ def require_sayable(draft: Draft) -> bytes:
         ) from None
 
 
-def _require_interest(
+def require_interest(
     node: Admitting, settings: Sequence[NodeConfig], namespace: str, kinds: Sequence[Kind]
 ) -> None:
     """Refuses a write outside a strict interest, except a forget in a namespace stored here."""

@@ -1,20 +1,41 @@
-"""Says whether a node is current: whether its answers can be taken at face value.
+"""Says what keeps a node from serving a call with current data.
 
-The readiness probes, `hive doctor` and every answer ask `doubts`, so they cannot disagree. It runs
-for each read, so a healthy node's checks must touch neither the disk nor the store.
+`obstacles` is the one source of the readiness probes, the warnings of an answer, the explanation of
+a refusal and these findings in `hive doctor`, so they cannot disagree. Each obstacle is a finding:
+
+| Its `stops` has | A read | The probes |
+|---|---|---|
+| `reads` | Fails, or warns | Both fail |
+| Only `writes` | Is not affected | `/readyz` fails |
+| Nothing | Warns, if it is an obstacle of reads | Both pass |
+
+An obstacle that a partner can cause never stops reads, because it could then stop all of an
+organisation's nodes at once. The obstacles of reads are checked for each read, so on a healthy node
+those checks must touch neither the disk nor the store.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
-from hive.node.monitoring import backlog, pool
-from hive.node.monitoring.federation import fleet, shared_state
-from hive.node.monitoring.resources import disk, postgres, search
+from hive.errors import Refused
+from hive.node.monitoring import backlog, missing_writes, pool
+from hive.node.monitoring.federation import fleet, own_record, recovery, shared_state
+from hive.node.monitoring.refused_writes import write_findings
+from hive.node.monitoring.resources import disk, postgres, search, store
 from hive.node.node import Node
-from hive.node.reporting.findings import READS, WRITES, Code, Finding, stopping
+from hive.node.reporting.findings import READS, WRITES, Calls, Code, Finding, stopping
 from hive.node.retirement import gate
+from hive.protocol import refusals
+
+_AFTER_FAILED_RENEWAL: Final = (
+    refusals.LEAF_NOT_VALID.code,
+    refusals.NO_LEASE.code,
+    refusals.NOT_FRESH.code,
+    refusals.WRITER_NOT_VALID.code,
+)
+"""The refusals whose own remedies blame the network when a renewal fails for another reason."""
 
 OVERFLOW: Final = (
     "This node has more forgets waiting for their logs than it can track, so its answers may "
@@ -25,20 +46,75 @@ OLDER_SENDER: Final = (
 )
 
 
-def doubts(node: Node, may_read: Callable[[str], bool] = lambda namespace: True) -> list[Finding]:
-    """Why the node is not current, for a reader of these namespaces; empty if it is.
+def _everything(prefix: str) -> bool:
+    return True
 
-    A finding with `stops` makes the node not ready for reads. Missing forgets do not, because a
-    partner can cause them on all of an organisation's nodes at once.
+
+def obstacles(
+    node: Node, calls: Calls, namespace: str = "", may_read: Callable[[str], bool] = _everything
+) -> list[Finding]:
+    """The obstacles of one kind of call, the worst first. Call it on the event loop.
+
+    Without a `namespace`, reads cover everything and writes go to the default namespace.
+    `may_read` says whether the caller can read anything at or below a prefix.
     """
+    found = _node_findings(node)
+    if calls == WRITES:
+        refused = write_findings(node, [namespace or node.settings.namespace], all_agents=False)
+        found = [finding for finding in found if WRITES in finding.get("stops", ())]
+        return found + write_obstacles(node, refused, found)
+    found += _missing_forget_findings(node, may_read)
+    if any("stops" in finding for finding in found):  # it already says that data may be missing
+        return found
+    return found + missing_writes.findings(node, namespace, may_read)
+
+
+def is_ready_for_reads(node: Node) -> bool:
+    return not any("stops" in finding for finding in _node_findings(node))
+
+
+def write_obstacles(node: Node, refused: Sequence[Finding], known: list[Finding]) -> list[Finding]:
+    """Completes the result of `write_findings`. `known` are the obstacles that the caller has."""
+    codes = {finding["code"] for finding in known}
+    found = [*refused, *store.size_findings(node), *disk.write_findings(node)]
+    return [
+        {**finding, "remedy": _remedy(node, finding["code"]) or finding["remedy"]}
+        for finding in (*found, *pool.disk_findings(node))
+        if finding["code"] not in codes
+    ]
+
+
+def explain(node: Node, error: Refused) -> None:
+    """Gives a refusal the remedy that its finding has."""
+    departure = node.identity.departure.own if error.reason == refusals.REVOKED.code else None
+    if departure and not node.identity.removal.own:
+        error.hint = (
+            f"{departure}. Agents that it has not revoked can still use its private "
+            "namespaces, and `hive init --move` makes this home independent again"
+        )
+    error.hint = _remedy(node, error.reason) or error.hint
+
+
+def _remedy(node: Node, code: str) -> str:
+    """For a refusal that only follows from a failed renewal, the remedy of that failure."""
+    if code not in _AFTER_FAILED_RENEWAL:
+        return ""
+    if own_record.is_valid(node) and node.network.is_fresh_within_org():
+        return ""
+    cause = own_record.renewal_obstacle(node)
+    return cause["remedy"] if cause else ""
+
+
+def _node_findings(node: Node) -> list[Finding]:
+    """The obstacles of reads that do not depend on the namespace. Only these can stop reads."""
     found = [
         *fleet.outage_findings(node),
-        *disk.read_outage_findings(node),
+        *own_record.outage_findings(node),
         *search.outage_findings(node),
         *postgres.outage_findings(node),
         *pool.outage_findings(node),
         *shared_state.outage_findings(node),
-        *_missing_forget_findings(node, may_read),
+        *recovery.revert_findings(node),
     ]
     if node.write_gate.is_closed:
         found.append(stopping(Code.STOPPING.finding(gate.CAUSE, gate.REMEDY), READS, WRITES))
@@ -48,10 +124,6 @@ def doubts(node: Node, may_read: Callable[[str], bool] = lambda namespace: True)
     return found
 
 
-def is_ready_for_reads(node: Node) -> bool:
-    return not any("stops" in doubt for doubt in doubts(node))
-
-
 def _missing_forget_findings(node: Node, may_read: Callable[[str], bool]) -> list[Finding]:
     statistics = node.facades.statistics
     if any(map(may_read, statistics.overflowed_namespaces())):
@@ -59,8 +131,6 @@ def _missing_forget_findings(node: Node, may_read: Callable[[str], bool]) -> lis
         return [Code.FORGETS_MISSING.finding(OVERFLOW, remedy)]
     if not statistics.has_neighbour_without_early_forgets():
         return []
-    if node.store.write_failure:  # without health probes, nothing else would clear it
-        node.nursery.start_soon(disk.retry_disk, node)
     is_behind = (
         node.store.write_failure is not None
         or backlog.measure(node).is_behind

@@ -37,7 +37,8 @@ async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
     """Every finding, errors first. `surveyed` are those that needed answers of other nodes."""
     await search.try_search(node)
     await embedder.try_model(node)
-    await trio.to_thread.run_sync(try_write, node.store)
+    if not node.driver.is_commit_late:  # the trial would wait too
+        await trio.to_thread.run_sync(try_write, node.store)
     common = health.common_findings(node, write_findings(node))
     stolen = stolen_keys.findings(node, clocks.read().wall_us // 1_000)
     return await trio.to_thread.run_sync(_report, node, [*common, *stolen, *surveyed])

@@ -3,8 +3,8 @@
 Each reader gets as many of them as it can afford, and each set includes the one before:
 
 - `outages` are the findings that stop reads or writes. `/readyz` and `hive_ready` follow them, and
-  load balancers and clients with several URLs follow `/readyz`. Those that stop reads come from
-  `currency.doubts`.
+  load balancers and clients with several URLs follow `/readyz`. They come from
+  `currency.obstacles`.
 - `findings` are all that need no scan of the store. Each is a sample of `hive_health_findings`,
   on which the shipped alerts fire.
 - `hive.node.monitoring.doctor` adds the scans, and checks every agent.
@@ -16,6 +16,7 @@ Postgres follower and the device monitor poll; `retry_disk` and `watch_endpoint`
 from __future__ import annotations
 
 from collections.abc import Sequence
+from operator import itemgetter
 from typing import Final
 
 from hive.node import clocks
@@ -35,6 +36,7 @@ from hive.node.monitoring.federation import (
     expiry,
     fleet,
     membership,
+    own_record,
     partners,
     policy_checks,
     recovery,
@@ -58,19 +60,28 @@ from hive.node.monitoring.resources import (
 )
 from hive.node.monitoring.resources.disk import retry_disk as retry_disk
 from hive.node.node import Node
-from hive.node.reporting.findings import READS, Code, Finding, since_start
+from hive.node.reporting.findings import READS, WRITES, Code, Finding, since_start
 from hive.wire.clock import SECOND_US
 
 CUT_OFF_COUNT_MAX: Final = 256
 ENDPOINT_TRIAL_US: Final = 60 * SECOND_US
+_EXPLAINS: Final = {
+    Code.ORG_HELD_BACK.label: (Code.WRITES_OVER_QUOTA.label,),
+    Code.RENEWAL_DECLINED.label: (
+        Code.ISSUER_UNREACHABLE.label,
+        Code.NODES_ABSENT.label,
+        Code.RENEWAL_OVERDUE.label,
+        Code.VOTER_LOST.label,
+    ),
+}
+"""Peers refuse an expired node, so a declined renewal also looks like a fault of the network."""
 
 
 def outages(node: Node, *, for_reads: bool = False) -> list[Finding]:
     """The findings that make the node not ready; with `for_reads`, only those that stop reads."""
-    found = currency.doubts(node)
+    found = currency.obstacles(node, READS)
     if not for_reads:
-        found += write_findings(node, namespace_count_max=1, all_agents=False)
-        found += _storage_checks(node)
+        found += [finding for finding in currency.obstacles(node, WRITES) if finding not in found]
     return [finding for finding in found if "stops" in finding]
 
 
@@ -94,18 +105,18 @@ def findings(node: Node) -> list[Finding]:
 def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
     """The checks of both a scrape and `hive doctor`. A new check belongs here."""
     now_ms = clocks.read().wall_us // 1_000
-    on_reads = currency.doubts(node)
+    on_reads = currency.obstacles(node, READS)
     if not fleet.has_looked(node):  # a first catch-up is expected in a node's first seconds
         on_reads = [finding for finding in on_reads if finding["code"] != Code.FIRST_CATCH_UP.label]
     if any(READS in finding.get("stops", ()) for finding in on_writes):  # `revoked` says more
         on_reads = [finding for finding in on_reads if finding["code"] != Code.NODE_REMOVED.label]
-    return [
+    found = [
         *expiry.ending_findings(node, now_ms),
         *expiry.overdue_findings(node, now_ms),
-        *on_writes,
+        *own_record.declined_findings(node),
+        *currency.write_obstacles(node, on_writes, on_reads),
         *partners.findings(node),
         *renewals.findings(node, now_ms),
-        *_storage_checks(node),
         *on_reads,
         *postgres.findings(node),
         *disk.space_findings(node),
@@ -137,6 +148,15 @@ def common_findings(node: Node, on_writes: Sequence[Finding]) -> list[Finding]:
         *coordination.findings(node),
         *pool.findings(node),
     ]
+    return _without_consequences(found)
+
+
+def _without_consequences(found: list[Finding]) -> list[Finding]:
+    """Drops the findings that another one explains, and those that two checks have made."""
+    explained = {code for finding in found for code in _EXPLAINS.get(finding["code"], ())}
+    identity_of = itemgetter("code", "cause", "detail")
+    distinct = {identity_of(finding): finding for finding in found}
+    return [finding for finding in distinct.values() if finding["code"] not in explained]
 
 
 def watch_endpoint(node: Node) -> None:
@@ -147,10 +167,6 @@ def watch_endpoint(node: Node) -> None:
     is_watched = node.address is not None and node.storage.embedding.is_remote
     if is_watched and node.metrics.take_trial("embedder", ENDPOINT_TRIAL_US):
         node.nursery.start_soon(embedder.try_model, node)
-
-
-def _storage_checks(node: Node) -> list[Finding]:
-    return store.size_findings(node) + disk.write_outage_findings(node) + pool.disk_findings(node)
 
 
 def _defect_findings(node: Node) -> list[Finding]:

@@ -16,6 +16,7 @@ from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding, sentence
 from hive.node.reporting.logs import UPGRADE_HINT, described
 from hive.transport.datagrams.udp import UdpConfig
+from hive.trust.identity.departures import departures
 from hive.wire.version import OWN
 
 ADDRESSES_SHOWN_MAX: Final = 4
@@ -121,10 +122,16 @@ def _alone(node: Node) -> list[Finding]:
 
 
 def _is_last_node(node: Node) -> bool:
-    """Whether the only organisation has removed all its other nodes, whose addresses remain."""
-    others = [entry for entry in node.roster.entries() if entry.member.node != node.own.inception]
-    knows_all = node.trust.org_count == 1 and node.identity.issuer_service.is_open
-    return knows_all and bool(others) and all(entry.is_removed for entry in others)
+    """Whether every partner and every other node was removed, although their addresses remain."""
+    own = node.own
+    gone_count = len(departures(node.trust))
+    others = [
+        entry
+        for entry in node.roster.entries()
+        if entry.member.org == own.org and entry.member.node != own.inception
+    ]
+    knows_all = node.trust.org_count - gone_count == 1 and node.identity.issuer_service.is_open
+    return knows_all and bool(others or gone_count) and all(entry.is_removed for entry in others)
 
 
 def _knows_others(node: Node) -> bool:

@@ -10,6 +10,7 @@ from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
 from hive.node.identity import removal
 from hive.node.monitoring import writes
+from hive.node.monitoring.federation import own_record
 from hive.node.monitoring.federation.fleet import is_removed
 from hive.node.node import Node
 from hive.node.reporting.findings import (
@@ -30,27 +31,26 @@ from hive.trust.records import (
     RevocationRecord,
 )
 from hive.trust.revocation import ROTATED
-from hive.wire.clock import HLC_AHEAD_MS_MAX, iso_time
 from hive.wire.ids import Inception, RecordId
 
 NO_AGENT: Final = "This node has no agent, so it cannot write or recall memories."
 
 
 def write_findings(
-    node: Node, *, namespace_count_max: int = writes.NAMESPACE_COUNT_MAX, all_agents: bool = True
+    node: Node, namespaces: Sequence[str] = (), *, all_agents: bool = True
 ) -> list[Finding]:
-    """The findings about refused writes.
+    """The findings about refused writes, by default to each of the default agent's prefixes.
 
     A finding is an error if the default agent cannot write to the default namespace, and a warning
     if only other writes are refused. An error stops writes unless it concerns that agent alone.
     """
     now = clocks.read()
-    found = _clock_findings(node, now.wall_us // 1_000)
+    found = own_record.clock_findings(node)
     if found:
         return [stopping(found[0], WRITES)]  # the other findings would be its consequences
     if node.network.is_clock_ahead():
         found.append(from_reason("error", refusals.CLOCK_AHEAD, ""))
-    outcomes = writes.default_writes(node, namespace_count_max)
+    outcomes = writes.default_writes(node, namespaces=namespaces)
     if not node.network.is_fresh():
         stale = Refusal(refusals.NOT_FRESH, node.network.describe_freshness())
         detail = writes.with_nodes(node, stale, node.settings.namespace).detail
@@ -105,7 +105,10 @@ def _unusable_agents(
 def _namespace_findings(
     node: Node, outcomes: Mapping[str, Refusal | None], reported: Sequence[Finding]
 ) -> list[Finding]:
-    """The refusals that no finding about the whole node explains."""
+    """The refusals that no finding about the whole node explains.
+
+    An intended refusal counts only in the default namespace, or in the only one that was tried.
+    """
     codes = [each["code"] for each in reported if each["severity"] == "error"]
     codes += [refusals.NOT_FRESH.code, refusals.STORE_FULL.code]
     severities: dict[Refusal, Severity]
@@ -115,7 +118,7 @@ def _namespace_findings(
             continue
         if name == node.settings.namespace:
             severities[refusal] = "error"
-        elif refusal.reason not in writes.INTENDED:
+        elif refusal.reason not in writes.INTENDED or len(outcomes) == 1:
             severities.setdefault(refusal, "warning")
     found = []
     for refusal, severity in severities.items():
@@ -123,25 +126,6 @@ def _namespace_findings(
         is_outage = severity == "error" and refusal.reason.fault is Fault.OURSELVES
         found.append(stopping(finding, WRITES) if is_outage else finding)
     return found
-
-
-def _clock_findings(node: Node, now_ms: int) -> list[Finding]:
-    """Reports a clock that is behind the start of the node's own records."""
-    chain = node.trust.chain_of(node.own.record)
-    ahead_ms = chain.not_before_ms - now_ms if chain else 0
-    if ahead_ms <= HLC_AHEAD_MS_MAX:
-        return []
-    return [
-        Code.CLOCK_BEHIND.finding(
-            cause="This node's records are not valid yet: this machine's clock is behind, or was "
-            "ahead when they were signed.",
-            remedy="Synchronise this machine's clock (NTP). If it is right, the home was made "
-            "under a wrong clock: run `hive export -o all.jsonl`, then `hive import all.jsonl` in "
-            "a new home.",
-            detail=f"they become valid at {iso_time(now_ms + ahead_ms)}",
-            severity="error",
-        )
-    ]
 
 
 def _agent_findings(node: Node) -> list[Finding]:

@@ -10,13 +10,17 @@ up to 32 namespaces: the default one, the agent's prefixes and those with a poli
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from hive.errors import StateError
+from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Head
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
 from hive.node.concurrency.waiting import until
+from hive.node.memories.admission import require_interest
 from hive.node.monitoring.federation.lost_voters import lease_remedy
 from hive.node.node import Node
 from hive.node.presentation.labels import NAME_COUNT_MAX as NAME_COUNT_MAX
@@ -42,7 +46,16 @@ COPIED_STORE: Final = Reason(
     "revoked, the issuer refuses: `hive join` with a new invite in a new home, and give this home "
     "to `hive retire NAME --from HOME` on the first node or a standby.",
 )
+EXCLUDED_BY_SETTING: Final = Reason(
+    "excluded_by_setting",
+    5,
+    Fault.NOBODY,
+    "A setting of this node, or of another node of its pool, excludes the namespace.",
+    "Correct that setting, or write in another namespace. `namespace` in config.toml sets the "
+    "default one.",
+)
 INTENDED: Final = (
+    EXCLUDED_BY_SETTING,
     refusals.NOT_COVERED,
     refusals.NOT_A_HOLDER,
     refusals.NAMESPACE_RETIRED,
@@ -58,14 +71,31 @@ def write_refusal(node: Node, agent: Inception, namespace: str) -> Refusal | Non
     """Why a short `remember` would be refused now. Call it on the event loop."""
     if node.is_copy:
         return Refusal(COPIED_STORE)
-    refusal = node.writes.refusal(agent, namespace)
+    refusal = _setting_refusal(node, namespace) or node.writes.refusal(agent, namespace)
     if refusal is None and (usage := node.store.usage()).is_full:
         return Refusal(refusals.STORE_FULL, f"{usage.bytes_used} bytes used")
     return refusal and with_nodes(node, refusal, namespace)
 
 
-def default_writes(node: Node, count_max: int = NAMESPACE_COUNT_MAX) -> dict[str, Refusal | None]:
-    """The default agent's outcome by namespace, the default one first; empty without an agent."""
+def _setting_refusal(node: Node, namespace: str) -> Refusal | None:
+    """The checks of a write that precede ingress, and depend only on settings."""
+    others = node.pool.voting.settings.of_others() if node.pool else ()
+    try:
+        require_interest(node, (node.settings, *others), namespace, [Kind.MEMORY])
+        if node.pool:
+            node.pool.require_allowed_region(namespace)
+    except StateError as error:
+        return Refusal(EXCLUDED_BY_SETTING, f"{namespace}: {error.hint}")
+    return None
+
+
+def default_writes(
+    node: Node, count_max: int = NAMESPACE_COUNT_MAX, *, namespaces: Sequence[str] = ()
+) -> dict[str, Refusal | None]:
+    """The default agent's outcome by namespace; empty without an agent.
+
+    Without `namespaces`, it tries the default one first, and then the agent's prefixes.
+    """
     now_ms = clocks.read().wall_us // 1_000
     agent = node.agents.find(node.settings.agent)
     record = node.agents.record_of(agent) if agent else None
@@ -74,7 +104,8 @@ def default_writes(node: Node, count_max: int = NAMESPACE_COUNT_MAX) -> dict[str
         return {}
     others = (*(each.prefix for each in chain.capabilities), *node.facades.policies.prefixes)
     allowed = (each for each in others if chain.allows(REMEMBER, each, node.own.region, now_ms))
-    names = list(filter(is_namespace, dict.fromkeys((node.settings.namespace, *allowed))))
+    wanted = namespaces or (node.settings.namespace, *allowed)
+    names = list(filter(is_namespace, dict.fromkeys(wanted)))
     return {name: write_refusal(node, agent, name) for name in names[:count_max]}
 
 

@@ -84,6 +84,7 @@ class Code(Enum):
     ALONE = Row("alone", DATA, step=0)
     BEHIND = Row("behind", DEGRADED, step=0, alert="HiveBehind")
     CAPTURE_FAILED = Row("capture_failed", SERVICE, step=13)
+    CATCHING_UP = Row("catching_up", DEGRADED, step=0, alert="HiveNotReady")
     CELL_FULL = Row("cell_full", DEGRADED, step=0)
     CLAIMS_STALLED = Row("claims_stalled", SERVICE, step=0, alert="HiveStalled")
     CLOCK_BEHIND = Row("clock_behind", SERVICE, step=6)
@@ -103,6 +104,7 @@ class Code(Enum):
     DEFECT = Row("defect", DEGRADED, step=0, exports_zero=True)
     DEPARTED = Row("departed", SERVICE, step=8)
     DISK_FULL = Row("disk_full", SERVICE, dependency="disk")
+    DISK_HUNG = Row("disk_hung", SERVICE, dependency="disk")
     DISK_LOW = Row("disk_low", DEGRADED, dependency="disk")
     DISPUTED_FORGET = Row("disputed_forget", DATA, step=5, is_scraped=False)
     EMBEDDER_UNAVAILABLE = Row("embedder_unavailable", DEGRADED, dependency="embedder")
@@ -130,6 +132,7 @@ class Code(Enum):
     LAPSED_WRITES_WITHHELD = Row("lapsed_writes_withheld", DEGRADED, step=5, is_scraped=False)
     LEASES_STALLED = Row("leases_stalled", SERVICE, step=0, alert="HiveStalled")
     NAME_UNRESOLVED = Row("name_unresolved", DEGRADED, step=0)
+    NAMESPACE_EXCLUDED = Row("namespace_excluded", SERVICE, step=5)
     NO_AGENT = Row("no_agent", SERVICE, step=5)
     NO_LEASE = Row("no_lease", SERVICE, step=refusals.NO_LEASE.step, dependency="voters")
     NODE_QUOTA_FILLING = Row("node_quota_filling", DEGRADED, step=0, alert="HiveNodeQuotaFilling")
@@ -141,9 +144,11 @@ class Code(Enum):
     ORG_ENDING = Row("org_ending", DEGRADED, step=6, alert="HiveCeremonyDue")
     ORG_HELD_BACK = Row("org_held_back", SERVICE, step=13, alert="HiveOrganisationHeldBack")
     ORG_KEY_OUTDATED = Row("org_key_outdated", DATA)
+    OUT_OF_CONTACT = Row("out_of_contact", DEGRADED, step=0, is_scraped=False)
     OUTBOX_REFUSED = Row("outbox_refused", SERVICE, step=13)
     OUTBOX_WAITING = Row("outbox_waiting", DEGRADED, step=13)
     PARTNER_EXPIRING = Row("partner_expiring", DEGRADED, step=6, alert="HivePartnerExpiring")
+    POLICIES_PENDING = Row("policies_pending", SERVICE, step=7)
     POOL_DEGRADED = Row("pool_degraded", DEGRADED, alert="HivePoolDegraded", exports_zero=True)
     POOL_DISK_FAILING = Row("pool_disk_failing", DATA)
     POOL_FORMING = Row("pool_forming", DEGRADED)
@@ -159,6 +164,9 @@ class Code(Enum):
     READ_FAILED = Row("read_failed", NO_HARM, is_scraped=False)
     RECEIPTS_STALLED = Row("receipts_stalled", SERVICE, step=0, alert="HiveStalled")
     RELOCATION_DELAYED = Row("relocation_delayed", DEGRADED, step=0)
+    RENEWAL_DECLINED = Row(
+        "renewal_declined", DEGRADED, dependency="issuer", alert="HiveRenewalFailing"
+    )
     RENEWAL_OVERDUE = Row(
         "renewal_overdue", DEGRADED, dependency="issuer", alert="HiveRenewalFailing"
     )
@@ -193,6 +201,7 @@ class Code(Enum):
     VOTER_LOST = Row("voter_lost", DEGRADED, step=0, dependency="voters", alert="HiveVoterLost")
     WRITES_CUT_OFF = Row("writes_cut_off", DATA, step=8)
     WRITES_HELD = Row("writes_held", DATA, step=12)
+    WRITES_OVER_QUOTA = Row("writes_over_quota", SERVICE, step=13)
 
     @property
     def label(self) -> str:

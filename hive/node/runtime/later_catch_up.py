@@ -73,11 +73,13 @@ class LaterCatchUp:
         node: Replica,
         presented_record: Callable[[], RecordId | None],
         renew_now: Callable[[], None],
+        is_issuer: Callable[[], bool],
     ) -> None:
         """`presented_record` is the record that peers get in handshakes."""
         self._node = node
         self._presented_record = presented_record
         self._renew_now = renew_now
+        self._is_issuer = is_issuer
         self._own = _Source()
         self._partners = _Source()
         self._observed_wall_us = 0
@@ -88,6 +90,8 @@ class LaterCatchUp:
         self._has_lost_commits = False
         self._renewed_us = 0
         self._was_expired_by_disk = False
+        self.has_backlog = False
+        """Whether writes waited at peers or in the inbox, at the last `observe`."""
         self.incomplete_namespaces: set[str] = set()
         """The namespaces that lacked deltas because of a quota, at the last `observe`."""
 
@@ -124,6 +128,8 @@ class LaterCatchUp:
             self._cut_off(self._partners)
         self._observed_wall_us = clocks.read().wall_us
         self.incomplete_namespaces = facades.statistics.over_quota_namespaces()
+        waits = self._node.driver.inbox.oldest_wait_us(clocks.read().monotonic_us)
+        self.has_backlog = bool(waits or network.held_push_count() or network.catch_up()[1])
 
     async def _try_disk(self) -> None:
         try:
@@ -153,7 +159,9 @@ class LaterCatchUp:
             self._observed_wall_us = clocks.read().wall_us
         if not is_valid:
             self._renewed_us = clocks.read().monotonic_us
-        if self._is_disk_failing or not is_valid or was_suspended:
+        is_disk_hung = node.driver.is_commit_late
+        self._has_lost_commits |= is_disk_hung
+        if self._is_disk_failing or is_disk_hung or not is_valid or was_suspended:
             self._cut_off(self._own, self._partners)
             return
         if self._own.state is not State.CURRENT and self._has_own_contact():
@@ -239,7 +247,7 @@ class LaterCatchUp:
         if self._has_lost_commits and self._own_links():
             return True
         others = {chain.identity for chain in marked_nodes(trust, own.org)} - {own.inception}
-        if self._was_expired_by_disk or not facades.network.is_signing_freshness:
+        if self._was_expired_by_disk or not self._is_issuer():
             members = facades.roster.local_members()
             others.update(member.node for member in members if member.org == own.org)
         return bool(others - {own.inception} - self._replaced_nodes())

@@ -25,7 +25,9 @@ def test_it_declines_before_the_charge(in_world, monkeypatch):
 
         doubt = stopping(Code.STOPPING.finding("It is stopping.", "Wait."), READS)
         with monkeypatch.context() as patch:
-            patch.setattr(currency, "doubts", lambda node, *_: [doubt] * ("acme" in node.own.name))
+            patch.setattr(
+                currency, "_node_findings", lambda node, *_: [doubt] * ("acme" in node.own.name)
+            )
             with pytest.raises(HiveError, match="is not ready for reads"):
                 await world.call("bell-1", "aggregate", namespace=JOBS, text="otter")
         assert (await world.call("bell-1", "aggregate_budget"))["budgets"] == before

@@ -261,11 +261,13 @@ def test_a_restore_skips_a_cut_off_memory_that_is_hidden(in_world):
 
 def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
     monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+    causes = (OVERFLOW, OLDER_SENDER)
 
     @in_world
     async def _(world):
         async def warnings():
-            return (await world.call(ACME, "list", prefix=SHARED)).get("warnings", [])
+            page = await world.call(ACME, "list", prefix=SHARED)
+            return [text for text in page.get("warnings", ()) if text.endswith(causes)]
 
         ids = [await remember(world, text) for text in ("one", "two")]
         await until(world, lambda: has_text(world, ids[-1]))
@@ -285,7 +287,7 @@ def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
         await world.advance(5)
         world.node(ACME).store.write_failure = StoreError("the disk was full")
         assert await warnings() == [f"{NOT_CURRENT} {OLDER_SENDER}"]
-        await world.advance(1)
+        await world.advance(3)
         assert await warnings() == []
 
         await flood(world, "metadata", 1_100)

@@ -5,13 +5,14 @@ from __future__ import annotations
 import shlex
 from itertools import islice
 
+from hive.errors import HiveError
 from hive.federation.file import current_orgs, holds_root
 from hive.memory.deltas.delta import Kind
 from hive.node import clocks
 from hive.node.credentials.tokens import CONFIRM_STEPS, REVERTED_HINT
 from hive.node.node import Node
 from hive.node.presentation.labels import NodeLabels, listed_names
-from hive.node.reporting.findings import Code, Finding, sentence
+from hive.node.reporting.findings import READS, WRITES, Code, Finding, sentence, stopping
 from hive.protocol.ports import all_cut_offs
 from hive.trust.identity.clones import sources_of
 from hive.trust.records import NodeRecord
@@ -64,19 +65,32 @@ def unconfirmed_members(node: Node) -> tuple[list[str], list[str]]:
     return sorted(nodes), sorted(partners)
 
 
+def _not_renewed(nodes: list[str], orgs: list[str]) -> str:
+    return f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else ""
+
+
+def revert_findings(node: Node) -> list[Finding]:
+    """The node is not ready while it refuses a token or a workload that it would have accepted."""
+    if not node.tokens.doubted_before_ms:
+        return []
+    found = Code.REVOCATIONS_UNCONFIRMED.finding(
+        cause="This home was reverted to a snapshot, and may lack later revocations and forgets. "
+        "It refuses the tokens, invites and workload rules that it had then.",
+        remedy=sentence(REVERTED_HINT),
+        detail=_not_renewed(*unconfirmed_members(node)),
+    )
+    try:
+        refuses_calls = node.tokens.has_doubted_token() or bool(node.workloads.rules.active)
+    except HiveError:  # a table that cannot be read accepts nobody
+        refuses_calls = True
+    return [stopping(found, READS, WRITES) if refuses_calls else found]
+
+
 def revocation_findings(node: Node) -> list[Finding]:
     """A finding while a restored node renews nobody else, or not everybody."""
+    if node.tokens.doubted_before_ms:  # `revert_findings` says more
+        return []
     nodes, orgs = unconfirmed_members(node)
-    detail = f"not renewed: {listed_names([*nodes, *orgs])}" if nodes or orgs else ""
-    if node.standbys.revocations.is_in_doubt:
-        return [
-            Code.REVOCATIONS_UNCONFIRMED.finding(
-                cause="This home was reverted to a snapshot, and may lack later revocations. It "
-                "refuses the tokens, invites and workload rules that it had then.",
-                remedy=sentence(REVERTED_HINT),
-                detail=detail,
-            )
-        ]
     is_in_doubt = node.access.confirmation.is_in_doubt(node.own.org)
     if not (is_in_doubt or nodes or orgs):
         return []
@@ -86,7 +100,7 @@ def revocation_findings(node: Node) -> list[Finding]:
             "It renews an earlier node or organisation only after a peer of another "
             "organisation than that one has confirmed them.",
             remedy=f"Start this node and such a peer. If there is none, {CONFIRM_STEPS}.",
-            detail=detail,
+            detail=_not_renewed(nodes, orgs),
             severity="warning" if is_in_doubt or nodes else "info",
         )
     ]
@@ -96,7 +110,7 @@ def contact_findings(node: Node) -> list[Finding]:
     """A warning once the offline window for other organisations' data has ended."""
     contact = node.identity.last_contact
     now_ms = clocks.read().wall_us // 1_000
-    if node.facades.departure.is_out or not contact.has_window_ended(now_ms):
+    if not contact.has_window_ended(now_ms) or node.facades.departure.is_out:
         return []
     return [
         Code.OFFLINE_WINDOW_ENDED.finding(

@@ -7,11 +7,9 @@ from typing import Final
 import trio
 
 from hive.memory.deltas.delta import DELTA_BYTES_MAX
-from hive.node import clocks
 from hive.node.config import MIB
 from hive.node.node import Node
 from hive.node.reporting.findings import (
-    READS,
     WRITES,
     Code,
     Finding,
@@ -22,7 +20,6 @@ from hive.node.reporting.findings import (
 from hive.node.storage.trial_write import try_write
 from hive.protocol import refusals
 from hive.store.lmdb.erasure.rewrite import spare_bytes
-from hive.trust.records import NodeRecord
 from hive.wire.clock import SECOND_US
 
 LOW_PERCENT: Final = 5
@@ -30,21 +27,19 @@ LOW_BYTES_MAX: Final = 1_024 * MIB
 """On a large volume, `LOW_PERCENT` would be far more than a small store needs."""
 TRIAL_US: Final = SECOND_US
 _REMEDY: Final = "Free space on the home's volume, or enlarge it."
+_HUNG: Final = Code.DISK_HUNG.finding(
+    "The disk has finished no commit for ten seconds, so writes wait.",
+    "Check the home's volume and its load. The node recovers by itself.",
+    severity="error",
+)
 
 
-def read_outage_findings(node: Node) -> list[Finding]:
-    """The node cannot renew its record without the disk, and peers refuse an expired record."""
-    if not _is_cut_off(node):
-        return []
-    cause = (
-        "This node's record has expired, because its disk takes no writes. Other nodes refuse it, "
-        "so its answers may lack later writes and include forgotten memories."
-    )
-    return [stopping({**found, "cause": cause}, READS, WRITES) for found in _failures(node)]
-
-
-def write_outage_findings(node: Node) -> list[Finding]:
-    return [] if _is_cut_off(node) else [stopping(found, WRITES) for found in _failures(node)]
+def write_findings(node: Node) -> list[Finding]:
+    """A pool's own watchdog reports a late commit."""
+    found = failures(node)
+    if not found and node.pool is None and node.driver.is_commit_late:
+        found = [_HUNG]
+    return [stopping(finding, WRITES) for finding in found]
 
 
 async def retry_disk(node: Node) -> None:
@@ -53,15 +48,7 @@ async def retry_disk(node: Node) -> None:
         await trio.to_thread.run_sync(try_write, node.store)
 
 
-def _is_cut_off(node: Node) -> bool:
-    presented = node.networking.listener.presented_record
-    signed = node.trust.signed(presented or node.own.record)
-    record = signed.record if signed else None
-    is_valid = isinstance(record, NodeRecord) and clocks.now_ms() <= record.not_after_ms
-    return not is_valid and node.governance.has_other_nodes()
-
-
-def _failures(node: Node) -> list[Finding]:
+def failures(node: Node) -> list[Finding]:
     """A full volume counts even while some commits still fit into the store's free pages."""
     if error := node.store.write_failure:
         found = from_reason("error", refusals.STORE_FAILED, str(error))
@@ -80,7 +67,7 @@ def space_findings(node: Node) -> list[Finding]:
     index_bytes = node.indexer.size_bytes + node.graph.size_bytes
     pass_bytes = store_bytes + spare_bytes(store_bytes) + index_bytes
     wanted_bytes = max(pass_bytes, min(LOW_BYTES_MAX, size_bytes * LOW_PERCENT // 100))
-    if free_bytes >= wanted_bytes or _failures(node):
+    if free_bytes >= wanted_bytes or failures(node):
         return []
     cause = "The disk is nearly full. Erasure passes fail first, and then writes."
     detail = f"{free_bytes / MIB:,.1f} MiB free; keep at least {wanted_bytes / MIB:,.1f} MiB free"
