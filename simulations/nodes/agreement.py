@@ -8,6 +8,7 @@ from typing import Final
 
 from hive.node import clocks
 from hive.node.node import Node
+from hive.node.runtime.later_catch_up import State
 from hive.protocol.state.digests import replica_digest
 from hive.wire.clock import SECOND_US
 
@@ -41,6 +42,9 @@ def _missing(node: Node) -> Iterator[str]:
         yield "has no valid record"
     if not node.network.is_fresh():
         yield "has no recent freshness statement"
+    catch_up = node.networking.listener.catch_up
+    if State.COMPARING in (catch_up.own_state(), catch_up.partner_state()):
+        yield "is catching up"
     due_us = node.peer.healing.deadline
     if due_us is not None and due_us < clocks.read().monotonic_us + REPAIR_PAUSE_US:
         yield "is repairing a fork"

@@ -48,6 +48,7 @@ from .script import (
     Step,
     agent_name,
 )
+from .self_reports import SelfReports
 from .session import Mismatch, Report, Session
 from .standbys.steps import STATE_VERBS, SharedState
 from .unattended import UnattendedRunner
@@ -176,6 +177,7 @@ class Runner:
         self._moves = Moves(session, self._clients.revoked)
         self._nodes = session.deployment.nodes
         self._deployment = DeploymentSteps(session, self._settler.settle)
+        self._self_reports = SelfReports(session, self._deployment.guarantees)
         self._hand_overs = HandOvers(session, self._settler, _configure)
         self._shared = SharedState(session, self._settler.settle)
         self._sources = Sources(session, self._clients)
@@ -196,6 +198,7 @@ class Runner:
                 counts[f"steps {await self._step(step)}"] += 1
             await self._world.advance(STEP_S)
             self._clients.check_commits()
+            await self._self_reports.check()
         await self._conclude()
         await self._deployment.conclude()
         await self._shared.conclude()

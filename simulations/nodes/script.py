@@ -98,6 +98,7 @@ CHOICES: Final[Mapping[str, tuple[str, ...]]] = {
     "regional": ("in-use",),
     "end": ("agent", "token", "text"),
     "way": ("regions", "holders", "residency", "peer-residency", "interest"),
+    "state": ("freed-disk", "mistyped-rule", "reverted"),
 }
 """The values of each option. The others (`of`, `ttl`, `seconds`, `days`) are numbers.
 
@@ -124,6 +125,7 @@ DEPLOYMENT_VERBS: Final[Mapping[str, tuple[str, str]]] = {
     "interrupt-reads": ("end peer ms", ""),
     "lose-namespace": ("way peer", ""),
     "revert-beside": ("peer", ""),
+    "misreport": ("state peer", ""),
 }
 ADDED_OPTIONS: Final = ("amid", "rule", "regional")
 """Only `simulations.nodes.deployments.generator` draws these."""

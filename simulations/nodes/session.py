@@ -5,11 +5,12 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from hashlib import sha256
 from typing import Any, Final
 
+from hive.errors import HiveError
 from hive.protocol.roster.members import EXPIRED_KEPT_MS
 
 from ..engine.measurements import Measurements
@@ -92,13 +93,20 @@ class Session:
         """By inception, in hex."""
         self.policies, self.keys = Policies(), OrderedKeys(self.observer)
         self.answers = sha256()
+        self.on_refusal: list[Callable[[str, Mapping[str, Any], HiveError], None]] = []
+        """Each gets the node, the arguments and the error of a call that has failed."""
         self._features: dict[str, set[str]] = defaultdict(set)
 
     async def call(self, node: str, operation: str, /, **arguments: Any) -> dict[str, Any]:
         self.report.call_count += 1
         self.report.operations.add(operation)
         call = self.world.call(node, operation, **arguments)
-        return await (self.meter.write(node, call) if operation in WRITE_OPERATIONS else call)
+        try:
+            return await (self.meter.write(node, call) if operation in WRITE_OPERATIONS else call)
+        except HiveError as error:
+            for check in self.on_refusal:
+                check(node, arguments, error)
+            raise
 
     def is_serving(self, node: str) -> bool:
         """Whether the node runs and, if it is in a pool, reaches a majority of that."""

@@ -21,6 +21,7 @@ from hive.trust.capability import covers_namespace
 from .. import operators
 from ..runner import run_checked
 from ..script import FOUNDER, Step
+from ..self_reports import SelfReports
 from ..session import Report, Session
 from .projects import Projects
 
@@ -55,6 +56,7 @@ class _Run:
         self._erased_at_source: set[str] = set()
         self._maybe_erased: set[str] = set()
         self._projects = Projects(session)
+        self._self_reports = SelfReports(session)
 
     async def run(self, script: Iterable[Step]) -> None:
         world = self._world
@@ -77,6 +79,7 @@ class _Run:
                     world.partition(step.node)
                 if step.verb != "partition":  # after a restart without peers, a node queues
                     await world.crash(step.node)
+            await self._self_reports.check()
         await self._check()
 
     async def _capture(self, step: Step) -> None:

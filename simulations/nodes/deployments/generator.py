@@ -14,6 +14,7 @@ from hive.wire.randomness import Stream
 from ..deployment_shapes import Deployment
 from ..script import CHOICES, FOUNDER, Step, is_sharing
 from .losses import possible_losses
+from .misreports import possible_states
 
 T = TypeVar("T")
 
@@ -23,6 +24,7 @@ RESTORE_PERCENT: Final = 30
 INTERRUPTION_PERCENT: Final = 40
 LOSS_PERCENT: Final = 40
 REVERT_PERCENT: Final = 50
+MISREPORT_PERCENT: Final = 50
 OPTION_OF: Final = {
     "deploy": "regional",
     "roll-setting": "rule",
@@ -44,6 +46,18 @@ def add_last_steps(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
     They come last, because the models could not follow a restore to a time before their policies.
     """
     return _Generator(stream, script).draw_last()
+
+
+def add_misreport(stream: Stream, script: Sequence[Step]) -> tuple[Step, ...]:
+    """Appends a step that tries a node's probes. A sharing model could not follow its faults."""
+    states = possible_states(Deployment.of(script))
+    is_possible = states and len(script) >= 3 * OPENING_COUNT and not is_sharing(script)
+    if not is_possible or stream.below(100) >= MISREPORT_PERCENT:
+        return tuple(script)
+    (state,) = stream.sample(list(states), 1)
+    ((node, peer),) = stream.sample(states[state], 1)
+    number = max(step.number for step in script) + 1
+    return (*script, Step(number, node, "misreport", {"state": state, "peer": peer}))
 
 
 class _Generator:

@@ -18,6 +18,7 @@ from .disruptions import Disruptions
 from .faults import LEASE_S, strike
 from .guarantees import REGIONAL_APP, Guarantees, Order
 from .losses import Losses
+from .misreports import misreport
 from .obstacles import Obstacles
 from .reverts import revert_beside_writer
 from .slow_reads import interrupt_reads
@@ -47,6 +48,7 @@ class DeploymentSteps:
         self._last_steps: dict[str, Callable[[Step], Awaitable[str]]] = {
             "interrupt-reads": partial(interrupt_reads, session),
             "lose-namespace": Losses(session, self.guarantees).run,
+            "misreport": partial(misreport, session),
             "revert-beside": partial(revert_beside_writer, session, self.guarantees),
         }
         self._is_region_in_use = False

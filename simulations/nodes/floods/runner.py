@@ -20,6 +20,7 @@ from hive.wire.ids import DeltaId
 
 from ..runner import run_checked
 from ..script import FOUNDER, Step
+from ..self_reports import SelfReports
 from ..session import Mismatch, Report, Session
 from .loads import flood_calls, resize_volume, restart_with
 
@@ -42,6 +43,7 @@ class _Run:
         self._flood_ids: dict[str, list[str]] = defaultdict(list)
         """By node, oldest first."""
         self._forgotten: list[DeltaId] = []
+        self._self_reports = SelfReports(session)
 
     async def run(self, script: Iterable[Step]) -> None:
         for step in script:
@@ -54,6 +56,7 @@ class _Run:
                 self._counts["partners' calls refused after a fault"] += 1
             await self._world.advance(SPREAD_S)
             await self._check_private_calls(step)
+            await self._self_reports.check()
         self._world.heal()
         await self._check_forgets()
         await self._world.advance(SPREAD_S)

@@ -16,6 +16,7 @@ from hive.node.concurrency.waiting import until
 
 from ..runner import run_checked
 from ..script import FOUNDER, Step
+from ..self_reports import SelfReports
 from ..session import Report, Session
 from ..world import SETTLE_S_MAX, World
 from .flows import FLOWS, HIDDEN, RELAY, Flow
@@ -26,9 +27,11 @@ GOSSIP_S: Final = 3
 def run_relays(seed: int, script: Iterable[Step]) -> Report:
     async def run(session: Session) -> None:
         await hide_all_but_relay(session.world)
+        self_reports = SelfReports(session)
         for step in script:
             if step.verb == "relayed":
                 await _run_step(session, step)
+                await self_reports.check()
 
     return run_checked(seed, run, None)
 

@@ -23,6 +23,7 @@ from .. import homes, operators
 from ..disk import Image
 from ..runner import run_checked
 from ..script import Step
+from ..self_reports import SelfReports
 from ..session import Report, Session
 from .procedures import Procedure
 from .script import ISSUERS
@@ -65,6 +66,7 @@ class RevocationRunner:
         """The issuers that retired their former identity, which cuts off what the backup lacked."""
         self._laptops: list[Laptop] = []
         self._secrets: list[str] = []
+        self._self_reports = SelfReports(session)
 
     async def run(self, script: Iterable[Step]) -> None:
         report = self._session.report
@@ -75,6 +77,7 @@ class RevocationRunner:
             act = getattr(self, f"_{step.verb.replace('-', '_')}")
             if step.node in self._issuers and await act(step):
                 self._session.note_fault(step.verb)
+            await self._self_reports.check()
 
     # Steps. Each returns False if it was skipped.
 

@@ -25,6 +25,7 @@ from ..life_cycle.settling import SWEEP_S
 from ..pools.templates import await_ready
 from ..runner import STEP_S, run_checked
 from ..script import CHOICES, DEPLOYMENT_VERBS, Step
+from ..self_reports import SelfReports
 from ..session import Report, Session
 from ..world import World
 from .checks import Checks
@@ -75,6 +76,7 @@ class _Runner:
         self._checks = Checks(session, self._model)
         self._invariants = Invariants(session, self._model)
         self._machines = Machines(session, self._model, self._checks)
+        self._self_reports = SelfReports(session, self._machines.deployment.guarantees)
         self._memories = MemorySteps(session, self._model, self._checks, self._machines)
         projects = ProjectSteps(session, self._model, self._machines)
         team = TeamSteps(session, self._model, self._checks, self._machines, projects)
@@ -115,6 +117,7 @@ class _Runner:
             else:
                 await self._world.advance(STEP_S)
             self._invariants.check_writes()
+            await self._self_reports.check()
             if self._is_serving(step.node):
                 with self._excusing_an_unready_pool():
                     for host in self._checks.hosts_on(step.node):

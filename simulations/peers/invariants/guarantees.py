@@ -81,6 +81,7 @@ PROMISES: Final[dict[str, str]] = {
     "M1": "a live, reachable node is not declared dead",
     "H1": "after healing, the overlay joins up and writes are accepted again",
     "H2": "after healing, traffic returns to its idle level, and no work was multiplied",
+    "H3": "a ready node serves current data or warns, and its findings match its refusals",
     "C1": "in a coordinated namespace, keys are linearizable and a claim has one holder",
     "C2": "the nodes of a pool answer like one node, also through restarts and failures",
     "N1": "a backlog shrinks while a link is up, and bulk data does not starve claims",

@@ -19,5 +19,5 @@ def test_every_implemented_guarantee_has_a_mutant() -> None:
     assert len({mutant.name for mutant in MUTANTS}) == len(MUTANTS)
     broken = {promise for mutant in MUTANTS for promise in mutant.promises}
     # P14 needs no mutant. The others have theirs in the tests of their scenarios.
-    elsewhere = {"P14", "P19", "P20", "G2", "C1", "C2", "N1", "N2", "S1", "S2", "L1"}
+    elsewhere = {"P14", "P19", "P20", "G2", "H3", "C1", "C2", "N1", "N2", "S1", "S2", "L1"}
     assert broken | elsewhere == set(PROMISES) - set(NOT_BUILT)

@@ -6,6 +6,7 @@ import pytest
 import trio
 
 from hive.node.credentials.tokens import TokenTable
+from hive.node.runtime.later_catch_up import State
 from hive.node.standbys.replica import Replica
 from hive.protocol.state.holding import Holding
 from simulations.nodes.script import ADDED_OPTIONS, CHOICES
@@ -16,6 +17,7 @@ SCENARIO = load("life-cycle")
 STANDBYS = "hive.node.standbys"
 GATE = "hive.api.read_gate.ReadGate"
 HOLDING = "hive.protocol.state.holding.Holding"
+CATCH_UP = "hive.node.runtime.later_catch_up.LaterCatchUp"
 NO_HIDING = {"hive.protocol.ingress.early_forgets.EarlyForgets.add": lambda *_, **__: None}
 SERVED = "forgotten text behind an obstacle"
 ACCEPTED = "a revoked token"
@@ -100,6 +102,24 @@ MUTANTS = {
         548,
         ACCEPTED,
     ),
+    "a freed disk is ready before the node has caught up": (
+        {
+            f"{CATCH_UP}.is_recovering_from_disk": lambda _: False,
+            f"{CATCH_UP}._state": lambda *_: State.CURRENT,
+        },
+        15,
+        "outdated data without a warning: freed-disk",
+    ),
+    "a pool member answers in silence without a namespace": (
+        {"hive.node.monitoring.missing_writes._residency_findings": lambda *_: []},
+        4,
+        "outdated data without a warning: mistyped-rule",
+    ),
+    "a reverted node is ready although it refuses its tokens": (
+        {"hive.node.credentials.tokens.TokenTable.has_doubted_token": lambda _: False},
+        10,
+        "a ready node refuses a",
+    ),
 }
 """Each undoes one fix. It has a seed that finds it, and the check that fails."""
 
@@ -113,9 +133,9 @@ def test_every_obstacle_is_drawn_for_forgets_and_for_revocations():
 
 
 @pytest.mark.integration
-def test_every_way_to_interrupt_a_read_or_lose_a_namespace_is_drawn():
+def test_every_variant_of_the_last_steps_is_drawn():
     steps = [step for seed in range(100) for step in case_of(SCENARIO, seed).script]
-    for option in ("end", "way"):
+    for option in ("end", "way", "state"):
         assert {step.options.get(option) for step in steps} == {None, *CHOICES[option]}
 
 
