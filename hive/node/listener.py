@@ -23,6 +23,7 @@ from hive.node.identity.renewal import CHECK_INTERVAL_S, RENEWAL_RETRIES
 from hive.node.identity.renewer import Renewer, Renewing
 from hive.node.identity.restore import Copy, await_new_identity
 from hive.node.issuer.server import IssuerServer
+from hive.node.later_catch_up import LaterCatchUp
 from hive.node.network.fallback import FallbackDatagrams
 from hive.node.network.links import Link, Links, free_port_like
 from hive.node.network.presets import datagram_config, link_config, stream_config
@@ -33,7 +34,6 @@ from hive.node.peer_cache import OrgPeers, PeerCache, parsed
 from hive.node.relay.messages import ForwardRequest, RelayPoll
 from hive.node.relay.polling import Poller
 from hive.node.runtime.first_catch_up import FirstCatchUp
-from hive.node.runtime.later_catch_up import LaterCatchUp
 from hive.node.runtime.maintenance.replication_lag import sample_lag
 from hive.node.standbys import channel
 from hive.node.standbys.agents.reports import AgentReports

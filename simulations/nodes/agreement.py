@@ -7,8 +7,8 @@ from functools import partial
 from typing import Final
 
 from hive.node import clocks
+from hive.node.later_catch_up import State
 from hive.node.node import Node
-from hive.node.runtime.later_catch_up import State
 from hive.protocol.state.digests import replica_digest
 from hive.wire.clock import SECOND_US
 

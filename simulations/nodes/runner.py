@@ -21,6 +21,7 @@ from hive.search.storage.segments import columns
 from ..peers.invariants.guarantees import Violation
 from .deployment_shapes import Deployment
 from .deployments.hand_overs import HandOvers
+from .deployments.self_reports import SelfReports
 from .deployments.setup import add_nodes, first_nodes
 from .deployments.steps import DeploymentSteps
 from .features import FAULTS
@@ -48,7 +49,6 @@ from .script import (
     Step,
     agent_name,
 )
-from .self_reports import SelfReports
 from .session import Mismatch, Report, Session
 from .standbys.steps import STATE_VERBS, SharedState
 from .unattended import UnattendedRunner

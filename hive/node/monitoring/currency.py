@@ -20,8 +20,8 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from hive.errors import Refused
-from hive.node.monitoring import backlog, missing_writes, pool
-from hive.node.monitoring.federation import fleet, own_record, recovery, shared_state
+from hive.node.monitoring import backlog, missing_writes, own_record, pool
+from hive.node.monitoring.federation import fleet, recovery, shared_state
 from hive.node.monitoring.refused_writes import write_findings
 from hive.node.monitoring.resources import disk, postgres, search, store
 from hive.node.node import Node

@@ -9,12 +9,12 @@ from collections.abc import Callable
 from typing import Final
 
 from hive.node import clocks
+from hive.node.later_catch_up import State
 from hive.node.monitoring import backlog
 from hive.node.monitoring.federation import recovery
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding
-from hive.node.runtime.later_catch_up import State
 from hive.policy.regions import admits
 
 MayRead = Callable[[str], bool]

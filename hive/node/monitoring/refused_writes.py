@@ -9,8 +9,7 @@ from typing import Final
 from hive.federation.renewal import ENROL_ANEW, ROTATED_AWAY, revoked_issuers
 from hive.node import clocks
 from hive.node.identity import removal
-from hive.node.monitoring import writes
-from hive.node.monitoring.federation import own_record
+from hive.node.monitoring import own_record, writes
 from hive.node.monitoring.federation.fleet import is_removed
 from hive.node.node import Node
 from hive.node.reporting.findings import (

@@ -19,9 +19,9 @@ from hive.errors import NotPermitted, QuorumNotMet, Refused
 from hive.trust.capability import covers_namespace
 
 from .. import operators
+from ..deployments.self_reports import SelfReports
 from ..runner import run_checked
 from ..script import FOUNDER, Step
-from ..self_reports import SelfReports
 from ..session import Report, Session
 from .projects import Projects
 

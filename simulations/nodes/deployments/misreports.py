@@ -18,11 +18,11 @@ from hive.node.monitoring import health
 from ..deployment_shapes import Deployment
 from ..pools.templates import await_ready, reconfigure
 from ..script import Step
-from ..self_reports import GUARANTEE
 from ..session import Session
 from .faults import strike
 from .guarantees import Order, retry
 from .http_calls import post
+from .self_reports import GUARANTEE
 from .setup import APP_AGENT
 
 POLL_S: Final = 0.25

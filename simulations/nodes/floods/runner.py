@@ -18,9 +18,9 @@ from hive.memory.deltas.log import State
 from hive.node.config import NodeConfig
 from hive.wire.ids import DeltaId
 
+from ..deployments.self_reports import SelfReports
 from ..runner import run_checked
 from ..script import FOUNDER, Step
-from ..self_reports import SelfReports
 from ..session import Mismatch, Report, Session
 from .loads import flood_calls, resize_volume, restart_with
 

@@ -14,9 +14,9 @@ import trio
 from hive.errors import HiveError
 from hive.node.concurrency.waiting import until
 
+from ..deployments.self_reports import SelfReports
 from ..runner import run_checked
 from ..script import FOUNDER, Step
-from ..self_reports import SelfReports
 from ..session import Report, Session
 from ..world import SETTLE_S_MAX, World
 from .flows import FLOWS, HIDDEN, RELAY, Flow

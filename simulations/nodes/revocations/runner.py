@@ -20,10 +20,10 @@ from hive.trust.offline_recall import RECALL_DAYS
 from hive.trust.records import DAY_MS
 
 from .. import homes, operators
+from ..deployments.self_reports import SelfReports
 from ..disk import Image
 from ..runner import run_checked
 from ..script import Step
-from ..self_reports import SelfReports
 from ..session import Report, Session
 from .procedures import Procedure
 from .script import ISSUERS

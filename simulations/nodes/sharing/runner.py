@@ -18,6 +18,7 @@ from hive.node.pool.service import PoolUnavailable
 
 from .. import homes
 from ..deployment_shapes import Deployment
+from ..deployments.self_reports import SelfReports
 from ..deployments.setup import add_nodes, first_nodes
 from ..life_cycle.clients import UNAVAILABLE
 from ..life_cycle.moves import check_inventory
@@ -25,7 +26,6 @@ from ..life_cycle.settling import SWEEP_S
 from ..pools.templates import await_ready
 from ..runner import STEP_S, run_checked
 from ..script import CHOICES, DEPLOYMENT_VERBS, Step
-from ..self_reports import SelfReports
 from ..session import Report, Session
 from ..world import World
 from .checks import Checks

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from hive.node.credentials.tokens import TokenTable
-from hive.node.runtime.later_catch_up import State
+from hive.node.later_catch_up import State
 from hive.node.standbys.replica import Replica
 from hive.protocol.state.holding import Holding
 from simulations.nodes.script import ADDED_OPTIONS, CHOICES
@@ -17,7 +17,7 @@ SCENARIO = load("life-cycle")
 STANDBYS = "hive.node.standbys"
 GATE = "hive.api.read_gate.ReadGate"
 HOLDING = "hive.protocol.state.holding.Holding"
-CATCH_UP = "hive.node.runtime.later_catch_up.LaterCatchUp"
+CATCH_UP = "hive.node.later_catch_up.LaterCatchUp"
 NO_HIDING = {"hive.protocol.ingress.early_forgets.EarlyForgets.add": lambda *_, **__: None}
 SERVED = "forgotten text behind an obstacle"
 ACCEPTED = "a revoked token"

@@ -5,7 +5,7 @@
 3. A finding has a cause in the simulated world.
 
 `check` runs after every step, and `Session.call` reports every refusal. The checks write nothing,
-because a model would have to follow those writes. `deployments.misreports` tries writes too.
+because a model would have to follow those writes. `misreports` tries writes too.
 """
 
 from __future__ import annotations
@@ -19,9 +19,9 @@ from hive.node.reporting.findings import READS, WRITES, Code, Finding
 from hive.protocol import refusals
 from hive.wire.clock import SECOND_US
 
-from .deployments.guarantees import PRIVATE_APP, Guarantees, Order
-from .machine import Machine
-from .session import Session
+from ..machine import Machine
+from ..session import Session
+from .guarantees import PRIVATE_APP, Guarantees, Order
 
 GUARANTEE: Final = "H3"
 STALE_US_MAX: Final = 50 * SECOND_US
