@@ -40,7 +40,6 @@ _DISK_CODES: Final = (
     *(Code.DISK_FULL.label, Code.DISK_HUNG.label),
     *(Code.STORE_FAILED.label, Code.POOL_DISK_FAILING.label),
 )
-_QUOTA_CODES: Final = (Code.WRITES_OVER_QUOTA.label, refusals.OVER_QUOTA.code)
 _LASTING_CODES: Final = (
     *(refusals.LOG_AHEAD.code, refusals.QUARANTINED.code, refusals.REVOKED.code),
     *(Code.REVOCATIONS_UNCONFIRMED.label, Code.OFFLINE_WINDOW_ENDED.label),
@@ -195,8 +194,8 @@ class SelfReports:
             case code if code in _DISK_CODES:
                 had_fault = is_recent and faults["full-disk"] + faults["hung-disk"] > 0
                 return volume.is_faulty or volume.size_bytes is not None or had_fault
-            case code if code in _QUOTA_CODES:
-                return bool(faults)
+            case Code.WRITES_OVER_QUOTA.label:
+                return is_recent or volume.size_bytes is not None or self._lacks_writes(node)
             case code if code in _LASTING_CODES:
                 return bool(faults) or node not in world.members
             case Code.NODE_REMOVED.label:
@@ -207,6 +206,16 @@ class SelfReports:
                 return not world.node(node).agents.find(settings.agent)
             case _:
                 return is_recent or node not in world.members
+
+    def _lacks_writes(self, node: str) -> bool:
+        own = self._world.node(node)
+        return any(
+            not own.store.has(head.delta)
+            for other in map(self._world.node, self._world.running)
+            for namespace in other.store.namespaces()
+            if own.access.may_hold(own.own.peer, namespace)
+            for head in other.store.heads(namespace)
+        )
 
 
 def _shows(page: Mapping[str, Any], order: Order) -> bool:
