@@ -45,7 +45,7 @@ def create(session: Session, **options: Any) -> None:
 @click.option("-a", "--agent", help="Only the tokens of this agent.")
 @click.option("--offset", type=click.IntRange(min=0), help="Results to skip.")
 def list_(session: Session, agent: str | None = None, offset: int | None = None) -> None:
-    """List tokens, oldest first and without their secrets."""
+    """List tokens without their secrets: the valid ones, then those that expired this week."""
     given = {"agent": agent, "offset": offset}
     found = session.call("token_list", **{name: each for name, each in given.items() if each})
     rows = [

@@ -113,8 +113,9 @@ class LoneKeyTable:
 
     commits_soon = False
 
-    def __init__(self, home: Path) -> None:
+    def __init__(self, home: Path, confirmed_ms: Callable[[], int] = clocks.now_ms) -> None:
         self._home = home
+        self._confirmed_ms = confirmed_ms
         self._opened: PoolTable | None = None
         self._has_imported = False
         self._trimmed_at_s = -math.inf
@@ -134,7 +135,7 @@ class LoneKeyTable:
             self._has_imported = True
         if trio.current_time() - self._trimmed_at_s >= TRIM_S:
             self._trimmed_at_s = trio.current_time()
-            await self._table.drop_old()
+            await self._table.drop_old(self._confirmed_ms())
         return self._table.get(attempt.table_key)
 
     def put(self, attempt: Attempt, value: bytes) -> None:

@@ -13,6 +13,8 @@ from hive.api.standby_delivery import find_with_standbys, not_stored
 from hive.errors import StoreError
 from hive.node.credentials.tokens import ID_DIGITS, StoredToken, is_expired, new_token, token_hash
 from hive.node.standbys.agents.tokens import SharedTokens
+from hive.trust.records import RevocationRecord
+from hive.trust.revocation import ROTATED
 from hive.wire.ids import Inception
 
 LIFETIME_S_MAX: Final = 100 * 365 * 86_400
@@ -42,7 +44,7 @@ class RevokedToken(TokenInfo):
 
 
 class TokenList(TypedDict):
-    """Oldest first."""
+    """The valid tokens, oldest first, and then those that expired in the last seven days."""
 
     tokens: list[TokenInfo]
     has_more: bool
@@ -92,15 +94,16 @@ async def create_tokens(
 @operation(read_only=True, cost=Cost.ANSWER)
 async def token_list(
     call: Call,
-    agent: Annotated[str | None, "Only the tokens of this agent."] = None,
+    agent: Annotated[str | None, "Only the tokens of this agent, even if it is revoked."] = None,
     offset: Offset = 0,
     limit: Annotated[int, Range(1, ITEM_COUNT_MAX)] = ITEM_COUNT_MAX,
 ) -> TokenList:
     """List the node's tokens, without their secrets."""
     await call.node.standbys.settled()
     inception = find_agent(call.node, agent).hex() if agent else ""
-    found = call.shared.tokens.all(
-        inception, offset, limit + 1, is_shared=call.node.standbys.is_member
+    without = [] if agent else _revoked_agents(call)
+    found = call.shared.tokens.listed(
+        inception, offset, limit + 1, is_shared=call.node.standbys.is_member, without=without
     )
     return {"tokens": [_info(each) for each in found[:limit]], "has_more": len(found) > limit}
 
@@ -126,6 +129,24 @@ async def token_revoke(call: Call, id: Annotated[str, "Its id, or the token."]) 
     if names := ", ".join(unreached):
         call.warnings.append(f"{names} not reached: the token may work there until it reconnects")
     return {**_info(token), "unreached": unreached}
+
+
+def _revoked_agents(call: Call) -> list[str]:
+    """The inceptions in hex of the revoked agents with tokens, unless they have a later record."""
+    node = call.node
+    revocations = filter(None, map(node.trust.signed, node.trust.revocation_ids()))
+    subjects = dict.fromkeys(
+        record.subject.hex()
+        for signed in revocations
+        if isinstance(record := signed.record, RevocationRecord)
+        if record.org == node.own.org and record.reason != ROTATED
+    )
+    return [
+        subject
+        for subject in subjects
+        if call.shared.tokens.all(subject, count=1)
+        if all(node.records.is_revoked(each.id) for each in node.trust.named(subject, call.now_ms))
+    ]
 
 
 def _key(token: StoredToken) -> bytes:

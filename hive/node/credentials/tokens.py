@@ -36,6 +36,8 @@ TOKEN_PREFIX: Final = "hive_"
 TOKEN_COUNT_MAX: Final = 1_048_576
 CACHED_COUNT_MAX: Final = 16_384
 """Enough for the connected agents, whose tokens are all checked after each revocation."""
+LISTED_EXPIRED_MS: Final = 7 * 86_400_000
+"""Long enough for an operator to see why a client has stopped working."""
 RETRY_S: Final = 1
 ID_DIGITS: Final = 12
 ECHO_MAX: Final = 64
@@ -153,6 +155,29 @@ class TokenTable:
         order = "created_at_ms, agent, sha256" if is_shared else "rowid"
         where, values = ("WHERE inception = ?", [agent]) if agent else ("", [])
         return self._select(f"{where} ORDER BY {order} LIMIT ? OFFSET ?", *values, count, offset)
+
+    def listed(
+        self, agent: str, offset: int, count: int, *, is_shared: bool, without: Sequence[str] = ()
+    ) -> list[StoredToken]:
+        """Like `all`, but the expired tokens come last, and only for `LISTED_EXPIRED_MS`.
+
+        It leaves out the agents in `without`. No row is deleted, because the clock may be wrong.
+        """
+        order = "created_at_ms, agent, sha256" if is_shared else "rowid"
+        whose = "inception = ?1" if agent else "inception NOT IN (SELECT value FROM json_each(?1))"
+        values = agent or json.dumps(without), clocks.now_ms()
+        valid = f"WHERE {whose} AND expires_at_ms NOT BETWEEN 1 AND ?2"
+        page = f"ORDER BY {order} LIMIT ?3 OFFSET ?4"
+        found = self._select(f"{valid} {page}", *values, count, offset)
+        if len(found) == count:
+            return found
+        valid_count = sum(
+            x for (x,) in self._file.query(f"SELECT count(*) FROM tokens {valid}", *values)
+        )
+        expired = f"""WHERE {whose} AND expires_at_ms > 0
+            AND expires_at_ms BETWEEN ?2 - {LISTED_EXPIRED_MS} AND ?2"""
+        rest = count - len(found), max(0, offset - valid_count)
+        return found + self._select(f"{expired} {page}", *values, *rest)
 
     def get(self, sha256: str) -> StoredToken | None:
         return next(iter(self._select("WHERE sha256 = ?", sha256)), None)

@@ -15,7 +15,6 @@ from hive.errors import HiveError
 from hive.graph.life_cycle.lives import ALL, LifeReader
 from hive.memory.deltas.log import Held, State
 from hive.memory.reissue import origins_of
-from hive.node import clocks
 from hive.node.approvals.held_review import HeldReview, Reviewing
 from hive.node.coordination.claim_names import ClaimNames
 from hive.node.erasure.places import Place, Places
@@ -213,7 +212,7 @@ class Claims(_NodePlace):
     async def review(self) -> None:
         try:
             if not self._store.is_read_only:
-                self._node.claim_names.drop_ended(clocks.read().wall_us // 1_000)
+                self._node.claim_names.drop_ended(self._node.retention.confirmed_ms())
         except OSError as error:
             raise fault_of(error) from None
 

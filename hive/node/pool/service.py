@@ -314,7 +314,7 @@ class Pool:
         try:
             if marks or unused:
                 await commit_in_order(self._node.store, [*unused, *marks])
-            await self.table.drop_old()
+            await self.table.drop_old(self._node.retention.confirmed_ms())
             self.primary.staging.clear_refused()
             if self.table.remnants:
                 await self.table.scrub(self._node.store)

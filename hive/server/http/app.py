@@ -31,7 +31,7 @@ _OPERATION: Final = re.compile(r"/v1/(\w+)")
 @asynccontextmanager
 async def open_app(api: Api) -> AsyncIterator[ASGIApp]:
     """The guarded application of one node."""
-    with closing(LoneKeyTable(api.node.home.path)) as keys:
+    with closing(LoneKeyTable(api.node.home.path, api.node.retention.confirmed_ms)) as keys:
         endpoint = operations.endpoint(api, keys)
 
         async def call(scope: Scope, receive: Receive, send: Send) -> None:

@@ -1,12 +1,16 @@
 """Forgetting makes room: after an erasure and a compaction, the store is no larger than before."""
 
+import sqlite3
+from contextlib import closing
 from pydoc_data.topics import topics
 
 import pytest
 
 from hive import connect, initialise
+from hive.graph.storage.index import FILE_NAME
 from hive.node.home import Home
 from hive.node.identity.records import compact
+from tests.support.store.row_counts import update_indexes
 
 pytestmark = pytest.mark.integration
 
@@ -76,3 +80,30 @@ def test_a_forget_makes_room(tmp_path, write, word_count, forget):
     assert compacted_bytes(path) <= before
     with connect(path) as client:
         assert len(list(client.memories())) == (len(ids) // 2 if forget is forget_half else 0)
+
+
+def test_an_expiry_makes_room(tmp_path, skew):
+    initialise(path := tmp_path / "home", upgraded=True)
+    with connect(path) as client:
+        client.remember_many([{"text": text, "ttl_s": 60} for text in texts(1_000, 3)])
+    before = compacted_bytes(path)
+    skew.ms = 61_000
+    with connect(path) as client:
+        client.call("compact")
+    assert compacted_bytes(path) < before
+
+
+def test_the_graph_keeps_only_the_blinded_id_of_a_forgotten_memory_or_link(tmp_path):
+    initialise(path := tmp_path / "home", upgraded=True)
+    with connect(path) as client:
+        ids = client.remember_many([{"text": text, "key": text} for text in set(texts(20, 5))])
+        ids.append(client.link("Pump", "made_by", "Acme")["id"])
+        update_indexes(client)
+        client.forget(ids)
+        client.call("compact")
+    with closing(sqlite3.connect(path / "graph" / FILE_NAME)) as db:
+        tables = [
+            name for (name,) in db.execute("SELECT name FROM sqlite_master WHERE type = 'table'")
+        ]
+        counts = {name: db.execute(f"SELECT count(*) FROM {name}").fetchone()[0] for name in tables}
+    assert {name for name, count in counts.items() if count > 1} == {"blinded"}
