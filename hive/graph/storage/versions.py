@@ -1,7 +1,8 @@
 """Stores what `hive.memory.life_cycle` has resolved, so that a read need not load a whole history.
 
-A memory that has no key and was never updated has no row. An ordinary update or expiry changes a
-few rows. Any other change resolves its family again, so the rows never depend on arrival order.
+A memory that was never updated has a row only while it has a key, which an erasure removes. An
+ordinary update or expiry changes a few rows. Any other change resolves its family again, so the
+rows never depend on arrival order.
 
 New versions are related in memory, a batch at a time, and each row is written once.
 """
@@ -408,10 +409,12 @@ class VersionTable:
 
     def _finish(self) -> None:
         for family in sorted(self._unresolved):
-            if stored := self.newest(family):
+            stored = self.newest(family)
+            if stored and not _has_ended_alone(stored):
                 self._update(sorted(set(resolve(stored)).difference(stored)))
             else:
                 self._flag(family, is_flagged=False)
+                self.db.execute("DELETE FROM versions WHERE family = ?", (family,))
                 self.db.execute("DELETE FROM families WHERE number = ?", (family,))
                 self.db.execute("DELETE FROM family_names WHERE family = ?", (family,))
         pending = self._touched | self._unresolved
@@ -466,6 +469,12 @@ def _extended(
     unreplaced = (other.hlc for other in replaced[1:] if not other.replaced_hlc)
     since_hlc = min(version.hlc, replaced[0].hlc, *unreplaced)
     return None if irregular_hlc >= since_hlc else extend(version, replaced)
+
+
+def _has_ended_alone(family: Sequence[Version]) -> bool:
+    """Whether it is one erased first version. Its key went with its body, so it needs no row."""
+    first, *others = family
+    return not (others or first.has_body or first.replaces or first.origins or first.is_cut_off)
 
 
 def _has_family(held: Held) -> bool:

@@ -8,6 +8,8 @@ For bytes, one author writes 300-byte texts, and each receipt covers 64 deltas. 
 are its signed envelope without the receipt, plus 1/64 of the signed receipt. The figure `log` is
 the pages that headers, bodies, receipts and Merkle paths take. The figure `all` adds every index
 and the store's own tables. The file also holds free pages.
+
+With `ended_count`, it also compares a new store with an aged one: see `aged_store`.
 """
 
 from __future__ import annotations
@@ -40,6 +42,8 @@ from hive.trust.crypto.keys import SIGNATURE_BYTES
 from hive.wire import merkle
 from hive.wire.clock import Hlc
 from hive.wire.ids import FederationId, Inception, RecordId, digest
+
+from .aged_store import AgedReport, measure_aged
 
 WAITERS: Final = (1, 64, 256)
 LOG_GOAL: Final = 1.4
@@ -107,11 +111,13 @@ class StorageReport:
 
     writes: tuple[WriteRow, ...]
     sizes: tuple[BytesRow, ...]
+    aged: AgedReport | None = None
 
     @property
     def goal_met(self) -> bool:
         """Whether every row reaches its goal."""
-        return all(row.goal_met for row in self.writes) and all(row.goal_met for row in self.sizes)
+        parts = (*self.writes, *self.sizes, *([self.aged] if self.aged else ()))
+        return all(part.goal_met for part in parts)
 
     def as_dict(self) -> dict[str, object]:
         """Plain values and ratios."""
@@ -120,10 +126,11 @@ class StorageReport:
             for row in self.sizes
         ]
         writes = [asdict(row) for row in self.writes]
-        return {"writes": writes, "sizes": sizes, "goal_met": self.goal_met}
+        aged = {"aged": self.aged.as_dict()} if self.aged else {}
+        return {"writes": writes, "sizes": sizes, **aged, "goal_met": self.goal_met}
 
     def text(self) -> str:
-        """The figures as two text tables."""
+        """The figures as text tables."""
         return "\n".join(
             (
                 "acknowledged durable writes (each row with its own fdatasync baseline)",
@@ -135,6 +142,7 @@ class StorageReport:
                 f"{'per signature':>14}{'own':>7}{'log':>7}{'all':>7}{'file':>7}"
                 f"{'log/own':>9}{'all/own':>9}  goal",
                 *map(_bytes_line, self.sizes),
+                *(("", self.aged.text()) if self.aged else ()),
             )
         )
 
@@ -165,14 +173,21 @@ def _verdict(is_met: bool) -> str:
     return "met" if is_met else "missed"
 
 
-def measure(*, writes_per_waiter: int = 120, memory_count: int = 20_000) -> StorageReport:
+def measure(
+    *,
+    writes_per_waiter: int = 120,
+    memory_count: int = 20_000,
+    ended_count: int = 0,
+    call_count: int = 0,
+) -> StorageReport:
     """Measures in a temporary directory, which takes about 20 seconds by default."""
     rows: list[WriteRow] = []
     for waiters in WAITERS:
         one = rows[0].per_second if rows else 0.0
         rows.append(_write_row(waiters, max(writes_per_waiter, 1_200 // waiters), one))
     sizes = tuple(_bytes_row(memory_count, together) for together in (1, TOGETHER))
-    return StorageReport(tuple(rows), sizes)
+    aged = measure_aged(ended_count, call_count) if ended_count else None
+    return StorageReport(tuple(rows), sizes, aged)
 
 
 def _write_row(waiters: int, each: int, one_waiter: float) -> WriteRow:
