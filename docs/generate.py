@@ -18,7 +18,7 @@ from hive.cli.common.output import EXIT_CODES  # noqa: TID251 - a script sees th
 from hive.cli.main import SECTIONS, main  # noqa: TID251 - a script sees the installed name
 from hive.simulations.benchmarks.federation.load_report import chart_svg  # noqa: TID251 - likewise
 
-from hive.api.calls.operation import Operation
+from hive.api.calls.operation import Cost, Operation
 from hive.api.calls.schema import Schema
 from hive.api.registry import operations
 from hive.node.config import NodeConfig
@@ -630,6 +630,21 @@ def with_findings(page: str) -> str:
     return _with_table(page, _table(("Alert", "Dependency", "Findings"), rows))
 
 
+def with_costs(page: str) -> str:
+    """limits.md with the operations that cost more than their answer."""
+    meanings = {Cost.NAMESPACE: "Each namespace that it works on", Cost.STORE: "The whole store"}
+
+    def names(cost: Cost, *, for_agents: bool) -> str:
+        found = (op for op in operations().values() if (op.cost, op.agents) == (cost, for_agents))
+        return ", ".join(f"`{operation.name}`" for operation in found)
+
+    rows: list[tuple[str, ...]] = [
+        (meaning, names(cost, for_agents=True), names(cost, for_agents=False))
+        for cost, meaning in meanings.items()
+    ]
+    return _with_table(page, _table(("Cost grows with", "Agents", "Operator"), rows))
+
+
 def with_alert_patterns(rules: str) -> str:
     """alerts.yml, where the general rules omit exactly the findings that have their own alerts."""
     for alert in (DEPENDENCY_ALERT, DEFAULT_ALERT):
@@ -677,6 +692,8 @@ if __name__ == "__main__":
     formats.write_text(with_inventory(formats.read_text(encoding="utf-8")), encoding="utf-8")
     deployment = Path(__file__).parent / "reference/deployment.md"
     deployment.write_text(with_findings(deployment.read_text(encoding="utf-8")), encoding="utf-8")
+    limits = Path(__file__).parent / "reference/limits.md"
+    limits.write_text(with_costs(limits.read_text(encoding="utf-8")), encoding="utf-8")
     alerts = Path(__file__).parents[1] / "examples/deploy/alerts.yml"
     alerts.write_text(with_alert_patterns(alerts.read_text(encoding="utf-8")), encoding="utf-8")
     readme = Path(__file__).parents[1] / "README.md"
