@@ -47,6 +47,7 @@ from hive.errors import (
     Refused,
     StateError,
 )
+from hive.memory.stored_text import plain
 from hive.node import clocks
 from hive.node.concurrency import turns
 from hive.node.credentials.task_scope import TaskScope
@@ -177,7 +178,10 @@ class Api:
         caller: Caller = OPERATOR,
         patience: turns.Patience = turns.UNLIMITED,
     ) -> View:
-        """Runs the operation named `verb` when it is the agent's turn; raises a `HiveError`."""
+        """Runs the operation named `verb` when it is the agent's turn; raises a `HiveError`.
+
+        The result has the types of `hive.memory.stored_text`, which `plain` removes.
+        """
         found = find_operation(verb) if isinstance(verb, str) else None
         if found is None:
             known = [name for name, op in operations().items() if op.agents or caller.is_operator]
@@ -479,7 +483,7 @@ class Api:
         if found.name in _AGENT_POSITION:
             names.insert(_AGENT_POSITION[found.name], "agent")
         positional = dict(zip(names[: len(values)], values, strict=True))
-        return await self.call(found.name, dict(**positional, **named))
+        return cast("View", plain(await self.call(found.name, dict(**positional, **named))))
 
 
 async def _recorded(

@@ -70,7 +70,7 @@ MUTANTS = {
         "text in a slow answer: agent",
     ),
     "an answer has text that was forgotten during the read": (
-        {f"{GATE}._lost_ids": lambda *_: set()},
+        {f"{GATE}._lost_sources": lambda *_: set()},
         1413,
         "text in a slow answer: text",
     ),
