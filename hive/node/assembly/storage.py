@@ -117,6 +117,7 @@ def build_followers(node: NodeParts) -> None:
     """Registers the store's followers, and builds what answers other nodes' queries from them."""
     aggregator = Aggregator(node.driver, lambda: node.storage.is_current())
     aggregator.uncommitted_rows = node.key_order.uncommitted_rows
+    aggregator.expired_rows = node.graph.expired_rows
     node.storage.aggregator = aggregator
     node.storage.questions = Questions(node.driver, node.graph, node.storage.vectoriser, aggregator)
     node.storage.questions.is_current = lambda: node.storage.is_current()

@@ -154,22 +154,25 @@ def _other_reads(write: Write) -> Iterator[tuple[str, dict[str, Any]]]:
 
 
 async def check_other_reads(session: Session, step: Step) -> str:
-    """No answer may quote a forgotten text. Earlier versions of an expired one may stay in these
-    answers until they are removed, which takes a second or two."""
+    """No answer may quote a forgotten or expired text, also before its removal. A subject request
+    is the exception for expired texts, because it must report whatever is stored."""
     if (target := logged_target(session, step)) is None:
         return "skipped"
 
     async def check() -> None:
         model = session.observer.model(step.node)
-        gone = markers_in([x.text for x in model.forgotten]) - markers_in([*model.kept_texts()])
+        kept = markers_in([*model.kept_texts()])
+        forgotten = markers_in([x.text for x in model.forgotten]) - kept
+        ended = forgotten | (markers_in([x.text for x in model.expired]) - kept)
         actions = (await session.call(step.node, "policy_pending"))["actions"]
         shown = [("policy_action", {"id": each["id"]}) for each in actions]
         for operation, arguments in (*_other_reads(target), *shown):
             with suppress(NotFound, StateError):  # the target may be erased, or no memory
                 result = await session.call(step.node, operation, **arguments)
+                gone = forgotten if operation.startswith("subject_") else ended
                 quoted = (markers_in(_decoded(result)) - markers_in(arguments)) & gone
                 found = sorted(each.decode() for each in quoted)
-                session.expect("P11", step.node, f"forgotten text in {operation}", found, [])
+                session.expect("P11", step.node, f"erased text in {operation}", found, [])
                 # No disk is damaged here, so this would be a lost entry or a false alarm.
                 alarms = [text for text in result.get("warnings", ()) if "damaged entries" in text]
                 session.expect("P8", step.node, f"damage reported by {operation}", alarms, [])

@@ -118,6 +118,7 @@ class History:
             yield "changes", {"from_start": True, "query": text, "count": 10}
         yield "context", {"count": 4}
         yield "taxonomy", {}
+        yield "dashboard_search", {"text": "crane"}
         yield "log", {"count": 200}
         yield "changes", {"from_start": True, "count": 200}
         yield "changes", {"from_start": True, "key_prefix": "a/"}
@@ -126,6 +127,8 @@ class History:
         yield "find_paths", {"source": "Ada", "target": "pump"}
         for namespace in (KEPT, CHAT):
             yield "key_prefixes", {"namespace": namespace, "delimiter": "/", "count": 2}
+            yield "authored", {"namespace": namespace}
+            yield "remembered", {"namespace": namespace}
             yield "get", {"namespace": namespace, "key": "a/x"}
         for entity in ("Ada", "crane", "ada"):
             yield "kg_query", {"entity": entity, "depth": 2}

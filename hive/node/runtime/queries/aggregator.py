@@ -58,6 +58,8 @@ class Aggregator(StoreFollower):
         self._tables: dict[tuple[str, str], _Followed] = {}
         self.uncommitted_rows: Callable[[Sequence[str]], Awaitable[list[int]]] | None = None
         """Set by the node; see `KeyOrder.uncommitted_rows`."""
+        self.expired_rows: Callable[[Sequence[str]], Awaitable[frozenset[int]]] | None = None
+        """Set by the node; see `GraphIndexer.expired_rows`."""
         self._changed.set()
 
     async def serve(self, job: Compute) -> None:
@@ -79,6 +81,7 @@ class Aggregator(StoreFollower):
     async def compute(self, job: Compute) -> Figures:
         """Computes an aggregate over the current store, and adds freshly drawn noise."""
         void = await self.uncommitted_rows(list(job.namespaces)) if self.uncommitted_rows else []
+        void += await self.expired_rows(job.namespaces) if self.expired_rows else ()
         hidden = map(DeltaId, self._facades.retention.hidden_ids())
         void += filter(None, await paced_map(self._reader.row_of, hidden))
         async with self._lock:
