@@ -10,7 +10,14 @@ from typing import Any, NamedTuple
 
 import pytest
 
-from hive.memory.queries.filters import NO_FILTER, Corrections, RecallFilter, Snapshot
+from hive.memory.queries.filters import (
+    NO_FILTER,
+    Corrections,
+    Cutoff,
+    Ended,
+    RecallFilter,
+    Snapshot,
+)
 from hive.memory.queries.where import compile_where, flatten
 from hive.protocol.reach.kinds import WhereQuestion
 from hive.search.backend import Query
@@ -22,8 +29,9 @@ from tests.search.helpers import (
 )
 from tests.support.node.offline import LAPTOP, OFFICE, disconnect, with_outbox
 
-FIELDS = [each.name for each in fields(RecallFilter) if each.name != "corrections"]
-FIELDS += [f"corrections.{name}" for name in Corrections._fields]
+GROUPS = {"corrections": Corrections, "ended": Ended}
+FIELDS = [each.name for each in fields(RecallFilter) if each.name not in GROUPS]
+FIELDS += [f"{name}.{part}" for name, group in GROUPS.items() for part in group._fields]
 PLAIN, SPECIAL, OLD, NEW = (f"valve {name}" for name in ("plain", "special", "old", "new"))
 YEAR_MS = 365 * 86_400_000
 
@@ -61,6 +69,8 @@ CASES = {
     "corrections.ends_ms": Case(
         frozenset([(id_of(PLAIN), 1)]), {SPECIAL, NEW}, None, {"valid_at_ms": 2}
     ),
+    "ended.rows": Case(frozenset([4]), {PLAIN, SPECIAL}, None),
+    "ended.cutoffs": Case((Cutoff("n", 5), Cutoff("other", 9)), {NEW}, None),
 }
 DISTINCT = {
     "tags": ("red",),
@@ -78,7 +88,7 @@ def key_of(text):
 
 def filter_of(field):
     case, (name, _, part) = CASES[field], field.partition(".")
-    value = Corrections(**{part: case.value}) if part else case.value
+    value = GROUPS[name](**{part: case.value}) if part else case.value
     return replace(NO_FILTER, **{name: value}, **case.given or {})
 
 

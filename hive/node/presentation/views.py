@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from bisect import bisect_left
-from collections.abc import Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -79,11 +79,15 @@ def content_in(delta: Delta) -> Content | None:
 
 
 def content_digests(
-    reader: StoreReader, author: Inception, namespace: str, left_out: Container[bytes] = ()
+    reader: StoreReader,
+    author: Inception,
+    namespace: str,
+    left_out: Container[bytes] = (),
+    as_shown: Callable[[Held], Held] = lambda held: held,
 ) -> list[str]:
     """The `content_digest` of every memory of an agent in a namespace."""
     heads = [head for head in reader.heads_of(author) if head.namespace == namespace]
-    deltas = (each.delta for head in heads for each in log_of(reader, head))
+    deltas = (as_shown(held).delta for head in heads for held in log_of(reader, head))
     found = (content_in(each) for each in deltas if each.id not in left_out)
     return [content_digest(each.text, each.tags) for each in found if each]
 

@@ -212,7 +212,7 @@ def test_an_expired_memory_is_written_again(
     async def main() -> None:
         async with opened() as api:
             first = await said(api)
-            monkeypatch.setattr(api.node.peer.write_queue.expiry, "is_hidden", lambda _: True)
+            monkeypatch.setattr(api.node.peer.write_queue.expiry, "is_hidden", lambda *_: True)
             assert await said(api, once=True) != first
 
     trio.run(main)

@@ -14,9 +14,9 @@ from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.erasure.subject_requests import Reply
 from hive.node import clocks
 from hive.node.clocks import now_ms
-from hive.node.facades import retention
 from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
+from hive.protocol.erasure import expiry
 from tests.api.cut_off.test_cut_off import Scene
 from tests.support.cli.shell import Laptop
 from tests.support.node.node_world import bytes_under, federation, found, living, run, until
@@ -93,7 +93,7 @@ def test_one_selector_finds_exports_and_erases_every_place(home, monkeypatch):
 
             # Reads take the expiry as passed, while the sweep that removes its body does not.
             monkeypatch.setattr(
-                retention, "has_expired", lambda header, _: bool(expires_at_ms(header))
+                expiry, "has_expired", lambda header, _: bool(expires_at_ms(header))
             )
             listed = await node.call("subject_find", term=NAME)
             assert {x["id"]: (x["state"], x["fields"]) for x in listed["entries"]} == expected

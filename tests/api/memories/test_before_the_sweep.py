@@ -118,7 +118,6 @@ class History:
             yield "changes", {"from_start": True, "query": text, "count": 10}
         yield "context", {"count": 4}
         yield "taxonomy", {}
-        yield "dashboard_search", {"text": "crane"}
         yield "log", {"count": 200}
         yield "changes", {"from_start": True, "count": 200}
         yield "changes", {"from_start": True, "key_prefix": "a/"}

@@ -19,6 +19,6 @@ def test_a_listing_has_its_released_scope():
 
 
 def test_every_field_that_a_caller_can_set_binds_the_cursor():
-    set_by_the_node = {"hidden", "snapshot", "corrections"}
+    set_by_the_node = {"hidden", "snapshot", "corrections", "ended"}
     for name in {each.name for each in fields(RecallFilter)} - {"where", *set_by_the_node}:
         assert cursor_form(replace(NO_FILTER, **{name: "x"})) != cursor_form(NO_FILTER), name
