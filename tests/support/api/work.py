@@ -14,7 +14,7 @@ import trio
 
 STEPS_PER_UNIT = 4
 """SQLite takes at least about this many steps for a row."""
-UNCOUNTED_PACKAGES = ("trio", "simulations", "tests.support")
+UNCOUNTED_PACKAGES = ("trio", "simulations", "tests.support", "hive.transport")
 """Their work depends on which timers happen to be due."""
 
 
