@@ -69,10 +69,11 @@ def test_a_wrong_clock_destroys_no_token_claim_or_retry_key(skew, tmp_path, monk
         operator.token_create(label="brief", expires_in_s=3_600)
         operator.call("claim", name="task", ttl_s=3_600)
         first = remember("first")["id"]
-        skew.ms, skew.monotonic_ms = 1_000 * DAY_MS, -1_000 * DAY_MS
+        for days in (3, 1_000):  # after years, the agent's record has expired too
+            skew.ms, skew.monotonic_ms = days * DAY_MS, -days * DAY_MS
+            remember("second")
+            operator.call("compact")
         assert labels(operator)[-1] == "kept"
-        remember("second")
-        operator.call("compact")
         skew.ms = skew.monotonic_ms = 0
         assert labels(operator)[-2:] == ["kept", "brief"]
         assert [claim["name"] for claim in operator.call("claim_list")["claims"]] == ["task"]
