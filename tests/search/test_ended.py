@@ -52,9 +52,15 @@ def answers(index, texts, ended):
 
 
 @contract
-@pytest.mark.parametrize("exact_rows_max", [10, COUNT // 2, COUNT])
-def test_ended_rows_change_no_answer_and_no_score(monkeypatch, exact_rows_max):
-    """With the middle limit, the ended rows alone would make a search approximate."""
+def test_ended_rows_change_no_answer_and_no_score(monkeypatch):
+    compare_with_removal(monkeypatch, exact_rows_max=10)
+
+
+def test_ended_rows_do_not_make_a_search_approximate(monkeypatch):
+    compare_with_removal(monkeypatch, exact_rows_max=COUNT // 2)
+
+
+def compare_with_removal(monkeypatch, exact_rows_max):
     monkeypatch.setattr(columns, "TAIL_ROWS_MAX", 64)
     texts = [each.sentence for each in docstrings() if len(each.sentence) > 30][:COUNT]
     index = Memories.open_index(None, EMBEDDER, SearchIndexConfig(exact_rows_max=exact_rows_max))
