@@ -186,10 +186,7 @@ def test_a_node_that_still_stores_the_text_gets_its_forgets(in_world, way, monke
         await loss.lose(world)
         await world.call(HOLDER, "forget", ids=[id])
         await world.advance(8)
-        if way == "interest":  # its operator can still fetch the log, so the text is only hidden
-            assert world.node(node).retention.is_hidden(bytes.fromhex(id))
-        else:
-            assert not await is_on_disk(world, node, FORGOTTEN)
+        assert not await is_on_disk(world, node, FORGOTTEN)
         assert await is_on_disk(world, node, KEPT)
 
         await loss.regain(world)

@@ -133,7 +133,11 @@ def _note_erasure(node: Node, entries: OwnEntries, held: Held) -> bool:
     """Whether a delta stays behind whatever its other versions say. Records the cause."""
     id, header, missed = held.delta.id, held.delta.header, entries.missed
     policies = node.access.policies
-    if held.state is State.FORGOTTEN or id in missed.forgotten or node.retention.is_hidden(id):
+    if (
+        held.state is State.FORGOTTEN
+        or id in missed.forgotten
+        or node.retention.has_early_forget(id)
+    ):
         entries.forgotten.add(id)
         return True
     has_ended = node.retention.has_ended(header)

@@ -41,7 +41,7 @@ async def compact(call: Call) -> View:
     if not await until(lambda: not _stores_hidden_text(call), POLL_S, HIDDEN_WAIT_S):
         call.warnings.append(
             "some forgotten text is only hidden, because this node has not stored its forget yet; "
-            "repeat this later, or see `hive doctor`"
+            "repeat this when it has caught up"
         )
     with trio.move_on_after(SWEEP_S_MAX) as sweep:
         await eraser.sweep_expired(is_requested=True)

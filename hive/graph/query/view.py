@@ -178,11 +178,23 @@ class View:
             sql += f" AND +{table}.row NOT IN hidden_rows"
         if self._index.hidden.targets:
             sql += f" AND +{table}.id NOT IN hidden_ids"
+        if self._index.hidden.withheld:
+            sql += self._not_withheld(table)
         if table == "m" and self._index.expiries:  # a memory's only statements are marks
             sql += " AND NOT has_expired(m.row)"
         if self._hidden:
             sql += f" AND {table}.id NOT IN ({self._hidden})"
         return sql
+
+    def _not_withheld(self, table: str) -> str:
+        """It is one `CASE`, because SQLite limits the depth of a chain of conditions."""
+        index, cases = self._index, []
+        for (namespace, org), up_to_ms in index.hidden.withheld.items():
+            if org.hex() in index.orgs and (not namespace or namespace in index.spaces):
+                case = f"WHEN +{table}.org = {index.orgs[org.hex()]}"
+                case += f" AND +{table}.space = {index.spaces[namespace]}" if namespace else ""
+                cases.append(f"{case} AND {hlc_wall_ms_sql(f'{table}.hlc')} <= {up_to_ms:d} THEN 0")
+        return f" AND CASE {' '.join(cases)} ELSE 1 END" if cases else ""
 
     def _in_namespaces(self, table: str) -> str:
         """The conditions that a row's namespace is readable, and that the row has not expired."""

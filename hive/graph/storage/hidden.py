@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import json
 import sqlite3
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 
 from hive.graph.storage.versions import VersionTable
 from hive.memory.life_cycle import edits_of_forgotten
@@ -29,6 +29,8 @@ class HiddenIds:
         """The versions that repeat the text of a target."""
         self.ids: frozenset[bytes] = frozenset()
         """The targets and the edits."""
+        self.withheld: Mapping[tuple[str, bytes], int] = {}
+        """`HiddenDeltas.withheld`. Queries leave those entries out; the life cycle ignores it."""
         db.execute("CREATE TEMP TABLE hidden_ids (id BLOB PRIMARY KEY) WITHOUT ROWID")
 
     def note_change(self, families: Collection[int]) -> None:

@@ -36,6 +36,14 @@ class Cutoff(NamedTuple):
     up_to_ms: int
 
 
+class Withheld(NamedTuple):
+    """One organisation's entries under a `Cutoff`."""
+
+    namespace: str
+    org: bytes
+    up_to_ms: int
+
+
 class Ended(NamedTuple):
     """Entries that no reader may see, although a search index still has them.
 
@@ -47,6 +55,8 @@ class Ended(NamedTuple):
     """Rows of the store that have expired, are hidden or await removal from the index."""
     cutoffs: tuple[Cutoff, ...] = ()
     """What is past its namespace's retention period."""
+    withheld: tuple[Withheld, ...] = ()
+    """What may be forgotten, while the node lacks some forgets."""
 
     def namespaces_by_cutoff(self) -> dict[int, list[str]]:
         """One retention period can cover thousands of namespaces."""

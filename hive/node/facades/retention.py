@@ -67,9 +67,16 @@ class Retention:
 
     def as_shown(self, held: Held) -> Held:
         """Like `as_of_now`, for the reads that also report expired bodies."""
-        return self._core.hidden.as_shown(held)
+        return self._core.hidden.as_read(held, self._core.trust.org_of)
 
     def is_hidden(self, id: bytes) -> bool:
+        """Whether reads must leave a delta out, because it is forgotten or may be."""
+        core = self._core
+        held = core.reader.delta_to_show(DeltaId(id)) if core.hidden.withheld else None
+        is_withheld = held and core.hidden.is_withheld(held.delta.header, core.trust.org_of)
+        return is_withheld or self.has_early_forget(id)
+
+    def has_early_forget(self, id: bytes) -> bool:
         return id in self._core.hidden
 
     def is_forgotten(self, id: DeltaId) -> bool:

@@ -114,6 +114,10 @@ class Statistics:
         """The namespaces with forgets that did not fit into the table of early forgets."""
         return self._peer.early_forgets.overflowed_namespaces()
 
+    def unerased_namespaces(self) -> list[str]:
+        """The namespaces outside the interest that still store a forgotten text."""
+        return self._peer.early_forgets.unerased_namespaces()
+
     def has_neighbour_without_early_forgets(self) -> bool:
         return self._peer.forget_exchange.has_older_neighbour
 

@@ -38,8 +38,8 @@ _AFTER_FAILED_RENEWAL: Final = (
 """The refusals whose own remedies blame the network when a renewal fails for another reason."""
 
 OVERFLOW: Final = (
-    "This node has more forgets waiting for their logs than it can track, so its answers may "
-    "include forgotten memories."
+    "This node has more forgets waiting for their logs than it can track, so its answers "
+    "leave out the forgetting organisation's entries in those namespaces."
 )
 OLDER_SENDER: Final = (
     "This node is behind a node of an older release, so its answers may include forgotten memories."
@@ -126,7 +126,7 @@ def _node_findings(node: Node) -> list[Finding]:
 
 def _missing_forget_findings(node: Node, may_read: Callable[[str], bool]) -> list[Finding]:
     statistics = node.facades.statistics
-    if any(map(may_read, statistics.overflowed_namespaces())):
+    if any(not name or may_read(name) for name in statistics.overflowed_namespaces()):
         remedy = "Use another node until this one has caught up."
         return [Code.FORGETS_MISSING.finding(OVERFLOW, remedy)]
     if not statistics.has_neighbour_without_early_forgets():

@@ -490,6 +490,7 @@ class ForgetExchange(Component):
                 link = self._links.get(sender) if sender else None
                 is_withheld = link is not None and judgement.header.namespace in link.withheld
                 self._early.add(judgement, now, is_withheld=is_withheld)
+                self.core.timers.reschedule_all()  # a full table does not call `note_new`
         return effects
 
     def _refuse(self, refusal: Refusal, sender: PeerId | None, now: Now) -> RefusedNews:

@@ -1,18 +1,21 @@
 """Hides the targets of verified forgets that are not in their logs on this node yet.
 
 A log has no gaps, so whatever keeps one delta out also keeps the later forgets out: a backlog, a
-quota, a disk that fails, an interest that no longer covers the namespace, or a partner's
-`residency` rule that this node lacks. Such an *early forget* has passed every ingress check except
-those that decide whether its log can take it. It may still prove to be forked, cut off by a seal or
-void. It therefore erases nothing, and only hides its targets in `HiddenDeltas`.
+quota, a disk that fails, or a partner's `residency` rule that this node lacks. Such an *early
+forget* has passed every ingress check except those that decide whether its log can take it. It may
+still prove to be forked, cut off by a seal or void. It therefore erases nothing, and only hides its
+targets in `HiddenDeltas`.
 
-A former holder can never get the log, so there a forget that passes all other checks erases its
-targets, as it has done on the holders. `due_outside` lists those forgets.
+A former holder never gets the log, and neither does a node whose interest no longer covers it.
+There a forget that passes all other checks erases its targets, as it has done on the holders.
+`due_outside` lists those forgets. A former holder then drops the forget; the other node keeps it
+for its neighbours.
 
 Invariants:
 
 - An early forget leaves the table only when the stored log reaches its position, when a check
-  refuses it, or when it is evicted. Its targets are then either erased or readable again.
+  refuses it, or when it is evicted. Its targets are then erased, readable again, or withheld with
+  their organisation's other entries (`overflows.py`).
 - The table is saved (`saved_forgets.py`), and a start loads it before the first read.
 - An early forget is checked again only when an input of its checks changes: a trust record, the
   quarantine, a policy or its log. Only one that waits for the policy is polled.
@@ -42,6 +45,7 @@ from hive.protocol import refusals
 from hive.protocol.ingress import checks
 from hive.protocol.ingress.batches import forgets_in
 from hive.protocol.ingress.checks import Ingress
+from hive.protocol.ingress.overflows import Overflow, Overflows
 from hive.protocol.ingress.saved_forgets import ForgetSaver, SavedForget, saved_forgets
 from hive.protocol.ingress.verdicts import (
     Arrival,
@@ -53,7 +57,7 @@ from hive.protocol.ingress.verdicts import (
     Waiting,
 )
 from hive.protocol.limits.backoff import Delays, Retry
-from hive.protocol.limits.bounded import BoundedMap, SharedMap
+from hive.protocol.limits.bounded import SharedMap
 from hive.protocol.machine import earliest
 from hive.protocol.ports import Forget, PutForget
 from hive.protocol.refusals import Refusal
@@ -66,7 +70,6 @@ BYTES_MAX: Final = 32 * 1024 * 1024
 """The limits of each of the two tables. One holds about 60,000 targets."""
 TARGET_BYTES: Final = 512
 """An estimate of the memory that one target takes."""
-EVICTED_COUNT_MAX: Final = 64
 REVIEW_US: Final = SECOND_US // 2
 REVIEWED_COUNT: Final = 128
 """Forgets that one review checks again."""
@@ -117,7 +120,7 @@ class EarlyForgets:
     """The table of early forgets. `checks` verifies a forget without regard to its log.
 
     `on_added` gets each new forget and its sender, and `on_hidden` the forgets that have just
-    hidden a target.
+    hidden a target. `follows` says whether this node's interest covers a namespace.
     """
 
     def __init__(
@@ -127,6 +130,7 @@ class EarlyForgets:
         hidden: HiddenDeltas,
         on_added: Callable[[Delta, PeerId | None], None] = lambda forget, sender: None,
         on_hidden: Callable[[Sequence[Forget]], None] = lambda forgets: None,
+        follows: Callable[[str], bool] = lambda namespace: True,
     ) -> None:
         unrelated = (*_LOG_CHECKS, *_POLICY_CHECKS, *_HOLDING_CHECKS)
         first = [x for x in steps if x.run not in unrelated and x.number < checks.LAST_STEP]
@@ -138,6 +142,7 @@ class EarlyForgets:
         self.saver = ForgetSaver(view.store.reader, self._as_saved)
         self._on_added = on_added
         self._on_hidden = on_hidden
+        self._follows = follows
         self._policy_checks = [step.run for step in steps if step.run in _POLICY_CHECKS]
         self._view = view
         self._reader = view.store.reader
@@ -145,12 +150,12 @@ class EarlyForgets:
         self._hiding: SharedMap[DeltaId, _Entry] = SharedMap(COUNT_MAX, BYTES_MAX)
         self._idle: SharedMap[DeltaId, _Entry] = SharedMap(COUNT_MAX, BYTES_MAX)
         self._by_log: dict[Digest, dict[DeltaId, _Entry]] = {}
-        self._evicted: BoundedMap[Digest, _Entry] = BoundedMap(EVICTED_COUNT_MAX)
-        """The last evicted forget of each log, until the log reaches it."""
+        self._overflows = Overflows(view.trust, hidden, self.saver.changed)
         self._storing: dict[DeltaId, Judgement] = {}
         self._unreviewed: dict[DeltaId, None] = {}
         self._outside: dict[DeltaId, _Entry] = {}
-        """The forgets that hide a body in a namespace of which this node is a former holder."""
+        """The forgets that hide a body in a namespace whose logs this node does not get."""
+        self._has_new_outside = False
         self._review_at_us = 0
         self._reviewed_rules = self._rules_version()
         self._reviewed_row = 0
@@ -161,11 +166,19 @@ class EarlyForgets:
 
     @property
     def deadline(self) -> MonotonicUs | None:
+        if self._has_new_outside:  # a burst must be erased before it fills the table
+            return MonotonicUs(0)
         return earliest(self._review_at_us if self._needs_review() else None, self.saver.deadline)
 
     def overflowed_namespaces(self) -> list[str]:
-        """The namespaces in which an evicted forget has not been stored yet."""
-        return sorted({entry.delta.header.namespace for _, entry in self._evicted.items()})
+        """The namespaces in which entries are withheld. The empty name stands for all."""
+        return sorted({namespace for namespace, _ in self._hidden.withheld})
+
+    def unerased_namespaces(self) -> list[str]:
+        """The namespaces outside the interest in which forgotten text is still stored."""
+        stored = filter(self._hides_a_body, self._outside.values())
+        names = {entry.delta.header.namespace for entry in stored}
+        return sorted(name for name in names if not self._follows(name))
 
     def deltas(self, chain: Digest | None = None) -> list[Delta]:
         """The early forgets of one log, or of all."""
@@ -194,6 +207,9 @@ class EarlyForgets:
                 return
             self._outside[run.ids[0]] = entry
         has_evicted = self._insert(entry, forgets)
+        if run.ids[0] in self._hiding and not self._follows(run.first.namespace):
+            self._outside[run.ids[0]] = entry
+        self._has_new_outside |= run.ids[0] in self._outside
         self.saver.changed(run.ids[0])
         if not has_evicted:  # full tables would pass the same forgets back and forth
             self._on_added(run.opening, judgement.arrival.sender)
@@ -214,7 +230,7 @@ class EarlyForgets:
         """Must be called after each commit."""
         for id in [id for id in self._storing if self._reader.has(id)]:
             del self._storing[id]
-        if self._by_log or len(self._evicted):
+        if self._by_log or self._overflows:
             self._has_new_rows = self._reader.last_row() != self._reviewed_row
 
     def admitted(self, runs: Iterable[Run]) -> None:
@@ -302,28 +318,20 @@ class EarlyForgets:
         size = 4 * len(entry.judgement.arrival.untrusted) + TARGET_BYTES * len(entry.forgets)
         evicted = table.put(entry.org, id, entry, size)
         for _, old in evicted:
-            self._note_evicted(old)
+            self._note_evicted(old, entry.judgement.now)
             self._remove(old)
         return bool(evicted)
 
-    def _note_evicted(self, entry: _Entry) -> None:
-        """Marks the entry's log as overflowed, unless the eviction reveals nothing."""
-        header = entry.judgement.header
-        known = self._evicted.get(header.chain)
-        if known and known.delta.header.sequence >= header.sequence:
-            return
-        is_applied = all(self._view.store.state(id) is State.FORGOTTEN for id in entry.forgets)
-        if is_applied or self._is_decided(entry.judgement):
-            return
-        if known is None and len(self._evicted) == EVICTED_COUNT_MAX:
-            _, known = self._evicted.items()[0]
-        if known:
-            self._end_overflow(known)
-        self._evicted.put(header.chain, entry)
+    def _note_evicted(self, entry: _Entry, now: Now) -> None:
+        """Marks the entry's log as overflowed, unless the eviction reveals nothing.
 
-    def _end_overflow(self, entry: _Entry) -> None:
-        self._evicted.pop(entry.judgement.header.chain)
-        self.saver.changed(entry.delta.id)
+        Outside the interest no further target arrives, so only the stored ones count there.
+        """
+        targets = entry.forgets if self._follows(entry.delta.header.namespace) else entry.hidden
+        is_applied = all(self._view.store.state(id) is State.FORGOTTEN for id in targets)
+        if not (is_applied or self._is_decided(entry.judgement)):
+            org = next(iter(entry.forgets.values())).org
+            self._overflows.add(Overflow(entry.judgement, org), now)
 
     def _remove(self, entry: _Entry) -> None:
         id, chain = entry.delta.id, entry.judgement.run.chain
@@ -340,10 +348,9 @@ class EarlyForgets:
     # Saving.
 
     def _as_saved(self, id: DeltaId) -> SavedForget | None:
-        entry = self._entry(id) or next(
-            (evicted for _, evicted in self._evicted.items() if evicted.delta.id == id), None
-        )
-        if entry is None:
+        if overflow := self._overflows.get(id):  # also if a neighbour has sent the forget again
+            return overflow.as_saved()
+        if (entry := self._entry(id)) is None:
             return None
         forget = next(iter(entry.forgets.values()), None)
         return SavedForget(
@@ -352,7 +359,7 @@ class EarlyForgets:
             org=entry.org,
             target_org=forget.org if forget else b"",
             is_any=bool(forget and forget.is_any),
-            is_evicted=id not in self,
+            is_evicted=False,
         )
 
     def load(self, now: Now) -> None:
@@ -360,7 +367,7 @@ class EarlyForgets:
         for saved in saved_forgets(self._reader):
             entry = _Entry(_judgement_of(saved, now), saved.org)
             if saved.is_evicted:
-                self._evicted.put(entry.judgement.header.chain, entry)
+                self._overflows.add(Overflow.of_saved(saved, entry.judgement), now)
             else:
                 self._insert(entry, _forgets_of(saved, entry.delta))
         self._reviewed_rules = ()
@@ -385,10 +392,11 @@ class EarlyForgets:
         return arrivals
 
     def due_outside(self, now: Now) -> list[Judgement]:
-        """The forgets whose targets this node should erase now, as a former holder.
+        """The forgets whose targets this node should erase now, because it lacks their logs.
 
         It needs a lease for that, because a policy that it lacks could void the forget.
         """
+        self._has_new_outside = False
         due = []
         for entry in [x for x in self._outside.values() if x.resubmission.is_due(now.monotonic_us)]:
             if not self._view.access.gate.has_lease(entry.delta.header.namespace, now):
@@ -423,7 +431,7 @@ class EarlyForgets:
     def _needs_review(self) -> bool:
         if self._storing or self._unreviewed:
             return True
-        has_entries = bool(self._by_log or len(self._evicted))
+        has_entries = bool(self._by_log or self._overflows)
         return has_entries and (self._has_new_rows or self._reviewed_rules != self._rules_version())
 
     def review(self, now: Now) -> None:
@@ -434,24 +442,28 @@ class EarlyForgets:
         for id, judgement in list(self._storing.items()):
             if now.monotonic_us >= judgement.now.monotonic_us + REVIEW_US:
                 self.add(self._storing.pop(id), now)
-        for _, entry in self._evicted.items():
-            if self._is_decided(entry.judgement) or self._judge(entry, now) is None:
-                self._end_overflow(entry)
-            self._unreviewed.pop(entry.delta.id, None)
-        self._remove_decided()
+        self._remove_decided(now)
         if self._reviewed_rules != self._rules_version():
             self._reviewed_rules = self._rules_version()
             self._unreviewed |= {id: None for log in self._by_log.values() for id in log}
+            self._unreviewed |= {overflow.id: None for overflow in self._overflows.all()}
+        invalid: list[Overflow] = []
         for id in list(islice(self._unreviewed, REVIEWED_COUNT)):
+            overflow = self._overflows.get(id)
+            if overflow and self._judge(_Entry(overflow.judgement, overflow.org), now) is None:
+                invalid.append(overflow)
             self._unreviewed.pop(id, None)
             if due := self._entry(id):
                 self._review_one(due, now)
+        self._overflows.end(invalid, now)
 
-    def _remove_decided(self) -> None:
+    def _remove_decided(self, now: Now) -> None:
         self._has_new_rows = False
         if self._reviewed_row == self._reader.last_row():
             return
         self._reviewed_row = self._reader.last_row()
+        overflows = self._overflows.all()
+        self._overflows.end([x for x in overflows if self._is_decided(x.judgement)], now)
         for chain, log in list(self._by_log.items()):
             head = self._reader.head(chain)
             reached = [x for x in log.values() if head and x.delta.header.sequence <= head.sequence]
@@ -471,10 +483,11 @@ class EarlyForgets:
         is_pending = entry.delta.id in self._unreviewed or self._hides_a_body(entry)
         if forgets is None or (is_outside and not is_pending):
             self._remove(entry)
-        elif is_outside:
+        elif is_outside or (is_pending and not self._follows(entry.delta.header.namespace)):
             self._outside[entry.delta.id] = entry
-        else:
-            self._outside.pop(entry.delta.id, None)
+        elif self._outside.pop(entry.delta.id, None) and not is_pending:
+            self._apply(entry, forgets)  # its targets are erased, so nothing needs hiding
+            self._file(entry)
 
     def _is_decided(self, judgement: Judgement) -> bool:
         """Whether the stored log has reached this forget's position, and lacks no body there."""

@@ -41,8 +41,9 @@ class SavedForget(Record):
     target_org: Annotated[bytes, Octets(0, DIGEST_BYTES)]
     """`Forget.org`. It is empty while the policy does not allow the forget."""
     is_any: Annotated[bool, Flag()]
+    """`Forget.is_any`, or for an evicted forget `Overflow.is_everywhere`."""
     is_evicted: Annotated[bool, Flag()]
-    """Whether it only marks its log as overflowed, and hides nothing."""
+    """Whether it only marks its log as overflowed, and names no targets."""
 
 
 def saved_forgets(reader: StoreReader) -> Iterator[SavedForget]:

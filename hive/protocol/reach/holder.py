@@ -262,9 +262,11 @@ class Holder(Component):
     def _may_send(self, asker: PeerId, delta: Delta) -> bool:
         header = delta.header
         is_erased = binding_forgets(self.core.reader, delta) or self._expiry.is_hidden(header)
+        hidden = self.core.hidden
+        is_hidden = delta.id in hidden or hidden.is_withheld(header, self.core.trust.org_of)
         return (
             self.core.reader.has(delta.id)
-            and not (delta.body and (is_erased or delta.id in self.core.hidden))
+            and not (delta.body and (is_erased or is_hidden))
             and self.core.access.may_reside(asker, header.namespace, header.residency)
         )
 

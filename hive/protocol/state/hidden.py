@@ -2,25 +2,36 @@
 
 `hive.protocol.ingress.early_forgets` decides which they are. Hiding writes nothing, so it works on
 a full disk and can be undone. Whatever reports on the disk, such as a receipt, must ignore it.
+
+*Withheld* deltas only may be forgotten, because the node has dropped forgets of their organisation
+(`hive.protocol.ingress.overflows`). Readers do not get their text. For everything else, such as
+replication, backups and the life cycle, they are ordinary deltas.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Set
 from dataclasses import replace
+from typing import Final
 
+from hive.memory.deltas.authority import OrgOf
+from hive.memory.deltas.delta import PERMANENT_KINDS, Header
 from hive.memory.deltas.log import Held, State
+from hive.memory.queries.filters import Withheld
 from hive.protocol.ports import Forget
-from hive.wire.clock import MILLISECOND_US, Now
-from hive.wire.ids import DeltaId
+from hive.wire.clock import MILLISECOND_US, Now, hlc_wall_ms
+from hive.wire.ids import DeltaId, RecordId
+
+ALL_TIME_MS: Final = 1 << 47
+"""Later than any timestamp."""
 
 
 class HiddenDeltas:
-    """Only the event loop changes it. Any thread may use `in` and `as_shown`."""
+    """Only the event loop changes it. Any thread may use `in`, `as_shown` and `as_read`."""
 
     def __init__(self) -> None:
         self.version = 0
-        """Increases whenever `targets` changes."""
+        """Increases whenever `targets` or `withheld` changes."""
         self.edits: frozenset[bytes] = frozenset()
         """The versions that repeat the text of a target. The node's graph index finds them."""
         self.earlier_versions_ms: Mapping[bytes, int] = {}
@@ -30,6 +41,11 @@ class HiddenDeltas:
         """
         self.forgets: dict[DeltaId, dict[DeltaId, Forget]] = {}
         """The early forgets by target and by their own id, also where the target is not stored."""
+        self.withheld: Mapping[tuple[str, bytes], int] = {}
+        """The time in ms up to which deltas are withheld, by namespace and organisation.
+
+        The empty namespace stands for all. A change replaces the mapping.
+        """
         self._forget_counts: dict[bytes, int] = {}
         self._targets: frozenset[bytes] | None = frozenset()
 
@@ -73,3 +89,40 @@ class HiddenDeltas:
         if not self._forget_counts or held.delta.id not in self:
             return held
         return Held(held.row, replace(held.delta, body=b""), State.FORGOTTEN)
+
+    def withhold(self, namespace: str, org: bytes, up_to_ms: int) -> None:
+        if self.withheld.get((namespace, org), 0) < up_to_ms:
+            self.withheld = {**self.withheld, (namespace, org): up_to_ms}
+            self.version += 1
+
+    def withhold_only(self, scopes: Set[tuple[str, bytes]]) -> None:
+        """Ends the withholding of all other pairs of namespace and organisation."""
+        if not scopes >= self.withheld.keys():
+            self.withheld = {key: at_ms for key, at_ms in self.withheld.items() if key in scopes}
+            self.version += 1
+
+    def withheld_in(self, namespaces: Iterable[str]) -> tuple[Withheld, ...]:
+        """`withheld` for a search of these namespaces."""
+        if not self.withheld:
+            return ()
+        searched = dict.fromkeys(namespaces)
+        return tuple(
+            Withheld(name, org, up_to_ms)
+            for (namespace, org), up_to_ms in self.withheld.items()
+            for name in ((namespace,) if namespace else searched)
+            if name in searched
+        )
+
+    def is_withheld(self, header: Header, org_of: OrgOf) -> bool:
+        if not (withheld := self.withheld) or header.kind in PERMANENT_KINDS:
+            return False
+        org = org_of(RecordId(header.leaf)) or b""
+        up_to_ms = max(withheld.get((header.namespace, org), 0), withheld.get(("", org), 0))
+        return hlc_wall_ms(header.hlc) <= up_to_ms
+
+    def as_read(self, held: Held, org_of: OrgOf) -> Held:
+        """`as_shown` for a reader, to whom a withheld body seems not to have arrived."""
+        held = self.as_shown(held)
+        if self.withheld and self.is_withheld(held.delta.header, org_of):
+            return Held(held.row, replace(held.delta, body=b""), held.state)
+        return held

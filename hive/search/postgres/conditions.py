@@ -121,6 +121,12 @@ def _unended(ended: Ended) -> tuple[list[str], dict[str, Any]]:
         covered = f"{hlc_wall_ms_sql('{alias}.hlc')} <= %({name})s"
         covered += f" AND {{alias}}.namespace = ANY(%({name}_namespaces)s)"
         clauses.append(f"NOT ({covered})")
+    for number, (namespace, org, up_to_ms) in enumerate(ended.withheld):
+        name = f"withheld_{number}"
+        values |= {name: up_to_ms, f"{name}_namespace": namespace, f"{name}_org": org}
+        covered = f"{hlc_wall_ms_sql('{alias}.hlc')} <= %({name})s"
+        covered += f" AND {{alias}}.namespace = %({name}_namespace)s"
+        clauses.append(f"({covered} AND {{alias}}.org = %({name}_org)s) IS NOT TRUE")
     return clauses, values
 
 

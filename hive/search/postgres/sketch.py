@@ -208,6 +208,12 @@ class Sketch:
                 by_namespace = _table(self._namespace_numbers, names)
             covered = np.flatnonzero(hlc_wall_ms(self.stamps[:count]) <= up_to_ms)
             found[covered[by_namespace.take(self.namespaces.take(covered))]] = False
+        for namespace, org, up_to_ms in ended.withheld:
+            with self._lock:
+                by_namespace = _table(self._namespace_numbers, [namespace])
+                by_org = _table(self.org_numbers, [org])
+            is_theirs = by_namespace.take(self.namespaces[:count]) & by_org.take(self.orgs[:count])
+            found[is_theirs & (hlc_wall_ms(self.stamps[:count]) <= up_to_ms)] = False
 
     def postings(self, terms: Sequence[int], count: int, rows_min: int = 1) -> list[Posting]:
         """The postings of each term among the first `count` slots, forgotten ones included."""

@@ -108,13 +108,16 @@ class BaseColumns(ABC):
         return max(times, default=None)
 
     def has_ended(self, ended: Ended) -> Mask:
-        """Which slots have ended. A cutoff must be the one for this namespace."""
+        """Which slots have ended. Cutoffs and withheld entries must be this namespace's."""
         found = np.zeros(self.count, dtype=np.bool_)
         if ended.rows:
             self._ended = EndedSlots.of(ended.rows, self.rows, self._ended)
             found[self._ended.slots] = True
         for cutoff in ended.cutoffs:
             found |= hlc_wall_ms(self.catalogue.stamps) <= cutoff.up_to_ms
+        for _, org, up_to_ms in ended.withheld:
+            is_of_org = self.catalogue.org_numbers({org: 0}) == 0
+            found |= is_of_org & (hlc_wall_ms(self.catalogue.stamps) <= up_to_ms)
         return found
 
     def total_word_count(self) -> int:

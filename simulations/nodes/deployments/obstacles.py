@@ -143,7 +143,19 @@ class Obstacles:
                 held = self._world.node(peer).store.delta(DeltaId(bytes.fromhex(id)))
                 if held and held.delta.body:
                     self._session.report.counts["forgets ahead of their log"] += 1
+                if was_calm and step.options["obstacle"] == "narrow-interest":
+                    await self._check_erased(peer, DeltaId(bytes.fromhex(id)))
         return "done"
+
+    async def _check_erased(self, peer: str, id: DeltaId) -> None:
+        """A node that will never get the forget's log must erase the text without it."""
+
+        async def find_body() -> str:
+            held = self._world.node(peer).store.delta(id)
+            return "is still stored" if held and held.delta.body else ""
+
+        problem = await retry(find_body, ARRIVAL_S_MAX)
+        self._session.expect("P11", peer, "forgotten text outside the interest", problem, "")
 
     async def _erase(self, step: Step, order: Order, id: str) -> str:
         """Returns the error, if any. A pool fails the call while it replaces its primary."""

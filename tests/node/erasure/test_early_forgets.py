@@ -9,7 +9,8 @@ import trio
 
 from hive.errors import NOT_CURRENT, NotFound, StoreError
 from hive.node.monitoring import health
-from hive.node.monitoring.currency import OLDER_SENDER, OVERFLOW
+from hive.node.monitoring.currency import OLDER_SENDER, OVERFLOW, is_ready_for_reads
+from hive.node.monitoring.resources import erasure
 from hive.node.runtime.driver import UNSTORED_DELTAS_MAX
 from hive.protocol.erasure.forget_exchange import ForgetExchange
 from hive.protocol.ingress import early_forgets
@@ -186,7 +187,7 @@ def test_a_forget_overtakes_a_backlog(in_world):
 
 
 @pytest.mark.parametrize(
-    "fault", [pytest.param(hang_store, marks=pytest.mark.release), lower_quota, narrow_interest]
+    "fault", [pytest.param(hang_store, marks=pytest.mark.release), lower_quota]
 )
 def test_a_forget_that_was_missed_hides_its_target_at_the_next_contact(in_world, fault):
     @in_world
@@ -228,15 +229,15 @@ def test_a_node_passes_an_early_forget_on_and_a_seal_undoes_it(in_world):
             answers = [await world.call(node, name, **arguments) for name, arguments in reads]
             return [SECRET in json.dumps(answer) for answer in answers]
 
-        await until(world, lambda: world.node(BELL).retention.hidden_ids())
+        await until(world, lambda: world.node(ACME).retention.hidden_ids())
         await world.advance(2)
         assert await shown(BELL) == await shown(ACME) == [False, False]
 
         await world.crash(THIEF)
         await world.revoke_node(THIEF)
         await world.advance(2)
-        assert await shown(BELL) == await shown(ACME) == [True, True]
-        assert await is_served(world, id, BELL)
+        assert await shown(ACME) == [True, True]
+        assert await is_served(world, id)
 
 
 def test_a_restore_skips_a_cut_off_memory_that_is_hidden(in_world):
@@ -257,6 +258,116 @@ def test_a_restore_skips_a_cut_off_memory_that_is_hidden(in_world):
 
         world.node(ACME).peer.core.hidden.remove(bytes.fromhex(id))
         assert (await world.call(ACME, "cut_off_restore", all=True))["restored_count"] == 1
+
+
+def test_an_overflow_withholds_the_forgetting_organisations_entries_and_no_others(
+    in_world, monkeypatch
+):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+
+    @in_world
+    async def _(world):
+        async def texts(operation, key, **arguments):
+            answer = await world.call(ACME, operation, **arguments)
+            return sorted(entry["text"] for entry in answer[key])
+
+        kept, ids = await write_secrets(world)
+        last = await remember(world, "Forgotten last")
+        await world.call(CORA, "remember", text=f"{DORA} by cora", namespace=SHARED)
+        await world.call(ACME, "remember", text=f"{DORA} in private", namespace="acme/hr")
+        await world.call(BELL, "remember", text=f"{DORA} elsewhere", namespace="commons/other")
+        await world.settle()
+        await lower_quota(world)
+        for forgotten in (ids, [last]):
+            await world.call(BELL, "forget", ids=forgotten)
+            await world.advance(2)
+
+        others = [f"{DORA} by cora", f"{DORA} elsewhere", f"{DORA} in private"]
+        assert is_ready_for_reads(world.node(ACME))
+        assert not (await world.call(ACME, "list", prefix="acme")).get("warnings")
+        for _ in range(2):
+            assert await leaks(world, [kept, *ids]) == set()
+            assert await texts("list", "memories", count=3) == others
+            assert await texts("recall", "hits", text=DORA, count=3) == others
+            assert f"{NOT_CURRENT} {OVERFLOW}" in (await world.call(ACME, "list"))["warnings"]
+            await world.stop(ACME)
+            world.partition(ACME)
+            await world.restart(ACME)
+        assert has_text(world, kept)
+
+        world.heal()
+        await restart_with(world, ACME, quota_namespace_mib_max=1_024)
+        await until(world, lambda: not has_text(world, last), seconds=120)
+        await world.advance(1)
+        assert await is_served(world, kept)
+        assert not any(has_text(world, id) for id in ids)
+
+
+def test_an_overflow_of_the_own_organisation_spares_later_writes(in_world, monkeypatch):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+
+    @in_world
+    async def _(world):
+        async def write_on(node, text):
+            return (await world.call(node, "remember", text=text, namespace="acme/hr"))["id"]
+
+        ids = [await write_on(THIEF, text) for text in ("one", "two")]
+        await world.settle()
+        world.fill_disk(ACME, "store")
+        for id in ids:
+            await world.call(THIEF, "forget", ids=[id])
+            await world.advance(2)
+        await world.stop(THIEF)
+        world.repair_disk(ACME)
+        await world.advance(2)
+        await write_on(ACME, "later")
+        listed = await world.call(ACME, "list", prefix="acme/hr")
+        assert [memory["text"] for memory in listed["memories"]] == ["later"]
+        assert f"{NOT_CURRENT} {OVERFLOW}" in listed["warnings"]
+
+
+def test_a_node_erases_a_text_outside_its_interest(in_world, monkeypatch):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+
+    @in_world
+    async def _(world):
+        kept, ids = await write_secrets(world)
+        await narrow_interest(world)
+        never_stored = [await remember(world, text) for text in ("one", "two")]
+        for forgotten in (ids, *([id] for id in never_stored)):
+            await world.call(BELL, "forget", ids=forgotten)
+            await world.advance(2)
+        assert not (await world.call(ACME, "compact")).get("warnings")
+        assert world.files_containing(ACME, SECRET) == []
+        assert await is_served(world, kept)
+        status = await world.call(BELL, "forget_status", id=ids[0])
+        assert ACME in [holder["name"] for holder in status["confirmed"]]
+
+
+def test_doctor_reports_a_text_outside_the_interest_that_only_its_log_can_erase(in_world):
+    @in_world
+    async def _(world):
+        def findings():
+            return erasure.findings(world.node(ACME))
+
+        id = await remember(world, f"{DORA} lives in {SECRET}")
+        await world.settle()
+        await narrow_interest(world)
+        await world.stop(ACME)
+        await world.call(BELL, "forget", ids=[id])
+        await world.advance(2)
+        await world.revoke_agent(BELL, world.node(BELL).settings.agent)
+        await world.restart(ACME)
+        await until(world, findings)
+        await world.advance(10)
+        assert [finding["remedy"] for finding in findings()] == [
+            f"Add {SHARED} to `interest`, and restart the node."
+        ]
+        assert not await is_served(world, id)
+
+        await restart_with(world, ACME, interest=("acme", SHARED))
+        await until(world, lambda: not has_text(world, id))
+        assert findings() == []
 
 
 def test_an_answer_warns_if_forgets_may_be_missing(in_world, monkeypatch):
@@ -350,12 +461,12 @@ def test_compact_waits_for_a_hidden_memorys_forget_and_warns_without_it(in_world
     async def scenario(world):
         id = await remember(world, f"{DORA} lives in {SECRET}")
         await world.advance(2)
-        await restart_with(world, ACME, interest=("acme",), strict_interest=True)
+        await lower_quota(world)
         await world.call(BELL, "forget", ids=[id])
         await until(world, lambda: world.node(ACME).retention.is_hidden(bytes.fromhex(id)))
         assert "only hidden" in str((await world.call(ACME, "compact"))["warnings"])
 
-        await restart_with(world, ACME, interest=("acme", "commons"))
+        await restart_with(world, ACME, quota_namespace_mib_max=1_024)
         await until(world, lambda: not has_text(world, id))
         assert "only hidden" not in str(await world.call(ACME, "compact"))
 

@@ -10,7 +10,7 @@ from hive.memory.deltas.log import State
 from hive.memory.proofs.fork import fork_proof
 from hive.protocol import events as ev
 from hive.protocol.erasure.forget_exchange import Forgets, LogRange, WantForgets
-from hive.protocol.ingress import early_forgets
+from hive.protocol.ingress import early_forgets, overflows
 from hive.protocol.ingress.saved_forgets import saved_forgets
 from hive.protocol.messages import Deltas, Forks, Records, WantDeltas
 from tests.protocol.peer_history import AT_MS, HOUR_MS, PEERS, log, observer, pen, revoked, tell
@@ -58,6 +58,12 @@ class Scene:
 
     def is_hidden(self, delta):
         return delta.id in self.node.peer.core.hidden
+
+    def is_readable(self, delta):
+        core = self.node.peer.core
+        return bool(
+            core.hidden.as_read(self.node.store.delta(delta.id), core.trust.org_of).delta.body
+        )
 
     def has_body(self, delta):
         return bool(self.node.store.delta(delta.id).delta.body)
@@ -175,7 +181,7 @@ def test_what_it_hid_is_readable_again_once_it_is_cut_off(cause):
 
 def test_a_flood_evicts_only_its_own_forgets_and_is_reported(monkeypatch):
     """Threat (hostile organisation): Flooding a node with forgets ahead of their log.
-    Defence: The table is bounded, the largest share loses its oldest, and answers warn.
+    Defence: The table is bounded. The largest share loses its oldest, and is withheld from reads.
     """
     monkeypatch.setattr(early_forgets, "COUNT_MAX", 4)
     scene = Scene()
@@ -190,10 +196,15 @@ def test_a_flood_evicts_only_its_own_forgets_and_is_reported(monkeypatch):
     assert len(early.deltas()) == 4
     assert scene.is_hidden(scene.target)
     assert early.overflowed_namespaces() == [COMMONS]
+    scene.store(scene.log[1])
+    assert not any(map(scene.is_readable, coras[:-1]))
+    assert scene.is_readable(scene.log[1])
+    assert all(map(scene.has_body, coras[:-1]))
 
     scene.store(*flood)
     scene.world.run(1)
     assert early.overflowed_namespaces() == []
+    assert scene.is_readable(coras[-1])
     assert saved_envelopes(scene) == [delta.to_bytes() for delta in early.deltas()]
 
 
@@ -251,7 +262,7 @@ def test_a_clock_that_is_set_back_does_not_undo_it():
     assert scene.is_hidden(scene.target)
 
 
-def test_the_overflow_warning_survives_a_restart(monkeypatch):
+def test_an_overflow_survives_a_restart(monkeypatch):
     monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
     scene = Scene()
     scene.store(scene.log[1])
@@ -260,6 +271,41 @@ def test_the_overflow_warning_survives_a_restart(monkeypatch):
     scene.restart()
     assert scene.node.peer.early_forgets.overflowed_namespaces() == [COMMONS]
     assert scene.is_hidden(scene.log[1])
+    assert not scene.is_readable(scene.target)
+
+
+def test_withheld_entries_still_replicate(monkeypatch):
+    """Otherwise two nodes that each wait for the other's log would never catch up."""
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+    scene = Scene()
+    first = scene.forget(scene.log[1])
+    scene.offer(first, scene.forget(scene.log[2], after=first))
+    assert not scene.is_readable(scene.target)
+    request = ev.FrameReceived(PEERS[1], WantDeltas((scene.target.id,)).to_body())
+    effects = scene.node.peer.handle(request, scene.world.now(scene.node))
+    assert any(b"Linz" in effect.payload for effect in effects if isinstance(effect, ev.SendFrame))
+
+
+def test_too_many_overflowed_logs_withhold_their_organisation_everywhere(monkeypatch):
+    monkeypatch.setattr(early_forgets, "COUNT_MAX", 1)
+    monkeypatch.setattr(overflows, "COUNT_MAX", 1)
+    scene = Scene()
+    logs = {name: log(scene.cora, "a", "b", namespace=f"commons/{name}") for name in "xyz"}
+    forgets = {}
+    for name, (first, second) in logs.items():
+        scene.store(first)
+        forgets[name] = scene.cora.forget(
+            first.id, after=second, admitted_at_ms=AT_MS, namespace=f"commons/{name}"
+        )
+        scene.offer(forgets[name])
+    scene.restart()
+    assert not any(scene.is_readable(first) for first, _ in logs.values())
+    assert scene.is_readable(scene.target)
+
+    for name, (_, second) in logs.items():
+        scene.store(second, forgets[name])
+    scene.world.run(2)
+    assert all(scene.is_readable(second) for _, second in logs.values())
 
 
 def test_an_idle_node_does_not_check_it_again(monkeypatch):

@@ -18,6 +18,23 @@ def status(node: Node) -> View:
 
 
 def findings(node: Node) -> list[Finding]:
+    return [*_failed_pass_findings(node), *_outside_interest_findings(node)]
+
+
+def _outside_interest_findings(node: Node) -> list[Finding]:
+    """A forget erases without its log only under a lease, and if its signer is not revoked."""
+    if not (names := node.facades.statistics.unerased_namespaces()):
+        return []
+    return [
+        Code.ERASURE_FAILED.finding(
+            cause=f"Forgotten text in {names[0]} is hidden but still on disk, because this node "
+            "needs that namespace's logs to confirm the forget.",
+            remedy=f"Add {names[0]} to `interest`, and restart the node.",
+        )
+    ]
+
+
+def _failed_pass_findings(node: Node) -> list[Finding]:
     """A warning while automatic erasure passes fail."""
     if (failure := node.storage.eraser.failure) is None:
         return []
