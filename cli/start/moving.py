@@ -73,7 +73,8 @@ def found_and_move(session: Session, typed: dict[str, Any], options: MoveOptions
         return
     old, passphrase = switch.old.settings(), _passphrase(session, switch)
     survey = _survey(session, passphrase)
-    if survey["is_personal"] and not survey.get("has_standbys"):  # else it may need new keys
+    may_need_new_keys = survey.get("has_standbys") or survey.get("has_stolen_keys")
+    if survey["is_personal"] and not may_need_new_keys:
         _finish_again(session, switch, options, "a federation of its own")
         return
     kept = {"name": old.name, "org_name": survey["org"], "region": survey["region"]}

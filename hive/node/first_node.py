@@ -32,6 +32,7 @@ from hive.node.home import (
     new_folder,
     require_agent_name,
     settle,
+    with_keys_on_disk,
 )
 from hive.node.placement import CELL, ZONE, require_place, require_region
 from hive.paths import read_path
@@ -145,7 +146,7 @@ def _first_records(
         key=pair.key.public,
         datagram_key=make_datagram_key(keyring),
         next_key_digest=pair.next_key_digest,
-        place=place,
+        place=with_keys_on_disk(place, keyring),
         custody_class=keyring.custody_class,
         not_before_ms=now_ms,
     )

@@ -51,6 +51,7 @@ from hive.trust.capability import ASSERTION_COUNT_MAX, CAPABILITY_COUNT_MAX, NAM
 from hive.trust.crypto.boxes import DatagramKey
 from hive.trust.crypto.keys import SEED_BYTES, Ed25519Key
 from hive.trust.envelope import parse_untrusted
+from hive.trust.identity.held_keys import ISSUER_KEY, NEXT_ISSUER_KEY, ORG_KEY, ROOT_KEY, with_keys
 from hive.trust.identity.issuing import NodePlace, Pair
 from hive.trust.identity.laptop import LaptopPlan, laptop_federation
 from hive.wire.ids import digest
@@ -417,6 +418,7 @@ def initialise(
     path = read_path(path)
     require_ready(custody)
     with new_folder(path, passphrase) as keyring:
+        pairs = {name: make_pair(keyring, name, custody) for name in (ROOT, ORG, ISSUER)}
         plan = LaptopPlan(
             name=org_name,
             org_name=org_name,
@@ -424,11 +426,11 @@ def initialise(
             agent_name=agent_name,
             namespaces=owned,
             assertions=assertions,
-            place=place,
+            place=with_keys_on_disk(place, keyring),
             custody_class=keyring.custody_class,
-            root=make_pair(keyring, ROOT, custody),
-            org=make_pair(keyring, ORG, custody),
-            issuer=make_pair(keyring, ISSUER, custody),
+            root=pairs[ROOT],
+            org=pairs[ORG],
+            issuer=pairs[ISSUER],
             node=make_pair(keyring, NODE),
             agent=make_pair(keyring, AGENT_PREFIX + agent_name, custody),
             agent_custody_class=keyring.signer(AGENT_PREFIX + agent_name).custody_class,
@@ -457,6 +459,17 @@ def _current_formats(records: Sequence[bytes], keyring: FileKeyring, now_ms: int
     founded = read_envelopes(records, now_ms)
     charter = founding_upgrade(founded.root.record).signed(keyring.signer(ROOT))
     return founding_writes(charter, founded.state)
+
+
+def with_keys_on_disk(place: NodePlace, keyring: FileKeyring) -> NodePlace:
+    """The place for a first node's record, tagged with the organisation's keys that it has."""
+    issuer, next_issuer = keyring.material(ISSUER)
+    held = {ISSUER_KEY: issuer, NEXT_ISSUER_KEY: next_issuer}
+    for role, name in ((ORG_KEY, ORG), (ROOT_KEY, ROOT)):
+        if name in keyring.names():
+            held[role] = keyring.material(name)[0]
+    roles = [role for role, key in held.items() if isinstance(key, bytes)]
+    return replace(place, storage_backends=with_keys(place.storage_backends, roles))
 
 
 def make_datagram_key(keyring: FileKeyring) -> bytes:

@@ -19,7 +19,8 @@ from hive.federation import rotation
 from hive.federation.ceremony import combine_ceremony, sign_ceremony
 from hive.federation.file import Founded, founded_of, lineage, read_federation
 from hive.federation.renewal import ENROL_ANEW, revoked_issuers
-from hive.node.home import ISSUER, ORG, ROOT
+from hive.node.home import AGENT_PREFIX, ISSUER, ORG, ROOT
+from hive.node.identity.records import agent_renewal
 from hive.node.identity.recovered_keys import rotations_since_backup
 from hive.node.monitoring.federation import copies
 from hive.node.monitoring.resources.custody import status
@@ -123,6 +124,10 @@ async def org_rotate(
         await admit_own(node, records)
         node.identity.renewal.follow_rotations()
     await node.identity.devices.resume()
+    if key == ISSUER:  # this node's record must show which generation of the key it has
+        await node.renewer.renew_what_is_due()
+    if key == ISSUER and stolen_nodes(node.trust, own.org):
+        await _renew_agents(call)
     if is_stolen:  # until now, the thief could enrol a standby that reads and adds invites
         await cancel_exposed_invites(call, "the thief of the old key", is_dry_run=False)
     if key == ISSUER and (names := _uninvited_standbys(call)):
@@ -132,6 +137,18 @@ async def org_rotate(
             "there"
         )
     return {**device.describe(key, node.keyring.signer(key))}
+
+
+async def _renew_agents(call: Call) -> None:
+    """The previous issuer key can end only once no valid agent depends on it.
+
+    This covers the agents with a key file. The node renews those with derived keys by itself.
+    """
+    node = call.node
+    for name, signed in node.identity.renewal.agents().items():
+        signer = node.signers.named(AGENT_PREFIX + name)
+        if node.signers.is_fast(signer.public) and not node.records.is_revoked(signed.id):
+            await node.renewer.renew(agent_renewal(signer, signed.id))
 
 
 def _uninvited_standbys(call: Call) -> list[str]:

@@ -28,6 +28,7 @@ from hive.node.identity.agent_table import AgentFilter
 from hive.node.inventory.declarations import GOVERNANCE_LOG
 from hive.node.inventory.stored import lost_in_move
 from hive.node.monitoring.federation.recovery import unconfirmed_members
+from hive.node.monitoring.federation.thefts import needs_new_federation
 from hive.node.node import Node
 from hive.node.presentation.views import View
 from hive.protocol.state.confirmation import CONFIRM_HINT
@@ -59,6 +60,7 @@ class Survey(TypedDict):
     emptied: Annotated[NotRequired[list[str]], "Stored namespaces from which nothing moves."]
     namespace: Annotated[NotRequired[str], "The home's default namespace."]
     has_standbys: Annotated[NotRequired[bool], "The node is a full standby, or has invited one."]
+    has_stolen_keys: Annotated[NotRequired[bool], "A thief has the organisation's or root key."]
 
 
 @operation(read_only=True, cost=Cost.STORE)
@@ -95,6 +97,7 @@ async def survey_of(node: Node, entries: OwnEntries) -> Survey:
         dropped=dropped,
         namespace=node.settings.namespace,
         has_standbys=node.standbys.is_member,
+        has_stolen_keys=needs_new_federation(node.trust, node.own.org),
         pending_count=sum(
             bool(bodies) and id not in carried for id, _, bodies in node.approvals.held_writes()
         ),

@@ -48,7 +48,7 @@ def remaining_access(
         warnings += _invite_warnings(node, subject, reason, now_ms)
         if reason == COMPROMISED and subject.inception != node.own.inception:
             warnings += _unlisted_invite_warnings(node, subject, now_ms)
-            warnings.append(stolen_keys.warning(subject))
+            warnings += stolen_keys.revocation_warnings(node, subject, now_ms)
     return warnings
 
 

@@ -7,4 +7,5 @@ issuer excludes 0.1 nodes by requiring that wrapper for node renewals, and the t
 enrolment's `storage_backends`. With a governance log, it adds `epoch:EPOCH@NOT_BEFORE_MS` to that
 field of each node record; epoch 0 means unknown. `own-epoch:EPOCH@NOT_BEFORE_MS` says the same for
 private namespaces only, and `recall-days:DAYS` states an offline recall window other than 90 days.
+`keys:ROLE,ROLE` lists the organisation's keys on the node's disk.
 """

@@ -23,7 +23,7 @@ from hive.custody.signer import CustodyUnavailable
 from hive.errors import HiveError, MalformedFrame, NotPermitted, StateError
 from hive.federation.file import current_orgs, what_rests_under
 from hive.node import clocks
-from hive.node.home import require_record_name
+from hive.node.home import ORG, ROOT, require_record_name
 from hive.node.issuer.agent_signer import ended_issuer, require_same_parent
 from hive.node.issuer.co_owners import with_co_owners
 from hive.node.issuer.messages import (
@@ -58,6 +58,15 @@ from hive.trust.crypto.boxes import NONCE_BYTES
 from hive.trust.crypto.keys import PublicKey, is_sound, verify
 from hive.trust.envelope import Signed
 from hive.trust.identity.clones import backends_of_clone, source_revocation, without_sources
+from hive.trust.identity.held_keys import (
+    ISSUER_KEY,
+    NEXT_ISSUER_KEY,
+    ORG_KEY,
+    ROOT_KEY,
+    keys_of_node,
+    tagged_keys,
+    with_keys,
+)
 from hive.trust.identity.invite import (
     EnrolmentAnswer,
     EnrolmentRequest,
@@ -484,7 +493,7 @@ class IssuerService:
         now_ms, place = signing.record_time_ms(), self._place(invite, request)
         if self.vouching:
             self.vouching.check_joiner(request.storage_backends, now_ms)
-        backends = self._tagged(with_use(place.storage_backends, use), now_ms)
+        backends = self._tagged(with_use(with_keys(place.storage_backends, ()), use), now_ms)
         return issue_node(
             issuer,
             held,
@@ -705,7 +714,8 @@ class IssuerService:
             return renew_agent(parent, held, old, not_before_ms=now_ms)
         issuer, held = self.require_issuer()
         if letter.kind == RENEW_NODE and isinstance(record, NodeRecord):
-            key, backends = letter.datagram_key, self._tagged(record.storage_backends, now_ms)
+            key = letter.datagram_key
+            backends = self._tagged(self._key_tagged(record.storage_backends, is_remote), now_ms)
             return renew_node(
                 issuer,
                 held,
@@ -716,7 +726,7 @@ class IssuerService:
                 capabilities=self._renewed_rights(old, issuer.record, is_remote),
             )
         if letter.kind == REBIRTH and isinstance(record, NodeRecord):
-            backends = self._tagged(backends_of_clone(record), now_ms)
+            backends = self._tagged(self._key_tagged(backends_of_clone(record), is_remote), now_ms)
             return issue_node(
                 issuer,
                 held,
@@ -730,6 +740,21 @@ class IssuerService:
                 not_before_ms=now_ms,
             )
         raise StateError(f"a {letter.kind!r} request does not apply to this record")
+
+    def _key_tagged(self, backends: tuple[str, ...], is_remote: bool) -> tuple[str, ...]:
+        """Another node asks for a record only if it lacks the current issuer key."""
+        kept = tagged_keys(backends) & {ORG_KEY, ROOT_KEY}
+        return with_keys(backends, kept if is_remote else self._keys_on_disk())
+
+    def _keys_on_disk(self) -> set[str]:
+        """The roles of the organisation's keys that this node has outside a device."""
+        issuer = self.require_issuer()[0].record
+        digests = {ISSUER_KEY: issuer.key.digest, NEXT_ISSUER_KEY: Digest(issuer.next_key_digest)}
+        for role, name in ((ORG_KEY, ORG), (ROOT_KEY, ROOT)):
+            if key := self._signers.public(name):
+                digests[role] = key.digest
+        held = {role: self._signers.find(digest) for role, digest in digests.items()}
+        return {role for role, named in held.items() if named and named.is_fast}
 
     def _renewed_rights(
         self, old: Signed[NodeRecord], issuer: IssuerRecord, is_remote: bool
@@ -754,19 +779,20 @@ class IssuerService:
         return not is_under_current_issuer_key(self.trust, chain)
 
     def is_own_mark_due(self) -> bool:
-        """Whether this node should renew now, to be recognised as a full standby."""
+        """Whether this node should renew now, so that its record shows its keys and its role."""
         own = self.trust.signed(self._own.record)
         held = self.issuer()
         if held is None or own is None or not isinstance(own.record, NodeRecord):
             return False
         issuer = held[0].record
-        if not (rights := self.standby_role.own_rights(own.record, issuer)):
-            return False
         signer = self.trust.recalled(RecordId(own.record.issuer_record))
         has_newer_key = (
             signer is not None and getattr(signer.record, "generation", 0) < issuer.generation
         )
-        return has_newer_key or rights != own.record.capabilities
+        implied = {ISSUER_KEY} if has_standby_mark(own.record.capabilities) else set()
+        has_other_keys = keys_of_node(own.record) != self._keys_on_disk() | implied
+        rights = self.standby_role.own_rights(own.record, issuer)
+        return has_newer_key or has_other_keys or rights not in ((), own.record.capabilities)
 
 
 def require_own_signature(letter: RenewalLetter) -> None:

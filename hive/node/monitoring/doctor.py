@@ -7,7 +7,6 @@ from typing import Final
 
 import trio
 
-from hive.node import clocks
 from hive.node.monitoring import (
     health,
     network_checks,
@@ -40,7 +39,7 @@ async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
     if not node.driver.is_commit_late:  # the trial would wait too
         await trio.to_thread.run_sync(try_write, node.store)
     common = health.common_findings(node, write_findings(node))
-    stolen = stolen_keys.findings(node, clocks.read().wall_us // 1_000)
+    stolen = await stolen_keys.findings(node)
     return await trio.to_thread.run_sync(_report, node, [*common, *stolen, *surveyed])
 
 

@@ -80,6 +80,7 @@ class Row(NamedTuple):
 class Code(Enum):
     """Every finding of a node."""
 
+    AGENT_KEY_STOLEN = Row("agent_key_stolen", DATA, step=9, is_scraped=False)
     ALIAS_HIDES_NAMESPACE = Row("alias_hides_namespace", NO_HARM, step=0, is_scraped=False)
     ALONE = Row("alone", DATA, step=0)
     BEHIND = Row("behind", DEGRADED, step=0, alert="HiveBehind")
@@ -145,6 +146,7 @@ class Code(Enum):
     ORG_HELD_BACK = Row("org_held_back", SERVICE, step=13, alert="HiveOrganisationHeldBack")
     ORG_KEY_OUTDATED = Row("org_key_outdated", DATA)
     OUT_OF_CONTACT = Row("out_of_contact", DEGRADED, step=0, is_scraped=False)
+    ORG_KEY_STOLEN = Row("org_key_stolen", DATA, step=9, is_scraped=False)
     OUTBOX_REFUSED = Row("outbox_refused", SERVICE, step=13)
     OUTBOX_WAITING = Row("outbox_waiting", DEGRADED, step=13)
     PARTNER_EXPIRING = Row("partner_expiring", DEGRADED, step=6, alert="HivePartnerExpiring")
@@ -177,6 +179,7 @@ class Code(Enum):
     RIGHTS_NOT_ISSUED = Row("rights_not_issued", DEGRADED, step=9)
     ROOT_ENDING = Row("root_ending", DEGRADED, step=6, alert="HiveCeremonyDue")
     ROOT_KEY_OUTDATED = Row("root_key_outdated", DATA)
+    ROOT_KEY_STOLEN = Row("root_key_stolen", DATA, step=9, is_scraped=False)
     SEAL_UNKNOWN = Row("seal_unknown", DEGRADED, step=refusals.SEAL_UNKNOWN.step)
     SEARCH_FAILING = Row("search_failing", SERVICE)
     SEARCH_INDEX_DAMAGED = Row("search_index_damaged", NO_HARM, is_scraped=False)

@@ -102,8 +102,7 @@ def test_peers_get_new_writes_now_and_future_ones_at_their_date(laptop: Laptop, 
                 own = await one.call("revoke", name="me", dry_run=True, wait_s=60)
                 assert not own["warnings"]
             plan = await one.call("revoke", name="second", dry_run=True, wait_s=1)
-            about_key, about_writes = sorted(plan["warnings"], key=lambda text: "writes" in text)
-            assert "if second has the issuer key" in about_key
+            (about_writes,) = plan["warnings"]
             assert "the writes of second that no other node has received" in about_writes
 
     async def blocked() -> None:
