@@ -17,6 +17,7 @@ from hive.memory.queries.filters import (
     Ended,
     RecallFilter,
     Snapshot,
+    Withheld,
 )
 from hive.memory.queries.where import compile_where, flatten
 from hive.protocol.reach.kinds import WhereQuestion
@@ -71,6 +72,9 @@ CASES = {
     ),
     "ended.rows": Case(frozenset([4]), {PLAIN, SPECIAL}, None),
     "ended.cutoffs": Case((Cutoff("n", 5), Cutoff("other", 9)), {NEW}, None),
+    "ended.withheld": Case(
+        (Withheld("n", b"bell", 9), Withheld("other", b"acme", 9)), {PLAIN, NEW}, None
+    ),
 }
 DISTINCT = {
     "tags": ("red",),

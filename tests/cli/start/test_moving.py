@@ -69,6 +69,30 @@ def personal_home(folder):
     return person
 
 
+def test_a_sole_root_holder_follows_its_writer_to_the_organisations_namespaces(tmp_path):
+    founder, writer = Laptop(tmp_path / "founder"), Laptop(tmp_path / "writer")
+    initialise(founder.home, name="acme-1", org_name="acme", listen="127.0.0.1:0")
+
+    def online(person):
+        home = Home(person.home)
+        return Client(Embedded(home, None, online=home.settings()))
+
+    with online(founder) as first:
+        first.call("remember", text="both have it", namespace="acme/notes")
+        invite = first.call("invite", name="acme-2", writer=True)["invite"]
+        writer.ask("join", invite, "--listen", "127.0.0.1:0")
+        with online(writer) as second:
+            eventually(lambda: texts(second) == ["both have it"], "the writer has the memory")
+    founder.ask("remember", "only the founder has it", "-n", "acme/notes")
+    writer.ask("init", "--move", "--yes", "--listen", "127.0.0.1:0")
+    with online(writer) as moved:
+        command, _ = invited(moved)
+        assert founder.ask(*command, "--yes")["into"] == "acme"
+    with connect(founder.home) as followed:
+        assert texts(followed, prefix="acme/notes") == ["both have it", "only the founder has it"]
+        assert len(texts(followed)) == 2
+
+
 def test_homes_that_move_with_one_invite_or_name_stay_apart(company, tmp_path):
     ann, bob, cat = (personal_home(tmp_path / name) for name in ("ann", "bob", "cat"))
     command, _ = invited(company, uses=5)
