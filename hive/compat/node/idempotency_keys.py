@@ -13,7 +13,6 @@ from hive.api.calls.pacing import encode_result
 from hive.api.errors import to_problem
 from hive.api.idempotency_keys import Attempt, LoneKeyTable, may_have_effect
 from hive.errors import HiveError, StoreError
-from hive.memory.stored_text import without_text
 from hive.node.reporting.logs import Log
 from hive.server.http.idempotency import to_response
 from hive.wire.ids import Digest
@@ -43,7 +42,7 @@ class IdempotencyKeys(LoneKeyTable):
                 value = attempt.value(problem["status"], await encode_result(problem))
                 await self._finish(attempt, value if may_have_effect(error) else b"")
                 raise
-            body = await encode_result(without_text(result))
+            body = await encode_result(_without_reported_text(result))
             await self._finish(attempt, attempt.value(200, body))
         return await to_response(result)
 
@@ -53,3 +52,11 @@ class IdempotencyKeys(LoneKeyTable):
             await self.commit()
         except StoreError as error:
             self._log.write("error", "idempotency_failed", reason=str(error))
+
+
+def _without_reported_text(result: dict[str, Any]) -> dict[str, Any]:
+    """An older program's `run` may return plain values, in which no type marks the stored text."""
+    kept = {name: value for name, value in result.items() if name not in ("key", "memory")}
+    for name in kept.keys() & {"targets", "copies"} if "forgets" in kept else ():
+        kept[name] = [entry | {"text": ""} for entry in kept[name]]
+    return kept
