@@ -34,6 +34,7 @@ TOPICS: Final = (
     "admin.data",
     "erasure.compaction",
     "erasure.subjects",
+    "erasure.withholding",
     "cut_off.operations",
     "admin.postgres",
     "admin.keys",

@@ -16,6 +16,7 @@ READS: Final = frozenset(
         "find_paths",
         "get",
         "history",
+        "import_erased",
         "import_history",
         "import_links",
         "import_states",

@@ -1,38 +1,157 @@
-"""How the import history stores erasures (`hive.memory.erasure.passages`).
+"""How the import history stores what was erased, and an index that looks it up.
 
-    erasure-key  a random key. It never leaves the organisation's nodes and their agents
-    erasure      the name of a key, and the passages of some versions by their ids
+An `erasure` entry has the key of its digests, and a list of items:
 
-The node writes these entries, before the forget. So an erasure is in force only once its version
-is no longer readable. Each entry is a single block, which can be sent without the rest of the
-history. Earlier releases ignore both kinds.
+    vID DIGESTS...;CELLS    a version: the start of its id, and the digests of each of its clues
+                            (`hive.memory.erasure.passages`). If it had metadata, digests of the
+                            names and of the values follow
+    tCOUNT DIGEST           a term of `subject erase`, and its number of words
+
+The node writes a version before the forget, so it counts only once that version is unreadable. Each
+entry is a single block, which can be sent without the rest of the history.
+
+Release 0.12 wrote the same kind of entry, with a key's name and with lists by version id. Its
+digests were guesses, and only those ids are still read. It stores and forwards today's entries,
+because it takes their key for an id and skips unknown items.
 """
 
 from __future__ import annotations
 
-import hashlib
 import json
 import re
-from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from base64 import b64decode, b64encode
+from collections.abc import Iterable, Iterator, Sequence
+from hashlib import blake2b
 from typing import Final, NamedTuple
 
-from hive.memory.erasure.passages import KEY_BYTES, Cell, Passages, Phrase, Row
+from hive.memory.erasure.passages import Passages
+from hive.memory.erasure.terms import Term, word_runs
 from hive.store.import_log import CONTENT_BYTES_MAX, ImportLogEntry, is_id
 
 ERASURE: Final = "erasure"
-ERASURE_KEY: Final = "erasure-key"
-_BLOCK_START: Final = re.compile(rf'\d+ \w+ 0 1 \["({ERASURE}|{ERASURE_KEY})",')
+KEY_BYTES: Final = 32
+ID_PREFIX_BYTES: Final = 9
+DIGEST_LENGTH: Final = 8
+CLUE_DIGEST_COUNT_MAX: Final = 2_048
+"""Two such clues fit in a block. A text with more passages is recognised by some of them."""
+KEY_IN_FILE: Final = re.compile(rb'\n[^ \n]+ 0 \w+ 0 1 \["erasure","",\{"([0-9a-f]{64})"')
+"""It does not match an agent's block, which starts with a stamp."""
+
+_BLOCK_START: Final = re.compile(r'\d+ \w+ 0 1 \["erasure(?:-key)?",')
 _PAYLOAD_BYTES_MAX: Final = CONTENT_BYTES_MAX - 256
-_ID_BYTES: Final = 72
+_DIGEST: Final = f"[0-9A-Za-z+/]{{{DIGEST_LENGTH}}}"
+_VERSION: Final = re.compile(rf"v[0-9A-Za-z+/]{{12}}(?: (?:{_DIGEST})+)*(?:;{_DIGEST}{_DIGEST})?")
+_TERM: Final = re.compile(rf"t[1-9]\d{{0,3}} {_DIGEST}")
 
 
-class Erasure(NamedTuple):
-    """Some or all of one version's passages."""
+class ErasureBlock(NamedTuple):
+    key: bytes
+    """Empty in a block of release 0.12."""
+    items: list[str]
 
-    key_name: str
-    id: str
-    passages: Passages
+    def id_prefixes(self) -> list[bytes]:
+        return [b64decode(item[1:13]) for item in self.items if item[0] == "v"]
+
+
+class ErasedVersion(NamedTuple):
+    id_prefix: bytes
+    cells: str
+    """See `Digests.of_cells`."""
+
+
+class Hit(NamedTuple):
+    """A clue that an entry has."""
+
+    clue: str
+    marks: list[str]
+    """Those of the entry that are the clue."""
+    versions: list[ErasedVersion]
+
+
+class Digests:
+    """Keyed, so that other organisations cannot test a guess."""
+
+    def __init__(self, key: bytes) -> None:
+        self._hash = blake2b(key=key, digest_size=DIGEST_LENGTH * 3 // 4)
+
+    def of(self, text: str) -> str:
+        state = self._hash.copy()
+        state.update(text.encode("utf-8", "replace"))
+        return b64encode(state.digest()).decode()
+
+    def of_cells(self, passages: Passages) -> str:
+        names, values = passages.cells
+        return self.of(names) + self.of(values) if names else ""
+
+    def version_item(self, id: bytes, passages: Passages) -> str:
+        digests = (sorted(map(self.of, clue)) for clue in passages.clues())
+        clues = ("".join(some[:CLUE_DIGEST_COUNT_MAX]) for some in digests)
+        cells = self.of_cells(passages)
+        return " ".join((_id_item(id), *clues)) + (f";{cells}" if cells else "")
+
+    def term_item(self, term: Term) -> str:
+        return f"t{len(term.words)} {self.of(' '.join(term.words))}"
+
+
+def are_other_cells(one: str, other: str) -> bool:
+    """Whether two results of `Digests.of_cells` have the same columns, but other values."""
+    return one != other and one[:DIGEST_LENGTH] == other[:DIGEST_LENGTH]
+
+
+class ErasedIndex:
+    """What was erased in one namespace under one key. A lookup costs what the entry has."""
+
+    def __init__(self, key: bytes) -> None:
+        self.digests = Digests(key)
+        self.id_prefixes: set[bytes] = set()
+        self._versions: dict[str, list[ErasedVersion]] = {}
+        """By clue."""
+        self._clues: dict[str, list[str]] = {}
+        """Each clue is listed under the one of its digests that had the shortest list."""
+        self._terms: set[str] = set()
+        self._word_counts: set[int] = set()
+
+    def add(self, items: Iterable[str]) -> None:
+        for item in items:
+            head, _, cells = item[1:].partition(";")
+            first, *clues = head.split(" ")
+            if item[0] == "t":
+                self._word_counts.add(int(first))
+                self._terms.update(clues)
+                continue
+            version = ErasedVersion(b64decode(first), cells)
+            self.id_prefixes.add(version.id_prefix)
+            for clue in clues:
+                if clue not in self._versions:
+                    anchor = min(_digests_in(clue), key=lambda x: len(self._clues.get(x, ())))
+                    self._clues.setdefault(anchor, []).append(clue)
+                self._versions.setdefault(clue, []).append(version)
+
+    @property
+    def has_clues(self) -> bool:
+        return bool(self._clues)
+
+    def hits(self, entry: Passages) -> list[Hit]:
+        marks = {self.digests.of(mark): mark for mark in entry.marks}
+        clues = (clue for digest in marks for clue in self._clues.get(digest, ()))
+        return [
+            Hit(clue, [marks[digest] for digest in _digests_in(clue)], self._versions[clue])
+            for clue in sorted(clues)
+            if all(digest in marks for digest in _digests_in(clue))
+        ]
+
+    def terms_in(self, text: str) -> list[str]:
+        """The digests of the erased terms that it has."""
+        runs = set(word_runs(text, self._word_counts)) if self._terms else ()
+        return sorted(self._terms.intersection(map(self.digests.of, runs)))
+
+
+def _digests_in(clue: str) -> list[str]:
+    return [clue[at : at + DIGEST_LENGTH] for at in range(0, len(clue), DIGEST_LENGTH)]
+
+
+def _id_item(id: bytes) -> str:
+    return f"v{b64encode(id[:ID_PREFIX_BYTES]).decode()}"
 
 
 def is_erasure_block(content: str) -> bool:
@@ -40,63 +159,33 @@ def is_erasure_block(content: str) -> bool:
     return bool(_BLOCK_START.match(content))
 
 
-def key_name(key: bytes) -> str:
-    return hashlib.sha256(key).hexdigest()[:16]
-
-
-def key_entry(key: bytes) -> ImportLogEntry:
-    return ImportLogEntry.of(0, ERASURE_KEY, key.hex())
-
-
-def erasure_entries(key: bytes, erased: Mapping[str, Passages]) -> Iterator[ImportLogEntry]:
-    """A version without passages is listed too, which shows that they were looked for."""
-    page: dict[str, list[str]] = defaultdict(list)
+def erasure_entries(key: bytes, items: Sequence[str]) -> Iterator[ImportLogEntry]:
+    page: list[str] = []
     size = 0
-    for id, (phrases, rows) in erased.items():
-        for text in [*map(_format_phrase, phrases), *map(_format_row, rows)] or [""]:
-            if size + _ID_BYTES + len(text) > _PAYLOAD_BYTES_MAX:
-                yield ImportLogEntry.of(0, ERASURE, key_name(key), page)
-                page = defaultdict(list)
-                size = 0
-            size += len(text) + 3 + (0 if id in page else _ID_BYTES)
-            page[id].append(text)
+    for item in items:
+        if size + len(item) > _PAYLOAD_BYTES_MAX:
+            yield ImportLogEntry.of(0, ERASURE, "", {key.hex(): page})
+            page = []
+            size = 0
+        page.append(item)
+        size += len(item) + 3
     if page:
-        yield ImportLogEntry.of(0, ERASURE, key_name(key), page)
+        yield ImportLogEntry.of(0, ERASURE, "", {key.hex(): page})
 
 
-def parse_entry(entry: ImportLogEntry) -> bytes | list[Erasure]:
-    """The key, or the erasures. Raises `ValueError` if the entry is neither."""
+def parse_entry(entry: ImportLogEntry) -> ErasureBlock:
+    """Skips the items of later releases. Raises `ValueError` if the entry is no erasure."""
     try:
-        kind, name, *rest = json.loads(entry.json_text)
-        if kind == ERASURE_KEY and len(key := bytes.fromhex(name)) == KEY_BYTES:
-            return key
+        kind, key_name, *rest = json.loads(entry.json_text)
+        if kind != ERASURE and is_id(key_name):  # a key of release 0.12
+            return ErasureBlock(b"", [])
         (page,) = rest
-        if kind == ERASURE and all(map(is_id, page)):
-            return [Erasure(str(name), id, _parse_passages(texts)) for id, texts in page.items()]
+        if kind != ERASURE or not all(map(is_id, page)):
+            raise ValueError("it is no erasure")
+        if key_name:
+            return ErasureBlock(b"", [_id_item(bytes.fromhex(id)) for id in page])
+        ((key, items),) = page.items()
+        known = [item for item in items if _VERSION.fullmatch(item) or _TERM.fullmatch(item)]
+        return ErasureBlock(bytes.fromhex(key), known)
     except (TypeError, AttributeError, RecursionError) as error:
         raise ValueError(error) from None
-    raise ValueError("it is no erasure")
-
-
-def _format_phrase(phrase: Phrase) -> str:
-    return f"p{phrase.start} {phrase.length} {phrase.digest}"
-
-
-def _format_row(row: Row) -> str:
-    return "r" + ",".join(
-        f"{cell.digest} {cell.weight} {cell.is_in_text:d}{cell.may_match_alone:d}" for cell in row
-    )
-
-
-def _parse_passages(texts: list[str]) -> Passages:
-    phrases = (text[1:].split(" ") for text in texts if text.startswith("p"))
-    rows = (text[1:].split(",") for text in texts if text.startswith("r"))
-    return Passages(
-        tuple(Phrase(start, int(length), digest) for start, length, digest in phrases),
-        tuple(tuple(map(_parse_cell, cells)) for cells in rows),
-    )
-
-
-def _parse_cell(text: str) -> Cell:
-    digest, weight, flags = text.split(" ")
-    return Cell(digest, int(weight), flags.startswith("1"), flags.endswith("1"))

@@ -12,10 +12,11 @@ from __future__ import annotations
 import fcntl
 import hashlib
 import json
+import mmap
 import os
 import re
 from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
@@ -33,6 +34,7 @@ BLOCKS_PER_CALL_MAX: Final = 32
 SOURCE: Final = "source"
 EVENTS: Final = "events"
 IDS: Final = "ids"
+EARLIER: Final = "earlier"
 ERASED: Final = "erased"
 RECHECK: Final = "recheck"
 MARKS: Final = "marks"
@@ -137,21 +139,41 @@ class ImportLog:
     def size_bytes(self) -> int:
         return self.path.stat().st_size if self.path.exists() else 0
 
-    def read(self, offset: int = 0, namespace: str = "") -> Iterator[tuple[Block, int]]:
-        """The blocks from `offset` on, each with the offset after it. Skips torn lines."""
+    def read(
+        self, offset: int = 0, namespace: str = "", gaps: Mapping[int, int] | None = None
+    ) -> Iterator[tuple[Block, int]]:
+        """The blocks from `offset` on, each with the offset after it. Skips torn lines.
+
+        It also skips from each offset in `gaps` to its value.
+        """
         self._carry_over()
         if not self.path.exists():
             return
         prefix = f"{namespace} ".encode() if namespace else b""
         with self.path.open("rb") as file:
             file.seek(offset)
-            for line in file:
+            while True:
+                if gaps and offset in gaps:
+                    offset = file.seek(gaps[offset])
+                if not (line := file.readline()):
+                    return
                 offset += len(line)
                 if line.startswith(prefix):
                     name, _, rest = line.decode("ascii", "replace").partition(" ")
                     content, _, digest = rest.rstrip("\n").rpartition(" ")
                     if (block := Block(name, content)).digest == digest:
                         yield block, offset
+
+    def first_match(self, pattern: re.Pattern[bytes]) -> str:
+        """The pattern's group, or nothing. It is much faster than `read`, and checks no block."""
+        if not self.size_bytes():
+            return ""
+        with (
+            self.path.open("rb") as file,
+            mmap.mmap(file.fileno(), 0, access=mmap.ACCESS_READ) as content,
+        ):
+            found = pattern.search(content)
+            return found[1].decode() if found else ""
 
     def namespaces(self) -> set[str]:
         return {block.namespace for block, _ in self.read()}

@@ -147,5 +147,5 @@ def test_a_forget_names_a_copy_that_was_removed_before_the_project_was_shared(sp
     removed = space.client.call("remember", text="Ann has asthma.", namespace=private)["id"]
     space.client.update(removed, text="[removed]")
     shared = share(space, "-n", f"commons/{space.name}")
-    id = space.client.call("remember", text="Ann has mild asthma.", namespace=shared)["id"]
+    id = space.client.call("remember", text="Ann has asthma.", namespace=shared)["id"]
     assert [copy["id"] for copy in space.client.call("forget", ids=[id])["copies"]] == [removed]

@@ -77,7 +77,13 @@ def test_an_agent_reaches_only_the_history_of_its_namespaces(served, monkeypatch
     with connect(served.home, agent="reader") as reader, pytest.raises(Refused):
         reader.call("import_history_add", blocks=["x"], namespace="home")
     with connect(served.url, token=served.token_of("own")) as agent:
-        for operation in ("import_history", "import_history_add", "import_states", "import_links"):
+        for operation in (
+            "import_history",
+            "import_history_add",
+            "import_states",
+            "import_links",
+            "import_erased",
+        ):
             with pytest.raises(NotPermitted):
                 agent.call(operation, namespace="home/other")
         assert agent.call("import_states", versions=[other])["absent"] == [other]
@@ -156,7 +162,7 @@ def test_an_export_returns_to_its_namespaces_or_is_refused(served, words, monkey
 
 def test_an_agent_is_told_of_no_copy_that_it_may_not_read(served, monkeypatch):
     text, project = "Ann Weller is treated for diabetes.", ["home/earlier", "home/present"]
-    monkeypatch.setattr("hive.api.erasure.passages.project_counterparts", lambda *_: project)
+    monkeypatch.setattr("hive.api.erasure.similar.project_counterparts", lambda *_: project)
     grant = {"prefix": "home/present", "actions": ["recall", "remember", "forget_own"]}
     served.operator.agent_issue(name="clerk", capabilities=[grant])
     _, readable = (served.operator.remember(text, namespace=name)["id"] for name in project)

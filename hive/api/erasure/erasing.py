@@ -11,7 +11,7 @@ from typing import Final
 from hive.api.calls.call import Call
 from hive.api.calls.drafts import forgetting, require_forgettable
 from hive.api.calls.pacing import paced_map
-from hive.api.erasure.passages import ErasedPassages
+from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, require_droppable
 from hive.api.erasure.receipts import org_names
 from hive.api.erasure.requests import Request, send_request, stored_requests
@@ -81,10 +81,7 @@ class Erasure:
 
     async def forget(self, reason: str) -> None:
         erased = [each.held for each in self.having("forgotten") if not each.action]
-        gone = {held.delta.id for held in erased}
-        passages = ErasedPassages(self._call, may_unlock=False)
-        await passages.select(erased, gone)
-        await passages.record()
+        await record_passages(self._call, erased)
         queued = [each.id for each in self._selection.matches if each.is_queued]
         await self._call.node.outbox.discard(queued, is_certified=True)
         targets = {

@@ -2,7 +2,7 @@
 
 Each takes every version of a memory, all parts of a split item, and the pending writes that would
 bring it back. Each reports the related entries that it leaves. `_erase` checks all its forgets
-before the first effect. `with_passages` may run a forget up to that point more than once.
+before the first effect.
 """
 
 from __future__ import annotations
@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, nullcontext
 from dataclasses import field, replace
-from functools import partial
 from typing import Annotated, Unpack, cast
 
 import trio
@@ -59,7 +58,7 @@ from hive.api.erasure.filtering import (
 )
 from hive.api.erasure.filtering import SCAN_COUNT as SCAN_COUNT
 from hive.api.erasure.leftovers import LEFT_COUNT_MAX, Leftovers
-from hive.api.erasure.passages import ErasedPassages, with_passages
+from hive.api.erasure.passages import record_passages
 from hive.api.erasure.pending import as_target, own_open_writes, require_droppable, with_drafts
 from hive.api.erasure.rights import forgettable, require_task_may_forget
 from hive.api.erasure.selection import match_of
@@ -97,7 +96,6 @@ class _Plan:
     """What one call has selected."""
 
     left: Leftovers
-    passages: ErasedPassages
     targets: list[Held] = field(default_factory=list)
     pending_writes: list[Action] = field(default_factory=list)
     keys: set[tuple[str, str]] = field(default_factory=set)
@@ -129,29 +127,21 @@ async def forget(
     """Erase memories by id or key, with all their versions, on every node. It cannot be undone."""
     await call.node.relocator.follow_bindings()
     if key is not None and not ids:
-        name = call.namespace(namespace)
-        by_key = partial(_forget_key, call, name, key, if_version, reason, dry_run)
-        return await with_passages(call, by_key)
+        return await _forget_key(call, call.namespace(namespace), key, if_version, reason, dry_run)
     if ids is None or key is not None or if_version:
         raise ConfigError(
             "forget: the argument 'ids' is missing" if ids is None else "ids and key are mixed",
             hint="give either ids, or `key` with its namespace and `if_version`",
         )
-    by_id = partial(_forget_ids, call, ids, namespace or "", reason, dry_run)
-    return await with_passages(call, by_id)
+    return await _forget_ids(call, ids, namespace or "", reason, dry_run)
 
 
 async def _forget_ids(
-    call: Call,
-    ids: Sequence[str],
-    namespace: str,
-    reason: str,
-    dry_run: bool,
-    passages: ErasedPassages,
+    call: Call, ids: Sequence[str], namespace: str, reason: str, dry_run: bool
 ) -> Forgotten:
     writes = {each.id.hex(): each for each in own_open_writes(call, namespace)}
     writes |= {id[:16]: each for id, each in writes.items()}  # as messages print an action's id
-    plan = _Plan(Leftovers(call), passages)
+    plan = _Plan(Leftovers(call))
     plan.pending_writes = [writes[id] for id in ids if id in writes]
     for action in plan.pending_writes:
         require_droppable(call, action)
@@ -180,13 +170,7 @@ async def _find(call: Call, id: str) -> Held:
 
 
 async def _forget_key(
-    call: Call,
-    namespace: str,
-    key: str,
-    if_version: str | None,
-    reason: str,
-    dry_run: bool,
-    passages: ErasedPassages,
+    call: Call, namespace: str, key: str, if_version: str | None, reason: str, dry_run: bool
 ) -> Forgotten:
     """A key without a memory is no error, so that a retry succeeds."""
     await call.node.writes.wait_for_log(call.agent, namespace)
@@ -213,7 +197,7 @@ async def _forget_key(
             else [Item(namespace, call.node.own.org, key)]
         )
         targets = forgettable(call, await _with_whole_items(call, versions, item))
-        plan = _Plan(Leftovers(call), passages, targets, keys={(namespace, key)})
+        plan = _Plan(Leftovers(call), targets, keys={(namespace, key)})
         plan.on_conflict = OnConflict.FAIL if if_version else OnConflict.DEFAULT
         if not (ordered or targets) and is_offline(call, namespace):
             call.warnings.append(STALE_WARNING)
@@ -264,10 +248,9 @@ async def forget_matching(
     if not (prefix or contains) and wanted == RecallFilter():
         raise ConfigError("no filter was given", hint="filter by namespace, tag, text or time")
     call.warnings += dict.fromkeys(null_warnings(filters.get("where")))
-    by_filter = partial(
-        _forget_filtered, call, prefix or "", wanted, contains or "", links, reason, dry_run
+    return await _forget_filtered(
+        call, prefix or "", wanted, contains or "", links, reason, dry_run
     )
-    return await with_passages(call, by_filter)
 
 
 async def _forget_filtered(
@@ -278,10 +261,9 @@ async def _forget_filtered(
     links: bool,
     reason: str,
     dry_run: bool,
-    passages: ErasedPassages,
 ) -> ForgottenMatches:
     selector = ForgetFilter(call, prefix, wanted, contains, links)
-    plan = _Plan(Leftovers(call), passages)
+    plan = _Plan(Leftovers(call))
     matches: list[list[Held]] = []
     skipped = 0
     more = False
@@ -430,7 +412,6 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     targets = [*erased_before.values(), *targets]
     gone = {held.delta.id for held in targets}
     not_withdrawn = [held for held in targets if held.delta.id not in plan.withdrawn]
-    await plan.passages.select(not_withdrawn, gone)
     entries = await paced_map(lambda held: entry(call, held), targets)
     for held, shown in zip(targets, entries, strict=True):
         if (id := held.delta.id) in queued:
@@ -438,8 +419,7 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
             shown["text"] = shown["text"] if id in call.memories.writes else ""
     left = await plan.left.report([*targets, *writes])
     done = Forgotten(dry_run=dry_run, targets=entries, forgets=[], left=left)
-    holders = await plan.passages.holders()
-    copies, denied = await plan.left.report_copies(not_withdrawn, gone, holders)
+    copies, denied = await plan.left.report_copies(not_withdrawn, gone)
     if copies:
         done["copies"] = copies
     if denied:
@@ -449,7 +429,7 @@ async def _erase(call: Call, plan: _Plan, reason: str, dry_run: bool) -> Forgott
     if dry_run:
         return done
     await call.check_all(drafts)
-    await plan.passages.record()
+    await record_passages(call, not_withdrawn)
     call.queued |= {each.id: each for each in earlier.values()}
     async with plan.removal:
         done["forgets"], awaiting_approval = await _write(call, drafts, plan.on_conflict)

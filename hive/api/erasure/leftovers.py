@@ -109,12 +109,12 @@ class Leftovers:
         return left
 
     async def report_copies(
-        self, targets: Sequence[Held], gone: Collection[DeltaId], holders: Sequence[Held]
+        self, targets: Sequence[Held], gone: Collection[DeltaId]
     ) -> tuple[list[Entry], list[str]]:
         """The other memories that keep a target's text, and the ids of those that the agent may
         not forget. It also adds a warning."""
         call = self._call
-        found = await copies_left(call, targets, gone, holders)
+        found = await copies_left(call, targets, gone)
         allowed: list[str] = []
         denied: list[str] = []
         for held in found:

@@ -1,23 +1,22 @@
-"""Lists the entries that a forget names as copies. It erases none of them: equal text can be about
-two people, and erasure is final.
+"""Lists the entries that a forget names as copies. It erases none of them.
 
-Most are the memories in which `passages` finds an erased passage. Two kinds of ended entries are
-added, because an import leaves them behind when it cannot tell that something was only corrected:
+Indexes find all three kinds, so a forget does not read its namespace:
 
-- Removed memories whose prose has most words of a target, as after a corrected name.
+- Versions that have the whole text of a target, unless they belong to somebody else.
+- Earlier rows of a target's record, which an import noted when the row changed.
 - Invalidated links with a target's subject, relation and object.
+
+Many people share a sentence, such as a template's or "Prefers an aisle seat". So a version with
+another key, id, tag or metadata value is no copy. Under other headings it is one only if no such
+version is current: then its line has moved.
 """
 
 from __future__ import annotations
 
-import re
-from collections import defaultdict
-from collections.abc import Collection, Iterable, Sequence
-from functools import cache
-from itertools import chain, islice
-from typing import Final
-
-import trio
+from collections.abc import Callable, Collection, Iterator, Sequence
+from functools import cache, partial
+from itertools import chain
+from typing import Final, NamedTuple
 
 from hive.api.calls.call import Call
 from hive.api.calls.pacing import paced_map
@@ -26,69 +25,88 @@ from hive.api.erasure.selection import MATCH_COUNT_MAX
 from hive.api.memories.import_lookups import project_counterparts
 from hive.api.memories.versions import version_ids
 from hive.errors import StoreError
-from hive.graph.life_cycle.removals import invalidated_like, removed_versions
-from hive.memory.deltas.bodies import Content
+from hive.graph.life_cycle.lives import LifeReader
+from hive.graph.life_cycle.removals import invalidated_like
+from hive.graph.storage.index import GraphIndex
+from hive.graph.storage.texts import rows_with
 from hive.memory.deltas.delta import Kind
 from hive.memory.deltas.log import Held, State
-from hive.memory.erasure.passages import is_prose
+from hive.memory.erasure.passages import Passages, sought_by, source_name
+from hive.node import clocks
 from hive.node.presentation import views
 from hive.node.runtime.followers.backlog import Need
-from hive.wire.ids import DeltaId
+from hive.store.lmdb.row_search import entries_at
+from hive.wire.ids import DeltaId, RecordId
 
-COMPARISON_COUNT_MAX: Final = 64
-"""A text is compared with this many targets: those that share its rarest words."""
-SHARED_COUNT_MIN: Final = 3
-"""Texts share fewer words by chance."""
-_UNSPACED: Final = "\u0e00-\u0e7f\u3040-\u9fff"
-"""Thai, Japanese and Chinese have no spaces, so each of their characters counts as a word."""
-_WORD: Final = re.compile(rf"[{_UNSPACED}]|[^\W{_UNSPACED}]+")
-_HEADINGS: Final = re.compile(r"\A[^\n]*[^\n.!?]\n\n(?=.)")
-"""An import puts these before each paragraph of a section."""
+MISS_COUNT_MAX: Final = 64
+"""A lookup ends after this many candidates in a row that it did not want."""
+QUICK_COUNT_MAX: Final = 4
+"""The lookups for so few targets cost less than a worker thread."""
 
 
-def _words(text: str) -> frozenset[str]:
-    return frozenset(_WORD.findall(_HEADINGS.sub("", text).casefold()))
+class Version(NamedTuple):
+    held: Held
+    passages: Passages
 
 
-def _are_similar(one: frozenset[str], other: frozenset[str]) -> bool:
-    shared_count = len(one & other)
-    return shared_count >= SHARED_COUNT_MIN and 2 * shared_count > max(len(one), len(other))
+class TextSearch:
+    """Finds the organisation's readable versions by their passages, in one read of the index."""
+
+    def __init__(self, call: Call, index: GraphIndex, left_out: Collection[int] = ()) -> None:
+        """`left_out` are rows."""
+        self._node = call.node
+        self._index = index
+        self._left_out = left_out
+        now_ms = clocks.read().wall_us // 1_000
+        self._lives = LifeReader(index, now_ms, call.node.retention.expired_up_to_ms)
+        self._versions: dict[int, Version | None] = {}
+
+    def find(
+        self, namespace: str, terms: Sequence[str], is_wanted: Callable[[Version], bool]
+    ) -> Iterator[Version]:
+        """Newest first. `terms` are some of their `index_terms`."""
+        miss_count = 0
+        for row in rows_with(self._index.db, namespace, self._node.own.org.hex(), terms):
+            if row in self._left_out:
+                continue
+            version = self._at(row)
+            if version and version.held.delta.header.namespace == namespace and is_wanted(version):
+                miss_count = 0
+                yield version
+            elif (miss_count := miss_count + 1) == MISS_COUNT_MAX:
+                return
+
+    def is_current(self, version: Version) -> bool:
+        return any(head.id == version.held.delta.id for head in self._lives.of(version.held).heads)
+
+    def _at(self, row: int) -> Version | None:
+        if row not in self._versions:
+            self._versions[row] = None
+            for held in entries_at(self._node.store, [row]):
+                is_own = self._index.deltas.org(held.delta) == self._node.own.org.hex()
+                content = self._node.retention.content(held) if held.state is State.LIVE else None
+                if content and is_own:
+                    self._versions[row] = Version(held, Passages(content))
+        return self._versions[row]
 
 
-class SimilarTexts:
-    """Compares a text with many, at a bounded cost."""
+async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[DeltaId]) -> list[Held]:
+    """One version of each copy. `gone` is all that is being erased."""
 
-    def __init__(self, texts: Collection[str]) -> None:
-        self._by_word: dict[str, list[frozenset[str]]] = defaultdict(list)
-        for words in dict.fromkeys(map(_words, texts)):
-            for word in words:
-                self._by_word[word].append(words)
+    def readable(held: Held) -> Version | None:
+        content = views.content_in(held.delta)
+        is_text = content and not content.is_removal and call.may_read(held.delta.header.namespace)
+        return Version(held, Passages(content)) if content and is_text else None
 
-    def matches(self, text: str) -> bool:
-        words = _words(text)
-        rarest_first = sorted((self._by_word.get(word, []) for word in sorted(words)), key=len)
-        candidates = islice(chain.from_iterable(rarest_first), COMPARISON_COUNT_MAX)
-        return any(_are_similar(words, other) for other in candidates)
-
-
-async def copies_left(
-    call: Call, targets: Sequence[Held], gone: Collection[DeltaId], holders: Sequence[Held]
-) -> list[Held]:
-    """One version of each copy. `gone` is all that is being erased; `holders` have a passage."""
-
-    @cache
-    def searched(namespace: str) -> list[str]:
-        return list(filter(call.may_read, project_counterparts(call, namespace) or [namespace]))
-
-    contents: dict[str, list[Content]] = defaultdict(list)
-    for held, content in zip(targets, await paced_map(_content, targets), strict=True):
-        if content and call.may_read(namespace := held.delta.header.namespace):
-            for name in searched(namespace):
-                contents[name].append(content)
-    found = [held for held in holders if call.may_read(held.delta.header.namespace)]
-    found += await _removed_with_similar_text(call, contents, gone) if contents else []
-    found += await _invalidated_links(call, targets, gone)
-    covered: set[DeltaId] = set()
+    versions = list(filter(None, await paced_map(readable, targets)))
+    try:
+        found = await _with_whole_text(call, versions)
+        found += await _earlier_rows(call, versions)
+        found += await _invalidated_links(call, targets)
+    except StoreError as error:  # a forget must work without the indexes
+        call.warnings.append(f"the store was not searched for copies: {error}")
+        return []
+    covered = set(gone)
     copies: list[Held] = []
     for held in found:
         if held.delta.id in covered or queued_forget_of(call, held):
@@ -101,50 +119,86 @@ async def copies_left(
     return copies
 
 
-def _content(held: Held) -> Content | None:
-    """None unless it is prose. The rows of a table have most of their words in common."""
-    content = views.content_in(held.delta)
-    return content if content and not content.is_removal and is_prose(content) else None
+def searched_with(call: Call, namespace: str) -> list[str]:
+    """A namespace and the others that its project has had, as far as the caller may read them."""
+    return list(filter(call.may_read, project_counterparts(call, namespace) or [namespace]))
 
 
-def _readable_text(call: Call, held: Held | None) -> str:
-    if held is None or held.state is not State.LIVE:
-        return ""
-    content = _content(call.node.retention.as_of_now(held))
-    return content.text if content else ""
-
-
-async def _removed_with_similar_text(
-    call: Call, contents: dict[str, list[Content]], gone: Collection[DeltaId]
-) -> list[Held]:
-    node = call.node
-    try:
-        removed = await node.graph.read_always(
-            lambda index: removed_versions(index.versions, list(contents), node.own.org.hex()),
-            need=Need(list(contents), lambda lane: lane.org == node.own.org),
-        )
-    except StoreError as error:  # a forget must work without the indexes
-        call.warnings.append(f"removed memories were not searched for copies: {error}")
+async def _with_whole_text(call: Call, targets: Sequence[Version]) -> list[Held]:
+    """A short value under a key, such as a flag, is not looked for."""
+    searched = cache(partial(searched_with, call))
+    sought = [
+        (namespace, passages)
+        for held, passages in targets
+        if passages.own and not (passages.content.key is not None and passages.is_short)
+        for namespace in searched(held.delta.header.namespace)
+    ]
+    if not sought:
         return []
 
-    def matching(namespace: str, ids: Iterable[DeltaId]) -> list[Held]:
-        similar = SimilarTexts(dict.fromkeys(content.text for content in contents[namespace]))
-        stored = filter(None, (node.store.delta(id) for id in ids if id not in gone))
-        return [
-            held
-            for held in stored
-            if (text := _readable_text(call, held)) and similar.matches(text)
-        ]
+    def look_up(index: GraphIndex) -> list[Held]:
+        search = TextSearch(call, index, {held.row for held, _ in targets})
+        distinct = {(name, passages.content): passages for name, passages in sought}
+        found = {
+            copy.held.row: copy.held
+            for (namespace, _), passages in distinct.items()
+            for copy in _copies_of(search, namespace, passages)
+        }
+        return sorted(found.values(), key=lambda held: held.delta.header.hlc, reverse=True)
 
-    found: list[Held] = []
-    for namespace, ids in removed.items():
-        found += await trio.to_thread.run_sync(matching, namespace, ids)
-    return found
+    org = call.node.own.org
+    need = Need({namespace for namespace, _ in sought}, lambda lane: lane.org == org)
+    return await call.node.graph.read_always(
+        look_up, is_quick=len(sought) <= QUICK_COUNT_MAX, need=need
+    )
 
 
-async def _invalidated_links(
-    call: Call, targets: Sequence[Held], gone: Collection[DeltaId]
-) -> list[Held]:
+def _copies_of(search: TextSearch, namespace: str, erased: Passages) -> list[Version]:
+    is_shared = False
+
+    def is_copy(version: Version) -> bool:
+        nonlocal is_shared
+        if _is_other_record(erased, version.passages) or not version.passages.has_text_of(erased):
+            return False
+        if _is_elsewhere(erased, version.passages):
+            is_shared = is_shared or search.is_current(version)
+            return not is_shared
+        return True
+
+    lookups = (erased.whole_marks[:1], sought_by(erased.own))
+    found = list(chain.from_iterable(search.find(namespace, terms, is_copy) for terms in lookups))
+    return [copy for copy in found if not (is_shared and _is_elsewhere(erased, copy.passages))]
+
+
+def _is_other_record(one: Passages, other: Passages) -> bool:
+    keys = (one.content.key, other.content.key)
+    tags = set(one.content.tags), set(other.content.tags)
+    return (
+        (None not in keys and keys[0] != keys[1])
+        or not (tags[0] <= tags[1] or tags[1] <= tags[0])
+        or any(value != other.fields.get(name, value) for name, value in one.fields.items())
+    )
+
+
+def _is_elsewhere(one: Passages, other: Passages) -> bool:
+    labels = (one.headings, other.headings), (one.content.title, other.content.title)
+    return any(first and second and first != second for first, second in labels)
+
+
+async def _earlier_rows(call: Call, targets: Sequence[Version]) -> list[Held]:
+    """An agent can add any pair to the history, so each earlier row is checked like a given id."""
+    node = call.node
+    imported = [held for held, passages in targets if source_name(passages.content)]
+    ids = await node.kinds.erasures.earlier_rows(imported) if imported else []
+    return [
+        held
+        for held in await paced_map(call.get, ids)
+        if held and node.retention.content(held)
+        if node.trust.org_of(RecordId(held.delta.header.leaf)) == node.own.org
+    ]
+
+
+async def _invalidated_links(call: Call, targets: Sequence[Held]) -> list[Held]:
     node = call.node
     links = {
         held.delta.id: held.delta.header.namespace
@@ -153,13 +207,9 @@ async def _invalidated_links(
     }
     if not links:
         return []
-    try:
-        ids = await node.graph.read_always(
-            lambda index: invalidated_like(index, links),
-            need=Need(list(dict.fromkeys(links.values())), lambda lane: lane.org == node.own.org),
-        )
-    except StoreError as error:
-        call.warnings.append(f"invalidated links were not searched for copies: {error}")
-        return []
-    stored = await paced_map(node.store.delta, [id for id in ids if id not in gone])
+    ids = await node.graph.read_always(
+        lambda index: invalidated_like(index, links),
+        need=Need(list(dict.fromkeys(links.values())), lambda lane: lane.org == node.own.org),
+    )
+    stored = await paced_map(node.store.delta, ids)
     return [held for held in stored if held and node.retention.as_of_now(held).delta.body]

@@ -21,6 +21,7 @@ from hive.api.erasure.certificates import Certificate, CertifiedRequest, outstan
 from hive.api.erasure.erasing import Erasure, sent_requests
 from hive.api.erasure.late_entries import SearchMark, late_gaps, marks_of, update_marks
 from hive.api.erasure.names import erase_names
+from hive.api.erasure.passages import record_term
 from hive.api.erasure.pending import as_target
 from hive.api.erasure.projects import project_warnings
 from hive.api.erasure.receipts import (
@@ -215,6 +216,9 @@ async def subject_erase(
         erasure, case = Erasure(call, selection, answering), None
         await erasure.plan()
         due = erasure.having("forgotten", "requested", "permanent", "failed")
+        if not dry_run:
+            matched = dict.fromkeys(match.namespace for match in selection.matches)
+            await record_term(call, wanted, matched or [call.namespace(prefix.rstrip("/"))])
         if not dry_run and (recorded := await record_case(call, selection, due, prefix)):
             case = bytes.fromhex(recorded.id)
             await erasure.request(case)

@@ -30,6 +30,7 @@ from hive.node.presentation.views import body_of, log_of
 from hive.node.runtime.followers.backlog import Need
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import Row, StoreReader
+from hive.store.erased_passages import is_erasure_block
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     CONTENT_BYTES_MAX,
@@ -115,7 +116,7 @@ class StoredLinks(TypedDict):
     cursor: Annotated[str, "Continues the listing; empty on the last page."]
 
 
-def _readable(call: Call, namespace: str | None) -> str:
+def readable_namespace(call: Call, namespace: str | None) -> str:
     """The operator also imports for agents that may write but not read."""
     name = call.namespace(namespace)
     if not (call.caller.is_operator or call.may_read(name)):
@@ -130,8 +131,8 @@ def _readable(call: Call, namespace: str | None) -> str:
 async def import_history(
     call: Call, namespace: Namespace = None, cursor: Cursor = ""
 ) -> HistoryPage:
-    """Read a namespace's import history."""
-    name = _readable(call, namespace)
+    """Read a namespace's import history, without the digests that `import_erased` looks up."""
+    name = readable_namespace(call, namespace)
     call.disclose(name)
     if not cursor:
         await _await_other_imports(call)
@@ -139,7 +140,9 @@ async def import_history(
     position = open_cursor(key, cursor) if cursor else b""
     own = call.node.own.peer  # each node of a pool has the blocks in its own order
     offset = int.from_bytes(position[:8]) if position[8:] == own else 0
-    blocks = ImportLog(call.node.home.path).read(offset, name)
+    blocks = ImportLog(call.node.home.path).read(
+        offset, name, await call.node.kinds.erasures.gaps()
+    )
     found, has_more = await trio.to_thread.run_sync(_page_of, blocks)
     return {
         "blocks": [block.content for block, _ in found],
@@ -181,6 +184,8 @@ def _page_of(blocks: Iterable[tuple[Block, int]]) -> tuple[list[tuple[Block, int
     page = []
     room = (BLOCKS_PER_CALL_MAX - 1) * CONTENT_BYTES_MAX
     for block, offset in blocks:
+        if is_erasure_block(block.content):
+            continue
         page.append((block, offset))
         room -= max(len(block.content), 512)
         if room <= 0:
@@ -196,7 +201,7 @@ async def import_history_add(
     paced: Annotated[bool, "Also wait until a running search index has caught up."] = False,
 ) -> HistoryAdded:
     """Add blocks to a namespace's import history, durably."""
-    name = _readable(call, namespace)
+    name = readable_namespace(call, namespace)
     node = call.node
     require_rights(node, call.chain, name, [Kind.LINK if call.allows(LINK, name) else Kind.MEMORY])
     for content in blocks:
@@ -253,7 +258,7 @@ async def import_states(
     changes: Annotated[bool, "Also report the entries that are replaced or invalidated."] = False,
 ) -> ImportStates:
     """Report which imported entries are erased, lost or re-issued."""
-    name = _readable(call, namespace)
+    name = readable_namespace(call, namespace)
     call.disclose(name)
     node = call.node
     ids = asked = parse_ids(versions)
@@ -328,7 +333,7 @@ async def import_links(
     import_source: Annotated[str, Range(0, 64)] = "",
 ) -> StoredLinks:
     """List the links with the ids in `versions`, or else the agent's own, of `subjects` or all."""
-    name = _readable(call, namespace)
+    name = readable_namespace(call, namespace)
     if erased:
         found = await trio.to_thread.run_sync(_erased_links, call.node.store, call.agent, name)
         return {"links": [], "erased": found, "cursor": ""}

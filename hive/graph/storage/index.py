@@ -43,6 +43,8 @@ from hive.graph.storage.expiries import SCHEMA as EXPIRIES_SCHEMA
 from hive.graph.storage.expiries import Expiries
 from hive.graph.storage.hidden import HiddenIds
 from hive.graph.storage.sql import ROWS_PER_STATEMENT, insert_rows, placeholders, select_in
+from hive.graph.storage.texts import SCHEMA as TEXTS_SCHEMA
+from hive.graph.storage.texts import text_rows
 from hive.graph.storage.versions import SCHEMA as VERSIONS_SCHEMA
 from hive.graph.storage.versions import VersionTable
 from hive.graph.words import ID, clear_caches, key_of, name_terms, plain_spelling, split_name
@@ -56,7 +58,7 @@ from hive.protocol.ports import StoreReader, replaced_by, standing_for
 from hive.wire.clock import hlc_wall_ms
 
 FILE_NAME: Final = "graph.sqlite3"
-VERSION: Final = 5
+VERSION: Final = 6
 """A file of another version is rebuilt. Raise it when the schema or the indexed bodies change."""
 VERSION_WITH_GAPS: Final = -VERSION
 """The version while `ahead` has rows, which a release without that table would index twice."""
@@ -139,6 +141,7 @@ CREATE TABLE children (
     key INT, org INT, id INT, space INT, PRIMARY KEY (key, org, id)) WITHOUT ROWID;
 CREATE TABLE blinded (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
 {VERSIONS_SCHEMA}
+{TEXTS_SCHEMA}
 PRAGMA user_version = {VERSION};
 COMMIT;
 """
@@ -341,6 +344,8 @@ class GraphIndex:
             if held.delta.header.parents:
                 parents = cited_parents(held.delta.header)
                 rows["children"] += [(_key(id), org, key, space) for id in parents]
+        if reader is not None:
+            rows["texts"] = list(text_rows((held for held, _ in batch), self.deltas))
         rows["terms"] = _terms(names)
         rows["spellings"] = _spellings(names)
         position = (self.last_row, self.last_id) if is_ahead else (last.row, last.delta.id)
@@ -473,7 +478,7 @@ class GraphIndex:
 
     def with_statements(self, rows: Sequence[int]) -> list[int]:
         """Those of the store's rows for which `erase` would delete anything."""
-        tables = *_STATEMENT_TABLES, "expiries"
+        tables = *_STATEMENT_TABLES, "expiries", "texts"
         tests = [f"EXISTS (SELECT 1 FROM {table} WHERE row = value)" for table in tables]
         sql = f"""SELECT value FROM json_each(?) WHERE {" OR ".join(tests)}
             OR EXISTS (SELECT 1 FROM versions WHERE body = {BodyState.STORED:d} AND row = value)"""
@@ -503,6 +508,7 @@ class GraphIndex:
     def _delete(self, rows: Sequence[int]) -> int:
         db, where = self.db, f"WHERE row IN {placeholders(rows)}"
         db.execute(f"DELETE FROM hidden_rows {where}", rows)
+        db.execute(f"DELETE FROM texts {where}", rows)
         uses = set(db.execute(f"SELECT space, org, name FROM names {where}", rows))
         for end in ("subject", "object"):
             uses.update(db.execute(f"SELECT space, org, {end} FROM links {where}", rows))

@@ -37,6 +37,8 @@ class Change:
     """Known rows whose memory has another file's name, or lacks their cells as metadata."""
     repeats: list[tuple[Row, Item]] = field(default_factory=list)
     """New rows, each with the item of another file whose memory it shares."""
+    earlier: list[tuple[Item, Record]] = field(default_factory=list)
+    """New items, each with a dropped record that a forget of it names as a copy."""
     plan: RowPlan = field(default_factory=RowPlan)
     ended: list[Record] = field(default_factory=list)
     replaced: list[Record] = field(default_factory=list)

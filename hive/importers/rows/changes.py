@@ -6,6 +6,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
+from typing import Final
 
 from hive.errors import ConfigError, NotFound
 from hive.graph.model import Fact
@@ -14,8 +15,7 @@ from hive.importers.model import Caller, Document, Edits, Item, Options, real_pa
 from hive.importers.rows.adoption import Adoption
 from hive.importers.rows.change import Change
 from hive.importers.rows.conflicts import reconcile
-from hive.importers.rows.earlier_sketches import cell_sketch
-from hive.importers.rows.edits import find_edits, replaces_name
+from hive.importers.rows.edits import find_edits, find_leftovers, replaces_name
 from hive.importers.rows.erasures import Erasures
 from hive.importers.rows.history import History, Kind, Source
 from hive.importers.rows.identities import (
@@ -26,6 +26,7 @@ from hive.importers.rows.identities import (
     stored_row,
     text_rows,
 )
+from hive.importers.rows.lookups import ErasedLookups
 from hive.importers.rows.missing import MissingSources
 from hive.importers.rows.planning import (
     NO_MARK,
@@ -39,13 +40,18 @@ from hive.importers.rows.planning import (
 )
 from hive.importers.rows.renames import file_id, keeps_words
 from hive.importers.rows.sharing import SharedRecords
-from hive.importers.rows.sketches import event_for, sketch_of
+from hive.importers.rows.sketches import event_for, lacks_cells, later_rows, sketch_of
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.text_adoption import TextAdoption, has_unlisted_texts
 from hive.importers.scope import Scope
 from hive.importers.stored import StoredVersions, current_item, recent_versions
 from hive.importers.target import Target
 from hive.store.import_history import hash_path
+
+LEFTOVER_COUNT_MAX: Final = 256
+"""Each ended paragraph that is compared with the new ones costs a request."""
+_FOR_CONTENT: Final = (Reason.WHOLE_TEXT, Reason.SAME_TEXT, Reason.SUBJECT)
+"""These reasons say what a row has, and not that it is an erased record."""
 
 
 class Changes:
@@ -74,6 +80,7 @@ class Changes:
         self.missing = MissingSources(history, self.sources, scope)
         self._link_kind = Kind.LINKS if scope.has_only_links else Kind.LINKS_BESIDE_TEXTS
         self.adoption = Adoption(client, history, target)
+        self.lookups = ErasedLookups(client, target)
         self.all: list[Change] = []
         self.warnings: list[str] = []
 
@@ -188,11 +195,13 @@ class Changes:
         for change in self.all:
             self._choose_endings(change)
             self._history.declare(change.source)
+        self._pair_leftovers()
         shared.release(self.all)
         shared.write_once(self.texts)
 
     def _erasures(self, changes: Sequence[Change]) -> Erasures:
-        return Erasures(self._history, self.sources, self.scope, changes, self._current_items)
+        read = self._current_items
+        return Erasures(self._history, self.sources, self.scope, changes, read, self.lookups)
 
     def _plan_texts(self, shared: SharedRecords) -> None:
         history = self._history
@@ -307,8 +316,12 @@ class Changes:
             stated = {row.identity for row, _ in (*plan.known, *plan.added, *plan.updated)}
             change.replaced = [x for x in plan.outdated if x.last.identity in stated]
             plan.outdated = [x for x in plan.outdated if x.last.identity not in stated]
+        if not change.source.kind.has_links:
+            self._keep_before_withheld_edits(change)
         if not self._options.keep_old:
             self._replace_outdated(change)
+        elif not change.source.kind.has_links:
+            self._pair_earlier_rows(change)
         if change.source.kind.has_links:
             change.replaced += [old for _, old in plan.updated]
         change.release(lambda record: record.last.action == Action.BORROWED)
@@ -320,6 +333,47 @@ class Changes:
             if conflict.record in names or not conflict.is_with_agent
         ]
 
+    def _keep_before_withheld_edits(self, change: Change) -> None:
+        """The file still has such a record, so it neither ends nor is outdated."""
+        plan = change.plan
+        edits = [row for row, reason in plan.withheld if reason in _FOR_CONTENT]
+        if not (edits and plan.outdated):
+            return
+        identities = {row.identity for row in edits}
+        kept = {record for record in plan.outdated if record.last.identity in identities}
+        if change.is_note:
+            dropped = self._current_items(plan.outdated)
+            items = [row.item for row in (*change.new_rows, *edits)]
+            withheld = {row.item for row in edits}
+            pairs = find_edits(list(dropped), items, Edits.DOCUMENT)
+            kept.update(dropped[old] for old, new in pairs if new in withheld)
+        else:
+            kept.update(
+                old
+                for row, old in later_rows(plan.outdated, change.rows)
+                if row.identity in identities
+            )
+        plan.outdated = [record for record in plan.outdated if record not in kept]
+
+    def _pair_earlier_rows(self, change: Change) -> None:
+        """Finds the dropped rows that a new one continues without being their next version."""
+        plan = change.plan
+        new = {row.identity: row for row, _ in plan.added if row.content not in change.admitted}
+        if new and plan.outdated:
+            same_id = (record for record in plan.outdated if record.last.identity in new)
+            pairs = [(new[record.last.identity], record) for record in same_id]
+            pairs += later_rows(plan.outdated, change.rows)
+            change.earlier += [(row.item, old) for row, old in pairs if row.identity in new]
+
+    def _pair_leftovers(self) -> None:
+        """The same for the paragraphs that end, which may continue in another file."""
+        notes = [change for change in self.texts if change.is_note or not change.document.name]
+        owners = {row.item: change for change in notes for row in change.new_rows}
+        ended = [record for change in notes for record in change.ended] if owners else []
+        dropped = self._current_items(ended[:LEFTOVER_COUNT_MAX])
+        for old, new in find_leftovers(list(dropped), list(owners)):
+            owners[new].earlier.append((new, dropped[old]))
+
     def _replace_outdated(self, change: Change) -> None:
         """Gives the records that the file no longer has a new version, or ends them."""
         plan = change.plan
@@ -327,6 +381,7 @@ class Changes:
         is_lasting = bool(document.named_location) or document.path.is_file()  # unlike a pipe
         if is_lasting and not change.source.kind.has_links:
             self._pair_edits(change)
+            self._pair_earlier_rows(change)
             if change.has_moved:
                 self._split_doubtful_updates(change)
             if "supersede" not in self._history.denied and not self._history.unsupported:
@@ -403,7 +458,7 @@ class Changes:
         events += [
             record.last._replace(identity=row.identity, sketch=sketch_of(row))
             for row, record in plan.known
-            if record.last.identity != row.identity
+            if record.last.identity != row.identity or lacks_cells(record.last, row)
         ]
         self._history.note(change.source.id, change.document.name, events)
         if change.document.named_location and change.rows:
@@ -420,15 +475,13 @@ class Changes:
         return [
             (row, reason)
             for row, reason in change.plan.withheld
-            if reason not in (Reason.EXPIRED, Reason.SAME_PASSAGE)
+            if reason is not Reason.EXPIRED and reason not in _FOR_CONTENT
             if row.identity not in erased and row.content not in ended
         ]
 
 
 def _left_out(change: Change, row: Row, reason: Reason) -> Event:
     event = event_for(Action.LEFT_OUT, row)
-    if change.source.kind.has_links:
+    if change.source.kind.has_links or reason is Reason.SIMILAR:
         return event
-    if reason is Reason.SIMILAR and (sketch := cell_sketch(row)):
-        return event._replace(sketch=sketch)
     return event._replace(erasure_mark=NO_MARK)

@@ -9,6 +9,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from difflib import SequenceMatcher
 from itertools import product
 from typing import Final, NamedTuple
 
@@ -17,9 +18,12 @@ from hive.importers.formats.tables import without_cells
 from hive.importers.model import Edits, Item
 from hive.importers.passages import split_headings
 from hive.memory.deltas.metadata import parse_metadata
+from hive.memory.erasure.passages import Passages, sought_by
 
 SIMILARITY_MIN: Final = 0.5
 """The Jaccard index of two passages' words: one of three words may be replaced."""
+SPELLING_SIMILARITY_MIN: Final = 0.85
+"""One letter more than three, or one other letter among seven."""
 COMPARISON_COUNT_MAX: Final = 250_000
 ID_DIGIT_COUNT_MIN: Final = 5
 """A number this long may identify a person. Shorter ones are mostly amounts, years or ports."""
@@ -71,6 +75,16 @@ class _Words(NamedTuple):
         gained = (new.headings - self.all_headings) | (new.names - self.passage)
         return bool(lost and gained)
 
+    def is_respelt_in(self, new: _Words) -> bool:
+        """Whether they differ in one word that is nearly the same, such as "Anne" and "Ann"."""
+        lost = self.passage - new.passage
+        gained = new.passage - self.passage
+        if not len(lost) == len(gained) == 1:
+            return False
+        before, after = *lost, *gained
+        is_close = SequenceMatcher(None, before, after).ratio() >= SPELLING_SIMILARITY_MIN
+        return is_close and before.isalpha() and after.isalpha()
+
     def similarity(self, new: _Words) -> float:
         """0 if a name was replaced by another."""
         if self.is_renamed_in(new):
@@ -113,6 +127,25 @@ def find_edits(
 def replaces_name(old: Item, new: Item) -> bool:
     """Whether `new` has another name in place of one of `old`, so it may be about somebody else."""
     return _Words.of(old).is_renamed_in(_Words.of(new))
+
+
+def find_leftovers(dropped: Sequence[Item], added: Sequence[Item]) -> Iterator[tuple[Item, Item]]:
+    """Pairs that are no edits, but whose old text a forget of the new one should name.
+
+    The old paragraph was merged into the new one, or had a name in another spelling.
+    """
+    if not 0 < len(dropped) * len(added) <= COMPARISON_COUNT_MAX:
+        return
+    words = {item: _Words.of(item) for item in (*dropped, *added)}
+    passages = {item: Passages(item) for item in words}
+    for old, new in product(dropped, added):
+        before = passages[old]
+        after = passages[new]
+        if before.headings and after.headings and before.headings != after.headings:
+            continue
+        is_merged = bool(sought_by(before.own)) if before.own < after.own else False
+        if is_merged or words[old].is_respelt_in(words[new]):
+            yield old, new
 
 
 def _candidates(

@@ -1,37 +1,62 @@
 """Decides which new or changed rows an erasure or an expiry keeps out, and why.
 
-    any text            stays out if it has an erased passage (`hive.memory.erasure.passages`)
-    an erased record    stays out of its own file and of related ones: by its id in any of its
-                        `spellings`, or if it has none, by its exact content. A whole paragraph
-                        stays out of every file, however short it is
-    a link              stays out if its subject, relation and object were erased
-    an expired entry    keeps out only an identical one
+Only three facts keep an entry out:
 
-The import names every row that it withholds. A record that the user admitted with `--again` keeps
-its passages through its own edits, and allows them nowhere else.
+    it is an erased record      by its id in any of its `spellings`, in its own file and in related
+                                ones. Without an id: by its content, as the same paragraph, or with
+                                most cells (`sketches`). A link by its subject, relation and object
+    it has all of an erased     see `hive.memory.erasure.passages`. Text that a current memory has
+    version                     is exempt, unless `--again` admitted that memory
+    it has a subject's term     as whole words
 
-What a release before 0.12 erased has no passages. It stays out by its exact text, unless a current
-record still has that, and by `earlier_sketches`.
+The history shows the first, and the node looks up the others. An edit is withheld only for what its
+stored version lacks. An expired entry keeps out only an identical one.
+
+A forget before release 0.13 left no digests on the node. Its text is compared by what the history
+has: an erasure mark, and the sketch of a list.
 """
 
 from __future__ import annotations
 
-from collections import defaultdict
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
+from typing import Final
 
 from hive.importers.model import Edits, Item
+from hive.importers.passages import split_headings
 from hive.importers.rows.change import Change
-from hive.importers.rows.earlier_sketches import ErasedSketches
 from hive.importers.rows.edits import find_edits
-from hive.importers.rows.history import History, Source
-from hive.importers.rows.identities import id_digests, id_kind, with_erased_ids
-from hive.importers.rows.planning import Event, Reason, Record, Row, State, erased_keys, key_part
-from hive.importers.rows.sketches import spellings_in
+from hive.importers.rows.history import History, Kind, Source
+from hive.importers.rows.identities import id_digests, id_kind, stored_row, with_erased_ids
+from hive.importers.rows.lookups import Entry, ErasedLookups, Match, entry_of
+from hive.importers.rows.planning import (
+    NO_MARK,
+    Action,
+    Event,
+    Reason,
+    Record,
+    Row,
+    State,
+    erased_keys,
+    key_part,
+)
+from hive.importers.rows.sketches import (
+    CELLS,
+    PARAGRAPH,
+    ErasedSketches,
+    Sketch,
+    items_in,
+    list_parts,
+    passage_of,
+    row_passage,
+)
 from hive.importers.rows.sources import Sources
 from hive.importers.rows.spellings import earlier_forms
 from hive.importers.scope import Scope
-from hive.memory.erasure.passages import PassageFinder
+from hive.store.erased_passages import ID_PREFIX_BYTES
+
+_REASONS: Final = {"record": Reason.SAME_ID, "term": Reason.SUBJECT, "text": Reason.WHOLE_TEXT}
 
 
 class Erasures:
@@ -47,8 +72,10 @@ class Erasures:
         scope: Scope,
         changes: Sequence[Change],
         items_of_records: Callable[[Sequence[Record]], Iterable[Item]],
+        lookups: ErasedLookups,
     ) -> None:
         self._history = history
+        self._lookups = lookups
         self._sources = sources
         self._scope = scope
         self._changes = {change.source.id: change for change in changes}
@@ -71,31 +98,66 @@ class Erasures:
                 reasons.setdefault(row.content, reason)
         for row in self._edited_to_erased_text(change):
             reasons.setdefault(row.content, Reason.SAME_TEXT)
-        for row in self._with_erased_passages(change):
-            reasons.setdefault(row.content, Reason.SAME_PASSAGE)
+        for row, reason in self._by_matches(change, reasons):
+            reasons.setdefault(row.content, reason)
         return reasons
 
-    @cached_property
-    def _finders(self) -> list[PassageFinder]:
-        return [] if self._has_links else self._history.passage_finders()
-
-    def _with_erased_passages(self, change: Change) -> Iterator[Row]:
-        for finder in self._finders:
-            if found := [(row, some) for row in change.new_rows if (some := finder.find(row.item))]:
-                allowed = {x for item in self._admitted_items(change) for x in finder.find(item)}
-                back = {
-                    row.content for row, old in change.plan.added if self._was_admitted(row, old)
-                }
-                for row, passages in found:
-                    if not (passages <= allowed or row.content in back):
-                        yield row
-
-    def _admitted_items(self, change: Change) -> Iterable[Item]:
-        """What the import replaces in a file with admitted rows. An edit may have a new record."""
-        if not any(record.admitted_marks for record in self._history.records(change.source.id)):
-            return ()
+    def _by_matches(self, change: Change, known: Container[str]) -> Iterator[tuple[Row, Reason]]:
+        """The rows that the node has found something erased in. It skips the `known` contents."""
         plan = change.plan
-        return self._items_of_records([*plan.outdated, *(old for _, old in plan.updated)])
+        steps = [step for step in (*plan.added, *plan.updated) if step[0].content not in known]
+        entries = [self._entry(change, row) for row, _ in steps]
+        outdated: dict[Item, list[Match]] | None = None
+        for (row, old), matches in zip(steps, self._lookups.matches(entries), strict=True):
+            matches = list(filter(self._counts, matches))
+            if not matches or self._was_admitted(row, old):
+                continue
+            if self._has_links:
+                stored = [] if self._with_new_text(change, [row]) else matches
+            elif old and old.state in (State.CURRENT, State.ENDED, State.RELEASED):
+                stored = self._matches_in_record(old)
+            else:
+                if outdated is None:
+                    outdated = self._matches_in(self._items_of_records(plan.outdated))
+                stored = _matches_in_predecessors(change, row, outdated)
+            allowed = {match["digest"] for match in stored}
+            kinds = {match["kind"] for match in matches if match["digest"] not in allowed}
+            yield from ((row, reason) for kind, reason in _REASONS.items() if kind in kinds)
+
+    def _entry(self, change: Change, row: Row) -> Entry:
+        value = row.value if self._has_links else change.to_store(row)
+        return entry_of(value, is_row=row.cells is not None)
+
+    def _counts(self, match: Match) -> bool:
+        """A record counts only if the history lacks it. Otherwise that knows its source better."""
+        if match["kind"] == "record":
+            return not all(prefix in self._id_prefixes for prefix in match["erased"])
+        holders = match.get("holders")
+        return not holders or self._admitted_ids.issuperset(holders)
+
+    @cached_property
+    def _id_prefixes(self) -> set[str]:
+        ids = [event.id for id in self._all for event in self._history.events(id)]
+        return {id[: 2 * ID_PREFIX_BYTES] for id in (*ids, *map(self._history.current_id, ids))}
+
+    @cached_property
+    def _admitted_ids(self) -> set[str]:
+        """An admitted paragraph becomes another record when its heading is replaced."""
+        texts = {passage_of(record.last) for record in self._records if record.admitted_marks}
+        admitted = (old for old in _current(self._records) if passage_of(old.last) in texts)
+        return {self._history.current_id(record.last.id) for record in admitted}
+
+    def _matches_in(self, stored: Iterable[Item]) -> dict[Item, list[Match]]:
+        items = list(stored)
+        return dict(zip(items, self._lookups.matches(list(map(entry_of, items))), strict=True))
+
+    def _matches_in_record(self, record: Record) -> list[Match]:
+        """A row that `--exclude` spared may leave its file and return. An erased text may not."""
+        if record.state is State.CURRENT:
+            found = self._matches_in(self._items_of_records([record]))
+            return [match for matches in found.values() for match in matches]
+        found = self._matches_in(self._lookups.versions(self._history.current_id(record.last.id)))
+        return [match for matches in found.values() for match in matches if match["kind"] == "term"]
 
     def _by_own_records(self, change: Change) -> Iterator[tuple[Row, Reason]]:
         records = self._history.records(change.source.id)
@@ -110,12 +172,21 @@ class Erasures:
             if row.value in change.erased_earlier:
                 yield row, Reason.ERASED
             elif any(record.state is State.ERASED for record in equal):
-                yield row, Reason.ERASED if any(x.erased_marks for x in equal) else Reason.SIMILAR
+                is_erased = any(record.erased_marks for record in equal)
+                yield row, Reason.ERASED if is_erased else self._reason_for(row)
             elif old and old.state is State.CURRENT:
                 if same_id and self._may_be_erased_record(row, old, same_id):
                     yield row, Reason.SAME_ID
             elif keys and key_part(row.identity) in keys and not self._was_admitted(row, old):
                 yield row, Reason.SAME_TRIPLE if self._has_links else Reason.SAME_ID
+
+    def _reason_for(self, row: Row) -> Reason:
+        """For a row that is an erased record, but not as that was stored."""
+        if self._has_links:
+            return Reason.SAME_TRIPLE
+        if row.has_id:
+            return Reason.SAME_ID
+        return Reason.SIMILAR if row.cells else Reason.SAME_TEXT
 
     def _may_be_erased_record(self, row: Row, current: Record, erased: Sequence[Record]) -> bool:
         """Whether a changed row may be an erased record with its id, and not the current one."""
@@ -162,12 +233,64 @@ class Erasures:
         ]
         for row in self._by_id(change, unknown, related):
             yield row, Reason.SAME_ID if row.has_id else Reason.SAME_TEXT
-        for row in self._with_new_text(change, new) if not change.document.records else ():
-            if not row.has_id and row.erasure_mark in self._erased_texts:
-                yield row, Reason.SAME_TEXT
         yield from ((row, Reason.SAME_ID) for row in self._under_former_key(change, related))
-        if self._sketches:
-            yield from ((row, Reason.SIMILAR) for row in self._sketches.find(new, change.rows))
+        for row in self._changed(change, new, related):
+            yield row, Reason.SAME_TEXT if row.passages else Reason.SIMILAR
+        yield from ((row, Reason.WHOLE_TEXT) for row in self._with_erased_lists(new))
+
+    def _changed(self, change: Change, new: Sequence[Row], related: set[str]) -> list[Row]:
+        """The erased rows and paragraphs that neither their identity nor their content reveals."""
+        ids = related | {change.source.id}
+        if change.document.records:
+            ids.update(id for id in self._erased if self._scope.covers(self._all[id].location))
+        if passages := self._sources.known(Kind.PASSAGES, change.document):
+            ids.add(passages.id)
+        present = {row.erasure_mark for row in change.rows}
+        found = ErasedSketches(self._history.records(*sorted(ids))).find(new, present)
+        if any(row.cells for row in new):
+            return found + ErasedSketches(self._records_of_copies(present)).find(new, present)
+        own = self._history.records(change.source.id)
+        admitted = {passage_of(x.last) for x in own if x.admitted_marks and not x.has_erasure}
+        paragraphs = [row for row in new if row.passages and row_passage(row) not in admitted]
+        return found + (self._paragraphs.find(paragraphs, present) if paragraphs else [])
+
+    def _records_of_copies(self, present: set[str]) -> list[Record]:
+        counts = Counter(id for mark in present for id in self._tables_by_mark.get(mark, ()))
+        copies = (id for id, count in counts.items() if 2 * count > len(present))
+        return self._history.records(*sorted(copies))
+
+    @cached_property
+    def _tables_by_mark(self) -> dict[str, set[str]]:
+        tables = defaultdict(set)
+        for id in self._erased:
+            for event in self._history.events(id):
+                if event.sketch.startswith(CELLS):
+                    tables[event.erasure_mark].add(id)
+        return tables
+
+    @cached_property
+    def _paragraphs(self) -> ErasedSketches:
+        erased = [record for records in self._erased.values() for record in records]
+        records = (*erased, *self._still_stated)
+        paragraphs = [old for old in records if old.last.sketch.startswith(PARAGRAPH)]
+        return ErasedSketches(paragraphs, is_exact=True)
+
+    def _with_erased_lists(self, new: Sequence[Row]) -> Iterator[Row]:
+        for row in new if self._lists else ():
+            parts = list_parts(row)
+            if any(items <= parts for part in parts for items in self._lists.get(part, ())):
+                yield row
+
+    @cached_property
+    def _lists(self) -> dict[str, list[set[str]]]:
+        """The `items_in` of each erased paragraph without digests, by one of them."""
+        stated = {passage_of(record.last) for record in self._still_stated}
+        lists = defaultdict(list)
+        for _, _, event in self._without_digests:
+            if event.sketch.startswith(PARAGRAPH) and passage_of(event) not in stated:
+                items = items_in(event.sketch)
+                lists[min(items, default="")].append(items)
+        return lists
 
     def _edited_to_erased_text(self, change: Change) -> Iterator[Row]:
         """The rows of current records that now have the text of an erased one.
@@ -220,28 +343,27 @@ class Erasures:
         return {record.last.content for record in erased if record.erased_marks}
 
     @cached_property
+    def _without_digests(self) -> list[tuple[str, Record, Event]]:
+        """The erased versions that only the history knows, with their sources and records."""
+        versions = [
+            (id, record, event)
+            for id, records in self._erased.items()
+            for record in records
+            for event in (*record.erased_events, *_left_out(record))
+        ]
+        ids = [] if self._has_links else [event.id for _, _, event in versions if event.id]
+        recorded = set(ids) - self._lookups.unrecorded(ids)
+        return [version for version in versions if version[2].id not in recorded]
+
+    @cached_property
     def _by_text(self) -> dict[str, list[tuple[str, Event]]]:
-        """By erasure mark, the source and last event of each record that has no passages."""
+        """By erasure mark, the source and last event of each record in `_without_digests`."""
         stated = {record.last.erasure_mark for record in self._still_stated}
         found = defaultdict(list)
-        for id, records in self._erased.items():
-            for record in records:
-                for mark in {event.erasure_mark for event in record.without_passages} - stated:
-                    found[mark].append((id, record.last))
+        for id, record, event in self._without_digests:
+            if event.erasure_mark not in stated:
+                found[event.erasure_mark].append((id, record.last))
         return found
-
-    @cached_property
-    def _erased_texts(self) -> set[str]:
-        """The marks of erased texts that no record still has. One word is too short a passage."""
-        records = (record for records in self._erased.values() for record in records)
-        marks = {mark for record in records for mark in record.erased_marks}
-        return marks - {record.last.erasure_mark for record in self._still_stated}
-
-    @cached_property
-    def _sketches(self) -> ErasedSketches | None:
-        records = (record for records in self._erased.values() for record in records)
-        erased = [event for record in records for event in record.without_passages]
-        return ErasedSketches(erased, [old.last for old in self._still_stated]) if erased else None
 
     def _related(self, change: Change) -> set[str]:
         return {id for id in self._erased if self._is_related(change, self._all[id])}
@@ -289,7 +411,7 @@ class Erasures:
         respelt: set[str] = set()
         for event in (record.last for record in records):
             if id_kind(event.identity) and key_part(event.identity) not in present:
-                respelt |= {key_part(event.identity), *spellings_in(event)}
+                respelt |= {key_part(event.identity), *Sketch.parse(event.sketch).parts}
         for row in new:
             erased = self._all_keys if row.has_id and not row.key else exact
             is_respelt = respelt and not respelt.isdisjoint(id_digests(row, earlier_forms))
@@ -320,3 +442,24 @@ class Erasures:
 
 def _current(records: Iterable[Record]) -> list[Record]:
     return [record for record in records if record.state is State.CURRENT]
+
+
+def _left_out(record: Record) -> list[Event]:
+    """A row that was recognised as erased, if its text counts as erased too."""
+    event = record.last
+    return [event] if event.action == Action.LEFT_OUT and event.erasure_mark != NO_MARK else []
+
+
+def _matches_in_predecessors(
+    change: Change, row: Row, outdated: Mapping[Item, list[Match]]
+) -> list[Match]:
+    """The matches in what a new row may be an edit of, among all that its file has dropped."""
+    items = [item for item, matches in outdated.items() if matches]
+    if row.has_id:  # with `--keep-old`, an edit is a new record
+        key = change.source.key
+        items = [item for item in items if stored_row(item, key).identity == row.identity]
+    elif change.is_note:
+        edited = {old for old, _ in find_edits(items, [row.item], Edits.DOCUMENT)}
+        text = split_headings(row.item)[1]
+        items = [item for item in items if item in edited or split_headings(item)[1] == text]
+    return [match for item in items for match in outdated[item]]

@@ -4,7 +4,8 @@
     events   what an import is about to do to a source's records (`rows.planning.Event`)
     ids      the deltas that those events wrote; null for an event that did not happen
     erased   ids that were erased before a restore or a move dropped their deltas
-    erasure, erasure-key  the erased passages (`hive.store.erased_passages`)
+    earlier  pairs of ids: a row without an id, and an earlier one of the same record
+    erasure  what forgets have erased (`hive.store.erased_passages`). Only the node reads it
     recheck  the history came from a backup: the store may have imports that the history lacks
     marks    lines of `marks`, the history of releases before 0.10
     columns  digests of a table's column names
@@ -38,11 +39,10 @@ from hive.importers.model import Caller
 from hive.importers.rows.authority import Authority
 from hive.importers.rows.identities import digest_of
 from hive.importers.rows.planning import Event, Loss, Record, State, join_records, records_of
-from hive.memory.erasure.passages import PassageFinder
-from hive.store.erased_passages import ERASURE, ERASURE_KEY, Erasure, key_name, parse_entry
 from hive.store.import_log import (
     BLOCKS_PER_CALL_MAX,
     COLUMNS,
+    EARLIER,
     ERASED,
     EVENTS,
     FILE,
@@ -63,6 +63,8 @@ from hive.store.import_log import (
 )
 
 T = TypeVar("T")
+EARLIER_PAIR_COUNT_MAX: Final = 256
+"""The node reads such an entry only if it is a single block."""
 _MALFORMED: Final = (ValueError, TypeError, LookupError, RecursionError)
 """An agent can add any content."""
 
@@ -164,8 +166,6 @@ class History:
         self._ids: dict[str, list[str | None]] = {}
         self._events: dict[str, list[Event]] = {}
         self._records: dict[str, list[Record]] = {}
-        self._keys: dict[str, bytes] = {}
-        self._erasures: dict[str, list[Erasure]] = defaultdict(list)
         self._losses: dict[str, Loss] = {}
         self._reissued: dict[str, str] = {}
         self._asked: set[str] = set()
@@ -271,8 +271,6 @@ class History:
         elif kind == ERASED:
             loss, *ids = values
             self._losses.update(dict.fromkeys(ids, Loss(loss)))
-        elif kind in (ERASURE, ERASURE_KEY):
-            self._apply_erasures(parse_entry(entry))
         elif kind == COLUMNS:
             self.columns[values[0]] = list(map(str, values[1:]))
         elif kind == FILE:
@@ -295,25 +293,6 @@ class History:
         elif kind == MARKS:
             (lines,) = values
             self._marks.append(SharedLines(entry.id, entry.stamp.agent, str(lines)))
-
-    def _apply_erasures(self, found: bytes | list[Erasure]) -> None:
-        if isinstance(found, bytes):
-            self._keys[key_name(found)] = found
-        else:
-            for erasure in found:
-                self._erasures[erasure.id].append(erasure)
-
-    def passage_finders(self) -> list[PassageFinder]:
-        """One for each key. A version that is still readable may be waiting for an approval."""
-        self._fetch_losses(dict.fromkeys(self._erasures, self.now_ms), changes=False)
-        erased = [
-            part for id in self._erasures if id in self._losses for part in self._erasures[id]
-        ]
-        return [
-            PassageFinder(key, passages)
-            for name, key in self._keys.items()
-            if (passages := [part.passages for part in erased if part.key_name == name])
-        ]
 
     def _apply_ids(self, batch: str, ids: list[Any]) -> None:
         """Another import may have found the batch unfinished. An id wins over its null."""
@@ -353,7 +332,7 @@ class History:
         missing = [source for source in sources if source not in self._records]
         self._fetch_states(batch for source in missing for batch in self._batches[source])
         for source in missing:
-            self._records[source] = records_of(self.events(source), self._losses, self._erasures)
+            self._records[source] = records_of(self.events(source), self._losses)
         return [record for source in sources for record in self._records[source]]
 
     def stored_contents(self, source: str) -> set[str]:
@@ -455,6 +434,10 @@ class History:
     def note_machine(self, source: str, machine: str, *, is_synced: bool) -> None:
         if self.machines[source].get(machine) not in (True, is_synced):
             self._add(MACHINE, source, machine, is_synced)
+
+    def note_earlier_rows(self, pairs: Sequence[tuple[str, str]]) -> None:
+        for some in chunks(pairs, EARLIER_PAIR_COUNT_MAX):
+            self._add(EARLIER, *some)
 
     def note_fingerprint(self, source: str, fingerprint: Fingerprint) -> None:
         if self.fingerprints.get(source) != fingerprint:

@@ -111,7 +111,8 @@ class Reason(StrEnum):
     EXPIRED = "expired"
     SAME_ID = "has the id of an erased record"
     SAME_TEXT = "has the text of an erased record"
-    SAME_PASSAGE = "has an erased passage"
+    WHOLE_TEXT = "has all of an erased memory"
+    SUBJECT = "names an erased subject"
     SAME_TRIPLE = "has the subject, relation and object of an erased link"
     LACKS_MEMORY = "links a memory that is missing or withheld"
     SIMILAR = "resembles an erased record"
@@ -123,8 +124,8 @@ class Record(NamedTuple):
     """The last event that gave it content."""
     erased_marks: tuple[str, ...]
     """Of its versions that must not return."""
-    without_passages: tuple[Event, ...] = ()
-    """Those of the same versions that a release before 0.12 erased; see `earlier_sketches`."""
+    erased_events: tuple[Event, ...] = ()
+    """Of the same versions."""
     admitted_marks: tuple[str, ...] = ()
     """Of its versions that were stored on request."""
 
@@ -159,9 +160,7 @@ def join_records(events: Iterable[Event]) -> list[Event]:
     return joined
 
 
-def records_of(
-    events: Iterable[Event], losses: Mapping[str, Loss], with_passages: Container[str] = ()
-) -> list[Record]:
+def records_of(events: Iterable[Event], losses: Mapping[str, Loss]) -> list[Record]:
     """The state after `events`, oldest first. `losses` has the ids that are not readable."""
     records: dict[str, Record] = {}
     for event in events:
@@ -172,18 +171,17 @@ def records_of(
                 state = State.ENDED if event.action == Action.ENDED else State.RELEASED
                 records[event.record] = before._replace(state=state)
         elif loss is not Loss.ABSENT:
-            _, _, marks, earlier, admitted = before or Record(State.CURRENT, event, ())
+            _, _, marks, erased, admitted = before or Record(State.CURRENT, event, ())
             if event.action == Action.STORED_AGAIN:
                 admitted += (event.erasure_mark,)
             if loss is Loss.FORGOTTEN:
                 marks += (event.erasure_mark,)
+                erased += (event,)
             if loss is Loss.FORGOTTEN or event.action == Action.LEFT_OUT:
                 state = State.ERASED
-                if event.id not in with_passages and event.erasure_mark != NO_MARK:
-                    earlier += (event,)
             else:
                 state = State.EXPIRED if loss else State.CURRENT
-            records[event.record] = Record(state, event, marks, earlier, admitted)
+            records[event.record] = Record(state, event, marks, erased, admitted)
     return list(records.values())
 
 

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import cached_property
 from typing import Any, TypeVar
 
 from hive.graph.model import Fact
 from hive.importers.links import BATCH_COUNT, link_argument
 from hive.importers.marks import Marks, entity_mark, link_mark
-from hive.importers.model import Caller
+from hive.importers.model import Caller, Document
 from hive.importers.rows.history import History, Kind, Source, chunks
 from hive.importers.rows.identities import digest_of
+from hive.importers.rows.lookups import ErasedLookups, entry_of
 from hive.importers.rows.planning import Action, Event, Reason, State
 from hive.importers.target import Target
 
@@ -32,6 +33,13 @@ class Statements:
         self.ids: dict[object, str] = {}
         self.admitted: set[object] = set()
         """The entities and links that `--again FILE:LINE` names."""
+        self._with_subject: set[object] = set()
+
+    def find_subjects(self, lookups: ErasedLookups, documents: Sequence[Document]) -> None:
+        """Notes the entities that name an erased subject."""
+        names = [name for document in documents for name in document.entities]
+        found = zip(names, lookups.matches(list(map(entry_of, names))), strict=True)
+        self._with_subject = {name for name, matches in found if matches}
 
     @cached_property
     def _imported(self) -> dict[str, State]:
@@ -48,9 +56,11 @@ class Statements:
 
     def reason_against(self, value: T, mark_of: Callable[[str, T], str]) -> Reason | None:
         """Why it stays out. None if it is stored, or is going to be."""
-        state = self._imported.get(mark_of("", value), State.CURRENT)
+        state = self._imported.get(mark_of("", value))
         if state is State.CURRENT or self._again or value in self.admitted:
             return None
+        if state is None:
+            return Reason.SUBJECT if value in self._with_subject else None
         return Reason.EXPIRED if state is State.EXPIRED else Reason.ERASED
 
     def missing(self, values: Iterable[T], mark_of: Callable[[str, T], str]) -> list[T]:
@@ -63,7 +73,9 @@ class Statements:
         return [
             value
             for value in dict.fromkeys(values)
-            if self._again or value in self.admitted or not is_imported(value)
+            if self._again
+            or value in self.admitted
+            or not (is_imported(value) or value in self._with_subject)
         ]
 
     def write_entities(self, names: Iterable[str]) -> Iterator[int]:

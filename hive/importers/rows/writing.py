@@ -86,6 +86,9 @@ class RowWriter:
         self.ids.update((row.item, self.ids[first]) for row, first in change.repeats)
         events = [event_for(Action.STORED, row, id=self.ids[row.item]) for row, _ in change.repeats]
         self._history.note(change.source.id, change.document.name, events)
+        current_id = self._history.current_id
+        written = ((self.ids[new], old) for new, old in change.earlier if new in self.ids)
+        self._history.note_earlier_rows([(id, current_id(old.last.id)) for id, old in written])
         if change.document.records:
             self._history.note_columns(change.source.id, change.columns)
         if change.source.key:

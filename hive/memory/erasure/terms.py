@@ -6,6 +6,8 @@ nested ones. A space in the term also matches any run of whitespace, or one of `
 `+`, so "Anna Schmidt" finds the key `anna_schmidt`. Accents count: "Muller" does not find "Müller".
 
 Escapes are decoded up to three levels deep. Whitespace may have Markdown emphasis around it.
+
+An import is stricter, because nobody reviews what it finds. It compares whole words (`word_runs`).
 """
 
 from __future__ import annotations
@@ -13,7 +15,7 @@ from __future__ import annotations
 import html
 import re
 import unicodedata
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from typing import Final
 
 from hive.errors import ConfigError, MalformedFrame
@@ -23,7 +25,13 @@ from hive.memory.scopes import id_of, segment_of
 from hive.wire.codec import decode_typed
 
 TERM_BYTES_MAX: Final = 1_024
+UNSPACED: Final = re.compile("[\u0e00-\u0eff\u1000-\u109f\u1780-\u17ff\u3040-\u9fff]")
+"""Thai, Lao, Burmese, Khmer, Japanese and Chinese put no spaces between words."""
 
+_HANGUL: Final = re.compile("[\uac00-\ud7a3]")
+"""Korean attaches particles to a name, so a word can end at each syllable."""
+_ADDRESS: Final = re.compile(r"(?<![\w.+-])[\w.+-]{1,64}@[\w-]{1,64}(?:\.[\w-]{1,64})++")
+_JOINER: Final = re.compile(r"(?<=\w)[.+-](?=\w)")
 _INVISIBLE: Final = re.compile("[\u00ad\u200b-\u200f\u202a-\u202e\u2060-\u2069\ufeff]")
 _ESCAPE: Final = re.compile(r"""\\++(?:u([0-9a-fA-F]{4})|([ntrf])|(["/]))?""")
 """Any number of backslashes, because JSON may be nested in a JSON string."""
@@ -37,6 +45,46 @@ _BETWEEN_WORDS: Final = r"(?:[*_]{0,3}\s++[*_]{0,3}|[_.+-])"
 _NESTING_MAX: Final = 3
 _ID_FIELDS: Final = ("target", "targets")
 _ID: Final = re.compile("[0-9a-f]{64}")
+
+
+class Translation(dict[int, str]):
+    """A table for `str.translate` that asks a function once for each character."""
+
+    def __init__(self, replacement_of: Callable[[str], str]) -> None:
+        self._replacement_of = replacement_of
+
+    def __missing__(self, code: int) -> str:
+        replacement = self[code] = self._replacement_of(chr(code))
+        return replacement
+
+
+def _spaced(character: str) -> str:
+    """Punctuation is a word of its own, so "Anna. Schmidt" does not have "Anna Schmidt"."""
+    if character in "*_":
+        return " "
+    is_in_word = unicodedata.category(character)[0] in "LMN"
+    stands_alone = not is_in_word or UNSPACED.match(character) or _HANGUL.match(character)
+    return f" {character} " if stands_alone else character
+
+
+_SPACED: Final = Translation(_spaced)
+
+
+def _words(folded: str) -> list[str]:
+    return _JOINER.sub(" ", folded).translate(_SPACED).split()
+
+
+def word_runs(text: str, word_counts: Collection[int]) -> Iterator[str]:
+    """Each `Term.words` that the text has, among those with these numbers of words.
+
+    An email address is also one word, so "jo.ann@example.org" does not have "ann@example.org".
+    """
+    for folded in map(_fold, _readings(text)):
+        words = _words(folded)
+        for count in word_counts:
+            yield from (" ".join(words[at : at + count]) for at in range(len(words) - count + 1))
+        if "@" in folded:
+            yield from (address.strip("_.+-") for address in _ADDRESS.findall(folded))
 
 
 def _fold(text: str) -> str:
@@ -103,6 +151,7 @@ class Term:
         self.text = text.strip()
         self.folded = " ".join(words)
         """Equal for two spellings that match the same texts."""
+        self.words = [self.folded] if _ADDRESS.fullmatch(self.folded) else _words(self.folded)
         self._segment = segment_of(self.text.encode("utf-8", "replace").decode())
         self._pattern = re.compile(_BETWEEN_WORDS.join(map(re.escape, words)))
 

@@ -57,6 +57,7 @@ OPERATIONS_BY_TAG: Final = {
         "import_invalidations",
         "import_links",
         "import_states",
+        "import_erased",
         "import_updates",
         "remember",
         "remember_many",

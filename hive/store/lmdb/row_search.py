@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import suppress
 from itertools import islice
 from typing import Final
 
-from hive.errors import StoreDamaged
-from hive.memory.deltas.log import Head, Held
+from hive.memory.deltas.log import Held
 from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_block, is_pack, place_of
 from hive.store.lmdb.entries import EntryReader
@@ -18,8 +16,6 @@ from hive.store.lmdb.schema import (
     Transaction,
     number_key,
     number_of,
-    position_key,
-    unpack_head,
 )
 from hive.wire.ids import DeltaId
 
@@ -65,35 +61,6 @@ def _in_single_entries(
             if matches(b"".join(bodies.values())):
                 found = (number_of(key) for key, body in bodies.items() if matches(body))
                 yield from (row for row in found if row in rows)
-
-
-def bodies_of(reader: LmdbReader, head: Head, count: int) -> Iterator[dict[int, bytes]]:
-    """The bodies of a log by sequence, in pages of about `count`. It skips damaged blocks."""
-    after = 0
-    while after < head.sequence and (page := _bodies_after(reader, head, after, count)):
-        after = max(page)
-        yield page
-
-
-def _bodies_after(reader: LmdbReader, head: Head, after: int, count: int) -> dict[int, bytes]:
-    page: dict[int, bytes] = {}
-    with reader.view() as (txn, tables), txn.cursor(db=tables.positions) as cursor:
-        if (stored := txn.get(head.chain, db=tables.chains)) is None:
-            return page
-        number, _ = unpack_head(head.chain, stored)
-        origin = int.from_bytes(position_key(number, 0))
-        for key, position in cursor if cursor.set_range(position_key(number, after + 1)) else ():
-            sequence = int.from_bytes(key) - origin
-            if sequence > head.sequence or len(page) >= count:
-                break
-            row = position[:_ROW_BYTES]
-            page[sequence] = txn.get(row, db=tables.bodies) or b""
-            if not page[sequence] and (place := place_of(txn, tables, row)):
-                with suppress(StoreDamaged):
-                    bodies = EntryReader(txn, tables).bodies_in(place.value)[place.nth :]
-                    count_here = int.from_bytes(position[_ROW_BYTES:]) or 1
-                    page.update(enumerate(bodies[:count_here], sequence))
-    return page
 
 
 def rows_of(reader: LmdbReader, ids: Iterable[DeltaId]) -> list[int]:

@@ -128,7 +128,7 @@ def test_an_edit_does_not_bring_back_a_text_that_was_erased_in_another_source(sp
     for _ in range(2):
         report = space.load("tasks.csv", edited, "--sync", "--yes")
         assert report["withheld"] == ["tasks.csv:2"]
-        assert space.texts() == ["Use tabs", "Water the roses"]
+        assert space.texts() == ["Call nobody", "Use tabs", "Water the roses"]
     space.load("tasks.csv", None, "--sync", "--yes", "--again", "tasks.csv:2")
     assert space.texts() == [SECRET, "Use tabs", "Water the roses"]
 

@@ -101,22 +101,23 @@ def test_a_link_that_was_erased_with_another_source_is_named(space):
 
 @pytest.mark.parametrize(
     "edited",
-    [f"{GUESTS}\n- Cleo: milk", "1. Cleo: milk\n2. [x] Bob Tanaka:\n   shellfish"],
+    [f"{GUESTS}\n- Cleo: milk", "1. [x] Bob Tanaka:\n   shellfish\n2. Cy\n3. Ann Weller: peanuts"],
     ids=["longer", "reordered"],
 )
-def test_the_items_of_an_erased_list_stay_out(space, edited):
+def test_a_list_with_all_items_of_an_erased_one_stays_out(space, edited):
     space.load("a.md", f"# Allergies\n\n{GUESTS}")
     erase(space, "peanuts")
     for name in ("a.md", "b.md"):
-        assert withheld(space.load(name, edited)) == {f"{name}:1": Reason.SAME_PASSAGE}
+        assert withheld(space.load(name, edited)) == {f"{name}:1": Reason.WHOLE_TEXT}
     assert space.load("a.md", "- Cleo: milk")["imported"] == 1
 
 
 def test_the_rows_of_an_erased_markdown_table_stay_out(space):
     head = "| Who | What |\n|---|---|\n"
-    space.load("a.md", f"{head}| Ann | nuts |\n| Bob | fish |")
+    space.load("a.md", f"{head}| Ann Weller | nuts |\n| Bob Tanaka | fish |")
     erase(space, "Ann")
-    assert space.load("a.md", f"{head}| Cleo | milk |\n| Ann | nuts |")["forgotten"] == 1
+    longer = f"{head}| Bob Tanaka | fish |\n| Cleo | milk |\n| Ann Weller | nuts |"
+    assert space.load("a.md", longer)["forgotten"] == 1
     assert space.load("a.md", f"{head}| Cleo | milk |")["imported"] == 1
 
 

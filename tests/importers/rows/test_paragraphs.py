@@ -74,7 +74,7 @@ def test_an_erased_row_stays_out_while_most_of_its_cells_remain(space, options):
         space.load(f"{name}.csv", PEOPLE.replace("Linz,1", cells), *options)
         assert "Ida" not in str(space.texts())
     assert space.load("b.csv", None, *options, "--again")["imported"] == 1
-    assert space.load("b.csv", PEOPLE.replace("Linz,1", "Graz,4"), *options)["imported"] == 1
+    assert space.load("b.csv", PEOPLE.replace("Linz,1", "Linz,4"), *options)["imported"] == 1
 
 
 @pytest.mark.parametrize(

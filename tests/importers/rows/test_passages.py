@@ -1,4 +1,4 @@
-"""A forget names the copies of its passages, and an import withholds them, whatever their shape."""
+"""A forget names the copies of a whole text, and an import withholds them, whatever their shape."""
 
 import csv
 import io
@@ -45,7 +45,7 @@ def test_an_erased_paragraph_stays_out_when_it_gains_a_line(space):
     space.load("a.md", f"Dogs are welcome.\n\n{SECRET}", *SYNC)
     forget(space, "diabetes")
     report = space.load("a.md", f"Dogs are welcome.\n\n{SECRET}\nThe rota is on the wall.", *SYNC)
-    assert (report["withheld"], report["withheld_reasons"]) == (["a.md:3"], [Reason.SAME_PASSAGE])
+    assert (report["withheld"], report["withheld_reasons"]) == (["a.md:3"], [Reason.WHOLE_TEXT])
     assert space.load("a.md", "The rota is on the wall.", *SYNC)["imported"] == 1
     assert not versions(space, "diabetes")
     assert b"iabetes" not in ImportLog(space.home).path.read_bytes()
@@ -60,8 +60,8 @@ def test_an_admitted_passage_follows_its_edits_and_stays_out_elsewhere(space):
 
 @pytest.mark.parametrize(
     ("title", "properties"),
-    [("Ann Weller", ""), ("A", "patient: Ann Weller\n"), ("A", "name: Ann\nward: Oncology\n")],
-    ids=["title", "one property", "short properties"],
+    [("A", "name: Ann\nward: Oncology\n"), ("A", f"note: {SECRET}\n")],
+    ids=["short properties", "long property"],
 )
 def test_erased_front_matter_does_not_return_with_a_new_paragraph(space, title, properties):
     paragraphs = "\n\n".join(f"Visit {number} went well." for number in range(5))
@@ -103,6 +103,7 @@ def test_a_passage_is_found_in_a_title_or_metadata(space, field):
     other = space.client.remember("Other", namespace=space.name, **field)["id"]
     erased = space.client.remember(SECRET, namespace=space.name)["id"]
     assert copies(space.client.forget([erased])) == [other]
+    space.client.forget([other])
     assert space.load("a.json", [{"text": "New", **field}])["forgotten"] == 1
 
 
@@ -140,6 +141,7 @@ def test_the_printed_command_leaves_out_what_the_agent_may_not_forget(space):
 def test_a_dry_run_erases_no_passage(space):
     space.load("a.md", SECRET)
     space.client.forget([space.id(SECRET)], dry_run=True)
+    space.load("a.md", "Nobody is ill.")
     assert space.load("b.md", f"{SECRET} More.")["imported"] == 1
 
 
@@ -150,16 +152,12 @@ def test_a_forget_that_awaits_approval_withholds_nothing(space):
     space.load("a.md", SECRET)
     with pytest.raises(HiveError, match="approval"):
         forget(space, "diabetes")
+    assert space.load("a.md", "Nobody is ill.")["removed"] == 1
     assert space.load("b.md", f"{SECRET} More.")["imported"] == 1
+    space.load("b.md", "Nobody is away.")
     (action,) = space.client.call("policy_pending")["actions"]
     run(space.home, "policy", "approve", action["id"])
     assert space.load("c.md", f"{SECRET} Again.")["withheld"] == ["c.md:1"]
-
-
-def test_a_subject_request_erases_passages(space):
-    space.client.remember("Quirin Zapf has left the company.", namespace=space.name)
-    run(space.home, "subject", "erase", "Quirin Zapf", "--yes")
-    assert space.load("a.md", "Memo: Quirin Zapf has left the company.")["withheld"] == ["a.md:1"]
 
 
 def _table(rows, delimiter):
@@ -183,7 +181,7 @@ SPELLINGS = [
     str.lower,
     lambda text: text.replace(" ", "  "),
     lambda text: text.replace(" ", "\u00a0"),
-    lambda text: text.replace("ë", "e").rstrip("."),
+    lambda text: text.replace("ë", "e").replace(".", "!"),
     lambda text: unicodedata.normalize("NFD", text),
 ]
 
@@ -247,9 +245,8 @@ def test_an_erased_sentence_is_never_readable_unless_it_was_named(space, seed):
         files.save()
         report = space.load("d", None, *SYNC)
         if step == 3:
-            named = copies(space.client.forget([versions(space, "diabetes")[0]]))
-            if named:
-                space.client.forget(named)
+            sentence = space.client.remember(SECRET, namespace=space.name)["id"]
+            space.client.forget(copies(space.client.forget([sentence])))
         if step >= 3:
             assert not versions(space, "diabetes")
             assert step == 3 or report["withheld"]

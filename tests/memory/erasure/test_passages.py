@@ -1,17 +1,15 @@
-"""What counts as a passage, and where it is found."""
+"""When an entry has all of an erased version, and when it has a subject's term."""
 
 import json
 
 import pytest
 
-from hive.memory.deltas.bodies import Content, body_for
-from hive.memory.deltas.delta import SALT_BYTES
-from hive.memory.deltas.metadata import encode_metadata
-from hive.memory.erasure.body_text import text_and_target
-from hive.memory.erasure.passages import Census, PassageFinder, whole_text
+from hive.memory.deltas.bodies import Content
+from hive.memory.erasure.passages import Passages
+from hive.memory.erasure.terms import Term, word_runs
 
-KEY = bytes(32)
-SENTENCE = "Søren Müller is treated for diabetes."
+LONG = "Felix Abara has been on sick leave since March."
+TWO = f"{LONG} He rests at home."
 
 
 def row(**cells):
@@ -19,116 +17,105 @@ def row(**cells):
     return Content(text, "a.csv:2", metadata=json.dumps(cells))
 
 
-def passages_of(erased, others=(), key=KEY):
-    census = Census(key, [erased])
-    for content in (erased, *others):
-        census.count(content, census.digests_in(whole_text(content)), remains=content is not erased)
-    return census.passages()
+def has_all(entry, erased):
+    entry, erased = (Passages(Content(x) if isinstance(x, str) else x) for x in (entry, erased))
+    return any(clue <= entry.marks for clue in erased.text_clues())
 
 
-def is_found(erased, entry, others=()):
-    erased, entry = (Content(x) if isinstance(x, str) else x for x in (erased, entry))
-    return bool(PassageFinder(KEY, passages_of(erased, others)).find(entry))
+@pytest.mark.parametrize(
+    "entry",
+    [
+        f"Dogs are welcome. {TWO} Lunch is at noon.",
+        f"He rests at home! Really. {LONG.upper()}",
+        f"- {LONG}\n- [x] he rests at home",
+        f"| Note: {LONG} | He rests at home |",
+        "Absences\nFélix Abara has been\non sick leave since\nMarch. He rests\nat home",
+        "> Felix Abara has been on sick\n> leave since March. He rests at home.",
+        TWO.replace("Felix Abara", "[Felix Abara](people/felix.md)"),
+        TWO.replace("Abara", '<b class="x">Abara</b>'),
+        Content("Other", title=LONG, metadata='{"a":["He rests at home"]}'),
+        Content(f"Staff > {LONG[:-1]}\n\nHe rests at home.", "a.md:3"),
+    ],
+)
+def test_a_long_text_is_found_in_any_order_and_form(entry):
+    assert has_all(entry, TWO)
+    assert has_all(entry, Content(f"Team > Health\n\n{TWO}", "b.md:7"))
 
 
 @pytest.mark.parametrize(
     ("erased", "entry"),
     [
-        (SENTENCE, "SOREN MULLER IS TREATED FOR DIABETES"),
-        (SENTENCE, "So\u0338ren Mu\u0308ller\u00a0is trea\u00adted\r\n  for **diabetes**!"),
-        (SENTENCE, f"\x1b[32m{SENTENCE}\x1b[0m"),
-        (SENTENCE, "As søren_müller is-treated for diabetes, he rests."),
-        (f"Lunch is at noon. {SENTENCE} Dr. No agrees", f"- {SENTENCE}"),
-        ("1. Buy milk\n2. Ann Weller", "* ann weller\n* Bo"),
-        ("| Who | What |\n|---|---|\n| Ann | nuts |\n| Bo | fish |", "Ann;nuts"),
-        ("安娜患有糖尿病。今天休息", "据说安娜患有糖尿病需要休息"),
-        (row(name="Ann", mail="ann@example.org"), "Write to Ann@Example.org today"),
-        (row(name="Ann", phone="+43 660 1234567"), "Call +436601234567"),
-        (row(id="2", name="Dora Vogel", city="Linz"), "| Dora Vogel | Graz | 2 |"),
-        ("Her address is ann@example.org since May.", row(id="1", mail="Ann@example.org")),
-        ("She pays from AT611904300234573201 each month.", "IBAN AT61 1904 3002 3457 3201"),
-        ("Her number is +43 660 1234567 at work.", "Call +436601234567"),
-        (Content("Ann Weller has diabetes\n\nShe rests.", "a.jsonl:1"), "Ann Weller has diabetes."),
-        ("Ann has HIV. I don't know more.", "I heard that Ann has HIV and left"),
+        (TWO, LONG),
+        (LONG, LONG.replace("March", "March, but returns in May")),
+        (
+            "Restart the queue worker after a deploy.",
+            "Never restart the queue worker after a deploy.",
+        ),
+        ("The usual dose is 1.5 mg a day.", "The usual dose is 15 mg a day."),
+        ("Keep the cold room at -5 degrees.", "Keep the cold room at 5 degrees."),
+        ("Order more when the stock is > 5.", "Order more when the stock is < 5."),
+        ("वह कल दुकान से सामान लाया था।", "वह कुल दुकान से सामान लाया था।"),
     ],
 )
-def test_a_passage_is_found(erased, entry):
-    assert is_found(erased, entry)
-    erased, entry = (Content(x) if isinstance(x, str) else x for x in (erased, entry))
-    for content in (entry, Content("a", metadata=encode_metadata({"a": entry.text}))):
-        text, _ = text_and_target(body_for(content, b"\xc3" * SALT_BYTES).to_body())
-        assert text == whole_text(content)
-        assert list(dict(Census(KEY, [erased]).sharing(["", text]))) == [1]
+def test_a_part_or_a_correction_is_not_all_of_it(erased, entry):
+    assert has_all(f"Note. {erased}", erased)
+    assert not has_all(entry, erased)
 
 
 @pytest.mark.parametrize(
-    ("erased", "entry"),
+    ("sentence", "other"),
     [
-        ("Active", "Active"),
-        (SENTENCE, "Søren Müller has diabetes."),
-        ("The gate closes at 9.", "The gate closes at 90."),
-        ("| Who | What | When |\n|---|---|---|\n| Ann | nuts | 1 |", "| Who | What | When |"),
-        (row(name="Ann Weller", city="New York City"), "We met in New York City."),
-        (row(name="Ann Weller", at="2026-05-17 10:30:00"), row(name="Bo", at="2026-05-18")),
-        (row(name="Ann Weller", state="On hold"), row(name="Bo", state="On hold")),
-        ("- Ann is ill\n- In progress", row(task="Paint", state="In progress")),
-        (Content(SENTENCE, title="Meeting notes"), Content("Lunch", title="Meeting notes")),
-        ("Is Ann ill? I don't know. Let me check.", "I don't know it, so let me check the pump."),
-        ("Ann cloned git@example.org:shop today.", "Bo cloned git@example.org:docs"),
+        ("राम को पिछले साल मधुमेह का पता चला।", "आज मौसम बहुत अच्छा है।"),
+        ("هل تم تشخيص أحمد بمرض السكري؟", "الطقس جميل اليوم."),
+        ("王伟去年被诊断出患有严重的糖尿病。", "今天天气很好。"),
+        ("Иванов с марта лечится от тяжёлого диабета.", "Сегодня тепло."),
     ],
+    ids=["Hindi", "Arabic", "Chinese", "Russian"],
 )
-def test_other_text_is_not(erased, entry):
-    assert not is_found(erased, entry)
+def test_sentences_end_in_other_scripts(sentence, other):
+    assert has_all(f"{other} {sentence} {other}", sentence)
+    assert not has_all(other, f"{sentence} {other}")
 
 
-def test_a_short_sentence_counts_only_if_it_is_rare_and_a_long_one_always():
-    for sentence, counts in (("Pays by invoice.", False), (SENTENCE, True)):
-        others = [Content(f"{name} has signed. {sentence}") for name in ("Bo", "Cy", "Di")]
-        assert is_found(f"Ann has signed. {sentence}", others[0], others[:2])
-        assert is_found(f"Ann has signed. {sentence}", others[0], others) == counts
+def test_a_row_is_found_without_its_id_and_column_names():
+    cells = {"name": "Omar Roth", "street": "4 Mill Lane, Graz", "state": "Active"}
+    erased = row(id="14", **cells)
+    assert has_all(row(number="9", c="Active", b=cells["street"], a="OMAR ROTH"), erased)
+    assert has_all("14, Omar Roth, 4 Mill Lane, Graz, Active", erased)
+    assert not has_all(row(id="14", **cells | {"name": "Ida Roth"}), erased)
 
 
-def test_an_email_address_counts_until_ten_others_have_it():
-    rows = [row(mail="ann@example.org", state=f"step{'s' * count}") for count in range(11)]
-    assert is_found(rows[0], "ann@example.org", rows[1:10])
-    assert not is_found(rows[0], "ann@example.org", rows[1:])
+def test_a_short_text_must_be_equal_with_its_title_and_metadata():
+    erased = Content("Active", title="Ann", metadata='{"id":1,"city":"Linz"}')
+    assert has_all(Content("active.", title="ANN", metadata='{"id":2,"town":"Linz"}'), erased)
+    assert not has_all(Content("Active", title="Bo", metadata=erased.metadata), erased)
+    assert not has_all(Content("Active", title="Ann", metadata='{"city":"Graz"}'), erased)
+    assert not has_all("Thank you. Bye.", "Thank you.")
+
+
+def test_a_short_text_is_found_as_metadata_of_two_values():
+    two = row(name="Ann", ward="Oncology")
+    assert has_all(Content("New", metadata=two.metadata), two)
+    one = row(ward="Oncology")
+    assert not has_all(Content("New", metadata=one.metadata), one)
 
 
 @pytest.mark.parametrize(
-    ("shared", "own", "counts"),
+    ("term", "text", "other"),
     [
-        ("This note must not leave the office.", "Ann has signed.", False),
-        ("This note must not leave the office.", "", True),
-        ("Ann is treated for diabetes and rests.", "Bo has signed.", True),
-        ("The doctor treats Ann for her diabetes.", "Bo has signed.", True),
+        ("Ann", "ANN's desk", "Annual report by Joann"),
+        ("4711", "order #4711.", "orders 47110 and 14711"),
+        ("Anna Schmidt", "by **Anna**\nSchmidt", "Ask Anna. Schmidt is away"),
+        ("Anna Schmidt", "anna.schmidt@example.org", "Anna Schmidtke"),
+        ("Jörg Müller", '{"a":"J\\u00f6rg M\\u00fcller"}', "Jörg Müllerin"),
+        ("ann@example.org", "<Ann@Example.org>.", "jo.ann@example.org ann@example.org.uk"),
+        ("+44 7700 900123", "call +44-7700-900123", "call +44 7700 9001234"),
+        ("राम", "राम को", "रामू को"),
+        ("王伟", "请联系王伟先生", "王小伟"),
+        ("김철수", "김철수는 아프다", "김철호는 아프다"),
     ],
 )
-def test_a_sentence_of_many_files_counts_unless_it_is_a_template(shared, own, counts):
-    others = [Content(f"Day {day}. {shared}", f"{day}.md:1") for day in range(10)]
-    assert is_found(Content(f"{own} {shared}", "a.md:1"), others[0], others) == counts
-
-
-@pytest.mark.parametrize(
-    ("cell", "holder_count", "counts"),
-    [
-        ("Asked to be contacted by email only", 3, True),
-        ("Asked to be contacted by email only", 4, False),
-        ("Is treated for diabetes since last year", 12, True),
-        ("United States of America", 12, False),
-    ],
-)
-def test_the_categories_of_an_erased_table_are_no_passages(cell, holder_count, counts):
-    rows = [row(name=f"Patron {at}", note=cell if at < holder_count else "-") for at in range(12)]
-    census = Census(KEY, rows)
-    for content in rows:
-        census.count(content, census.digests_in(whole_text(content)), remains=False)
-    finder = PassageFinder(KEY, census.passages())
-    assert bool(finder.find(row(name="Bo Tanaka", note=cell))) == counts
-    assert all(map(finder.find, rows))
-
-
-def test_digests_cannot_be_tested_without_their_key():
-    content = Content(f"{SENTENCE}\n- Ann Weller")
-    (one,), (other,) = (passages_of(content, key=key) for key in (KEY, b"k" * 32))
-    assert not PassageFinder(KEY, [other]).find(content)
-    assert {phrase.start for phrase in one.phrases}.isdisjoint(x.start for x in other.phrases)
+def test_a_term_matches_whole_words(term, text, other):
+    words = Term(term).words
+    assert " ".join(words) in word_runs(text, [len(words)])
+    assert " ".join(words) not in word_runs(other, [len(words)])

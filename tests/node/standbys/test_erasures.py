@@ -61,6 +61,30 @@ def test_a_writer_withholds_the_row_and_a_partner_gets_no_digest(in_world, tmp_p
     in_world(scenario, names=(FIRST, WRITER, PARTNER))
 
 
+@pytest.mark.parametrize(
+    ("way", "row"),
+    [
+        ("forget", "2,Dora Vogel,Steyr"),
+        ("forget", "7,Dora Vogel,Linz"),
+        ("subject", "7,Dora Vogel,Steyr"),
+    ],
+    ids=["same id", "same cells", "subject"],
+)
+def test_a_writer_withholds_the_changed_row_and_imports_her_neighbour(in_world, tmp_path, way, row):
+    async def scenario(world):
+        await sync(world, FIRST, tmp_path)
+        if way == "subject":
+            await world.call(FIRST, "subject_erase", term="Dora Vogel")
+        else:
+            await erase(world)
+        await world.settle()
+        table = GUESTS.replace("2,Dora Vogel,Linz", row) + "4,Uwe Vogel,Linz\n"
+        assert await sync(world, WRITER, tmp_path, table) == ["guests.csv:3"]
+        assert await versions(world, WRITER, "Uwe")
+
+    in_world(scenario, names=(FIRST, WRITER))
+
+
 def test_a_node_gets_the_erasure_back_with_an_older_disk(in_world, tmp_path):
     async def scenario(world):
         await world.snapshot(FIRST)

@@ -1,17 +1,19 @@
-"""Sends the erasures of the import history to every node of the organisation.
+"""Keeps the erasures of the import history, and sends them to every node of the organisation.
 
 The history's file is the only state. The rows in memory are derived from it, because standbys, a
 restore and a move also append to it. Invariants:
 
 - A block is on disk before it is offered to another node.
-- Only erasures and their keys are accepted. Any other entry could make a sync end memories.
+- Only erasures are accepted. Any other entry could make a sync end memories.
 - A row names its namespace, so it goes only to the regions that may hold that namespace.
 - The set only grows, except that a retired namespace's blocks are neither offered nor accepted.
+- A forget only appends. The file is read once, when another node or an import first needs it.
 """
 
 from __future__ import annotations
 
-from collections import deque
+import json
+from collections import defaultdict, deque
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Final
@@ -19,22 +21,23 @@ from typing import Final
 import trio
 
 from hive.errors import MalformedFrame, StoreError
-from hive.memory.erasure.passages import KEY_BYTES, Passages
+from hive.memory.deltas.log import Held
 from hive.memory.namespaces import is_namespace
 from hive.node import clocks
 from hive.node.standbys.kind import Kind, Row
 from hive.node.standbys.kinds.base import SharingNode, parsing
 from hive.store.erased_passages import (
-    ERASURE_KEY,
-    Erasure,
+    KEY_BYTES,
+    KEY_IN_FILE,
+    ErasedIndex,
+    ErasureBlock,
     erasure_entries,
     is_erasure_block,
-    key_entry,
-    key_name,
     parse_entry,
 )
 from hive.store.errors import fault_of
-from hive.store.import_log import CONTENT_BYTES_MAX, Block, ImportLog, entries_in
+from hive.store.import_log import CONTENT_BYTES_MAX, EARLIER, Block, ImportLog, entries_in, is_id
+from hive.wire.ids import DeltaId
 
 FREE_BYTES: Final = 64 * 2**20
 BYTES_PER_DELTA_MAX: Final = 4_096
@@ -52,88 +55,142 @@ class ErasedPassages(Kind):
         self._log = ImportLog(node.home.path)
         self._rows: dict[bytes, Row] = {}
         self._size_bytes = 0
-        self._keys: dict[str, bytes] = {}
-        """The one in use, by namespace."""
-        self._keys_by_name: dict[str, bytes] = {}
+        self._key = b""
+        self._indexes: dict[str, dict[bytes, ErasedIndex]] = defaultdict(dict)
+        """By namespace and key."""
+        self._unindexed: dict[str, list[bytes]] = defaultdict(list)
+        """The keys of rows, by namespace."""
+        self._earlier: dict[tuple[str, str], list[str]] = defaultdict(list)
+        """By namespace and id, the ids of a record's earlier rows."""
+        self._gaps: dict[int, int] = {}
+        self._gap_start = 0
         self._arrivals: deque[Block] = deque(maxlen=ARRIVAL_COUNT_MAX)
         self._has_arrivals = trio.Event()
         self._own: set[Block] = set()
         self._end = 0
         self._lock = trio.Lock()
 
-    async def key_for(self, namespace: str) -> bytes:
+    async def key(self) -> bytes:
         """The key for a new erasure. Nodes that were apart may have drawn one each."""
-        await self._follow_file()
-        if namespace not in self._keys:
-            self._keys[namespace] = clocks.entropy(KEY_BYTES)
-        return self._keys[namespace]
+        if not self._key:
+            try:
+                stored = await trio.to_thread.run_sync(self._log.first_match, KEY_IN_FILE)
+            except OSError as error:
+                raise fault_of(error) from None
+            self._key = self._key or bytes.fromhex(stored) or clocks.entropy(KEY_BYTES)
+        return self._key
 
-    def key_named(self, name: str) -> bytes | None:
-        return self._keys_by_name.get(name)
-
-    async def take_arrivals(self) -> list[Erasure]:
-        """Waits for erasures of other nodes. After a start, the latest stored ones count too."""
-        await self._has_arrivals.wait()
-        self._has_arrivals = trio.Event()
-        erasures: list[Erasure] = []
-        while self._arrivals:
-            with suppress(ValueError):
-                if isinstance(found := _parse_block(self._arrivals.popleft()), list):
-                    erasures += found
-        return erasures
-
-    async def record(self, namespace: str, key: bytes, erased: Mapping[str, Passages]) -> None:
-        """Stores the passages of some versions durably, and sends them."""
-        entries = (key_entry(key), *erasure_entries(key, erased))
-        blocks = [Block(namespace, text) for entry in entries for text in entry.contents()]
+    async def record(self, key: bytes, items: Mapping[str, Sequence[str]]) -> None:
+        """Stores the items of each namespace durably, and sends them."""
+        blocks = [
+            Block(namespace, content)
+            for namespace, some in items.items()
+            for entry in erasure_entries(key, some)
+            for content in entry.contents()
+        ]
+        if not blocks:
+            return
         self._own.update(blocks)
         try:
-            await self._store(blocks)
+            await trio.to_thread.run_sync(self._log.append, blocks)
+            if self._node.standbys.digests.members():
+                await self._follow_file()
         finally:
             self._own.difference_update(blocks)
 
-    async def _store(self, blocks: Iterable[Block]) -> None:
+    async def indexes(self, namespaces: Sequence[str]) -> list[ErasedIndex]:
+        """What was erased in these namespaces."""
         await self._follow_file()
-        if new := [block for block in blocks if block.digest.encode() not in self._rows]:
-            await trio.to_thread.run_sync(self._log.append, new)
-            await self._follow_file()
+        async with self._lock:
+            for namespace in namespaces:
+                while self._unindexed.get(namespace):
+                    self._index(self._rows[self._unindexed[namespace].pop()])
+                    await trio.lowlevel.checkpoint()
+        return [index for name in namespaces for index in self._indexes.get(name, {}).values()]
+
+    def _index(self, row: Row) -> None:
+        namespace, _, content = row.value.decode().partition(" ")
+        with suppress(ValueError):  # the operator can add any content
+            key, items = _parse_block(Block(namespace, content))
+            if key:
+                if key not in self._indexes[namespace]:
+                    self._indexes[namespace][key] = ErasedIndex(key)
+                self._indexes[namespace][key].add(items)
+
+    async def gaps(self) -> Mapping[int, int]:
+        """Where each run of erasures starts and ends in the file, so that a reader can skip it."""
+        await self._follow_file()
+        return self._gaps
+
+    async def earlier_rows(self, versions: Sequence[Held]) -> list[DeltaId]:
+        """The rows that imports have noted as earlier ones of these, and of those in turn."""
+        await self._follow_file()
+        pending = [(held.delta.header.namespace, held.delta.id.hex()) for held in versions]
+        found: dict[str, None] = {}
+        for namespace, later in pending:
+            new = [id for id in self._earlier.get((namespace, later), ()) if id not in found]
+            found.update(dict.fromkeys(new))
+            pending += ((namespace, id) for id in new)
+        return [DeltaId(bytes.fromhex(id)) for id in found]
+
+    async def take_arrivals(self) -> list[tuple[str, bytes]]:
+        """Waits for erasures of other nodes. After a start, the latest stored ones count too.
+
+        Returns the namespace and the start of the id of each version.
+        """
+        await self._has_arrivals.wait()
+        self._has_arrivals = trio.Event()
+        versions: list[tuple[str, bytes]] = []
+        while self._arrivals:
+            block = self._arrivals.popleft()
+            with suppress(ValueError):
+                versions += ((block.namespace, id) for id in _parse_block(block).id_prefixes())
+        return versions
 
     async def _follow_file(self) -> None:
         """The file also gets these blocks from standbys, a restore or a move."""
         async with self._lock:
             try:
-                if self._end == self._log.size_bytes():
+                size = self._log.size_bytes()
+                if self._end == size:
                     return
-                blocks, self._end = await trio.to_thread.run_sync(self._read_new_blocks)
+                if self._end > size:
+                    self._end = self._gap_start = 0
+                    self._gaps = {}
+                blocks = await trio.to_thread.run_sync(self._read_new_blocks)
             except OSError as error:
                 raise fault_of(error) from None
             new = {key: x for x in blocks if (key := x.digest.encode()) not in self._rows}
             for key, block in new.items():
                 self._rows[key] = Row(key, " ".join(block).encode(), (block.namespace,))
                 self._size_bytes += len(block.content)
-                self._note_key(block)
+                self._unindexed[block.namespace].append(key)
                 if block not in self._own:
                     self._arrivals.append(block)
                     self._has_arrivals.set()
         if new:
             self._node.standbys.digests.changed(self.name, list(new))
 
-    def _read_new_blocks(self) -> tuple[list[Block], int]:
-        size = self._log.size_bytes()
-        end = self._end if self._end <= size else 0
+    def _read_new_blocks(self) -> list[Block]:
         blocks = []
-        for block, offset in self._log.read(end):
-            end = offset
+        end = self._end
+        for block, end in self._log.read(self._end):
             if is_erasure_block(block.content):
                 blocks.append(block)
-        return blocks, end
+                self._gaps[self._gap_start] = end
+            else:
+                self._gap_start = end
+                if f' 0 1 ["{EARLIER}",' in block.content[:256]:
+                    self._note_earlier_rows(block)
+        self._end = end
+        return blocks
 
-    def _note_key(self, block: Block) -> None:
-        if ERASURE_KEY in block.content[:64]:
-            with suppress(ValueError):  # the operator can add any content
-                if isinstance(key := _parse_block(block), bytes):
-                    self._keys_by_name[key_name(key)] = key
-                    self._keys[block.namespace] = min(key, self._keys.get(block.namespace, key))
+    def _note_earlier_rows(self, block: Block) -> None:
+        with suppress(ValueError, TypeError, RecursionError):  # an agent can add any content
+            (entry,) = entries_in([block.content])
+            for later, earlier in json.loads(entry.json_text)[1:]:
+                if is_id(later) and is_id(earlier):
+                    self._earlier[block.namespace, later].append(earlier)
 
     def rows(self) -> Iterable[Row]:
         return filter(None, map(self.read, list(self._rows)))
@@ -151,13 +208,17 @@ class ErasedPassages(Kind):
         size_max = FREE_BYTES + BYTES_PER_DELTA_MAX * self._node.store.last_row()
         if self._size_bytes > size_max:
             raise StoreError("the erased passages have reached their size limit", hint="report it")
-        await self._store([block for block in blocks if not self._is_retired(block.namespace)])
+        await self._follow_file()
+        unknown = (block for block in blocks if block.digest.encode() not in self._rows)
+        if new := [block for block in unknown if not self._is_retired(block.namespace)]:
+            await trio.to_thread.run_sync(self._log.append, new)
+            await self._follow_file()
 
     async def revision(self) -> None:
         await self._follow_file()
 
 
-def _parse_block(block: Block) -> bytes | list[Erasure]:
+def _parse_block(block: Block) -> ErasureBlock:
     (entry,) = entries_in([block.content])
     return parse_entry(entry)
 

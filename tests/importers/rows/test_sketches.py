@@ -1,11 +1,10 @@
-"""What releases before 0.12 erased stays out, although they recorded no passages."""
+"""What releases before 0.13 erased stays out, although the node has no digests of it."""
 
 from contextlib import contextmanager
 from unittest.mock import AsyncMock, patch
 
 import pytest
 
-from hive.api.erasure.passages import ErasedPassages
 from hive.importers.rows import sketches
 from hive.importers.rows.identities import digest_of
 
@@ -37,7 +36,7 @@ def earlier_release(*, has_items=True):
 
     with (
         patch.object(sketches, "sketch_of", sketch_of),
-        patch.object(ErasedPassages, "record", AsyncMock()),
+        patch("hive.api.erasure.forgetting.record_passages", AsyncMock()),
     ):
         yield
 
@@ -53,17 +52,21 @@ def erase_earlier(space, name, content, **release):
     [
         ("a.md", "# A\n\nAnn is ill.", "# B\n\nAnn is ill.", 3),
         ("a.md", ALLERGIES, ALLERGIES.replace("Allergies", "Food"), 5),
-        ("a.md", GUESTS, "1. Cleo: milk\n2. [x] Ann Weller:\n   peanuts", 1),
-        ("a.csv", PEOPLE, PEOPLE.replace("Linz,1", "Linz,2\nMax,Linz,1"), 2),
-        ("a.csv", "id,name,city\n1,Ann,Linz\n2,Bo,Ulm", "name,city\nAnn,Linz\nBo,Ulm", 2),
+        ("a.md", GUESTS, "1. Bob Tanaka: shellfish\n2. Cy\n3. [x] Ann Weller:\n   peanuts", 1),
+        ("a.csv", PEOPLE, PEOPLE.replace("Linz,1", "Linz,2"), 2),
     ],
-    ids=["paragraph", "short paragraph", "list item", "cells", "lost ids"],
+    ids=["paragraph", "short paragraph", "list item", "cells"],
 )
 @pytest.mark.parametrize("prefix", ["", "copy-"])
 def test_a_changed_entry_stays_out(space, name, before, after, line, prefix):
     erase_earlier(space, name, before)
     assert space.load(prefix + name, after)["withheld"] == [f"{prefix}{name}:{line}"]
     assert "Ann" not in str(space.texts())
+
+
+def test_a_row_stays_out_when_its_table_loses_its_ids(space):
+    erase_earlier(space, "a.csv", "id,name,city\n1,Ann,Linz\n2,Bo,Ulm")
+    assert space.load("a.csv", "name,city\nAnn,Linz\nBo,Ulm")["withheld"] == ["a.csv:2"]
 
 
 def test_a_list_that_was_recorded_without_its_items_stays_out(space):

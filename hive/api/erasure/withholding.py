@@ -1,0 +1,187 @@
+"""Tells an import which of its entries have something that was erased. It is not an MCP tool.
+
+The node compares, so that the digests and their key stay on it, and so that an import looks up only
+its own entries. `hive.importers.rows.erasures` decides what a match means for a file.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from functools import partial
+from itertools import chain, islice
+from typing import Annotated, Final, Literal, NamedTuple, NotRequired, TypedDict
+
+from hive.api.calls.arguments import Namespace
+from hive.api.calls.call import Call
+from hive.api.calls.operation import Cost, operation
+from hive.api.calls.pacing import paced_map
+from hive.api.calls.schema import Range
+from hive.api.erasure.similar import TextSearch, Version, searched_with
+from hive.api.memories.import_history import readable_namespace
+from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
+from hive.graph.storage.index import GraphIndex
+from hive.memory.deltas.bodies import Content
+from hive.memory.erasure.passages import CELL, PASSAGE, RECORD, Passages, sought_by, source_name
+from hive.node.runtime.followers.backlog import Need
+from hive.store.erased_passages import (
+    ID_PREFIX_BYTES,
+    ErasedIndex,
+    ErasedVersion,
+    Hit,
+    are_other_cells,
+)
+from hive.trust.capability import RECALL
+
+ENTRY_COUNT_MAX: Final = 256
+HOLDER_COUNT_MAX: Final = 8
+
+
+class ImportEntry(TypedDict, total=False):
+    """A memory, or with only `names` a link or an entity."""
+
+    text: str
+    title: str
+    metadata: Annotated[str, "As JSON."]
+    source: str
+    names: Annotated[list[str], "Its other strings, such as tags. Only terms are sought in them."]
+    is_row: Annotated[bool, "Its metadata are the cells of a table's row."]
+
+
+class ErasedMatch(TypedDict):
+    """Something erased that an entry has."""
+
+    position: Annotated[int, "Of the entry."]
+    kind: Literal["record", "text", "term"]
+    digest: Annotated[str, "Equal for two entries that have the same erased thing."]
+    erased: NotRequired[Annotated[list[str], "For a record: the starts of its erased ids."]]
+    holders: NotRequired[Annotated[list[str], "For a text: some current memories that have it."]]
+
+
+class ErasedMatches(TypedDict):
+    """What the entries have."""
+
+    matches: list[ErasedMatch]
+    has_erasures: Annotated[bool, "False if no entry can match in this namespace."]
+    unrecorded: Annotated[list[str], "Those of `versions` whose forget left no digests."]
+
+
+class _TextHit(NamedTuple):
+    match: ErasedMatch
+    entry: Passages
+    erased: ErasedIndex
+    hit: Hit
+    cells: str
+    """Set if the entry also has all other cells of an erased row."""
+
+
+@operation(agents=True, read_only=True, needs=RECALL, is_tool=False, cost=Cost.ANSWER)
+async def import_erased(
+    call: Call,
+    namespace: Namespace = None,
+    entries: Annotated[Sequence[ImportEntry], Range(0, ENTRY_COUNT_MAX)] = (),
+    versions: VersionIds = (),
+) -> ErasedMatches:
+    """Report which entries have all of an erased version, or the term of an erased subject."""
+    name = readable_namespace(call, namespace)
+    call.disclose(name)
+    names = list(project_counterparts(call, name)) or [name]
+    indexes = await call.node.kinds.erasures.indexes(names)
+    text_hits: list[_TextHit] = []
+
+    def matches_at(position: int) -> list[ErasedMatch]:
+        return list(_matches(call, indexes, position, entries[position], text_hits))
+
+    found = await paced_map(matches_at, range(len(entries) if indexes else 0))
+    if text_hits:
+        searched = searched_with(call, name)
+        need = Need(searched, lambda lane: lane.org == call.node.own.org)
+        await call.node.graph.read_always(
+            partial(_add_holders, call, searched, text_hits), need=need
+        )
+    unrecorded = [
+        id.hex()
+        for id in parse_ids(versions)
+        if not any(id[:ID_PREFIX_BYTES] in index.id_prefixes for index in indexes)
+    ]
+    matches = list(chain.from_iterable(found))
+    return {"matches": matches, "has_erasures": bool(indexes), "unrecorded": unrecorded}
+
+
+def _matches(
+    call: Call,
+    indexes: Sequence[ErasedIndex],
+    position: int,
+    entry: ImportEntry,
+    text_hits: list[_TextHit],
+) -> Iterator[ErasedMatch]:
+    """Appends the matches of texts to `text_hits` too, which still lack their holders."""
+    content = Content(
+        entry.get("text", ""),
+        entry.get("source", ""),
+        title=entry.get("title", ""),
+        metadata=entry.get("metadata", ""),
+    )
+    source = source_name(content) or content.source
+    strings = (content.text, content.title, content.metadata, source, *entry.get("names", ()))
+    for index in indexes:
+        for digest in index.terms_in("\0".join(strings)):
+            yield {"position": position, "kind": "term", "digest": digest}
+    if not (content.text and any(index.has_clues for index in indexes)):
+        return
+    passages = Passages(content)
+    is_erased = partial(_is_erased, call)
+    hits = [(index, hit) for index in indexes for hit in index.hits(passages)]
+    for index, hit in hits:
+        match = ErasedMatch(position=position, kind="text", digest=index.digests.of(hit.clue))
+        if hit.marks[0].startswith(RECORD):
+            ids = [version.id_prefix.hex() for version in filter(is_erased, hit.versions)]
+            if ids:
+                yield {**match, "kind": "record", "erased": ids}
+            continue
+        cells = index.digests.of_cells(passages) if entry.get("is_row") else ""
+        versions = (old for old in hit.versions if not are_other_cells(old.cells, cells))
+        if any(map(is_erased, versions)):
+            has_cells = any(old.cells == cells for old in hit.versions)
+            text_hits.append(_TextHit(match, passages, index, hit, cells if has_cells else ""))
+            yield match
+
+
+def _is_erased(call: Call, version: ErasedVersion) -> bool:
+    """A version that is still readable may be waiting for the approval of its forget."""
+    node = call.node
+    stored = filter(None, map(node.store.delta, node.store.ids_with_prefix(version.id_prefix, 1)))
+    return not any(node.retention.as_of_now(held).delta.body for held in stored)
+
+
+def _add_holders(
+    call: Call, namespaces: Sequence[str], text_hits: Sequence[_TextHit], graph: GraphIndex
+) -> None:
+    search = TextSearch(call, graph)
+    known: dict[tuple[str, str], list[str]] = {}
+    for text_hit in text_hits:
+        key = text_hit.hit.clue, text_hit.cells
+        if key not in known:
+            holders = islice(_holders(search, namespaces, text_hit), HOLDER_COUNT_MAX)
+            known[key] = list(dict.fromkeys(version.held.delta.id.hex() for version in holders))
+        text_hit.match["holders"] = known[key]
+
+
+def _holders(
+    search: TextSearch, namespaces: Sequence[str], text_hit: _TextHit
+) -> Iterator[Version]:
+    """Another person's row with the same text does not hold all of an erased row."""
+    _, entry, index, hit, cells = text_hit
+
+    def is_holder(version: Version) -> bool:
+        return (
+            version.passages.marks.issuperset(hit.marks)
+            and not are_other_cells(cells, index.digests.of_cells(version.passages))
+            and search.is_current(version)
+        )
+
+    passages = {mark[1:] for mark in hit.marks if mark[0] in (PASSAGE, CELL)}
+    indexed = sorted(entry.index_terms().intersection(sought_by(passages)))
+    lookups = [*([mark] for mark in entry.whole_marks), indexed or sought_by(passages)]
+    for namespace in namespaces:
+        for terms in lookups:
+            yield from search.find(namespace, terms, is_holder)
