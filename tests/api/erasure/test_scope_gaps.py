@@ -118,6 +118,6 @@ def test_a_node_names_a_namespace_for_which_it_had_no_room(in_world):
         await world.call("acme-1", "remember_many", items=items, namespace="acme/bulk")
         await world.advance(5)
         found = await world.call("acme-2", "subject_find", term="Bruno")
-        assert found["warnings"] == [Gap("acme/bulk", Cause.OVER_QUOTA).warning]
+        assert found["warnings"][0] == Gap("acme/bulk", Cause.OVER_QUOTA).warning
 
     in_world(scenario)

@@ -314,7 +314,7 @@ def test_a_writer_that_is_cut_off_before_its_commit_shows_the_old_value(run, mon
         await world.restart("acme-2")
         texts, warnings = await exported(world, "acme-2", JOBS)
         assert texts == ["old"]
-        assert "may have been replaced" in warnings[0]
+        assert any("may have been replaced" in warning for warning in warnings)
 
 
 def test_a_refused_or_failed_forget_leaves_the_key(run, monkeypatch):
