@@ -454,6 +454,13 @@ class Places:
             return int(self._numbers[at]), int(self._slots[at])
         return None
 
+    def held_among(self, row_ids: Sequence[int]) -> list[int]:
+        """Those that `find` would find."""
+        held, wanted = self._rows[: self.count], np.array(row_ids, dtype=np.int64)
+        is_held = held.searchsorted(wanted, "right") > held.searchsorted(wanted, "left")
+        found: list[int] = wanted[is_held].tolist()
+        return found
+
     @property
     def last_row(self) -> int:
         return self._rows.item(self.count - 1) if self.count else 0

@@ -280,6 +280,10 @@ class VectorIndex:
         place = self._places.find(row_id)
         return place is not None and bool(self._numbered[place[0]].decoded.live[place[1]])
 
+    def live_among(self, row_ids: Sequence[int]) -> list[int]:
+        """Each start asks about every erased row, and the index has dropped nearly all of them."""
+        return list(filter(self.is_live, self._places.held_among(row_ids)))
+
     def find(self, row_id: int) -> Near | None:
         """A live row by its id, with score 0."""
         place = self._places.find(row_id)

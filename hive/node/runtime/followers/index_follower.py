@@ -276,7 +276,7 @@ class IndexFollower(StoreFollower):
         if (need.namespaces is None and not need.budget) or self._own_writer is None:
             await self.apply_erasures()
             return
-        while self._erased_page():
+        while self._erased_page(1):
             await self._step(self._erase_next)
         if self._erased:
             rows = await self._blocking_erasures(need)
