@@ -256,7 +256,7 @@ async def _accept(call: Call, request: Request, reason: str) -> None:
         call.warnings.append(f"no reply was sent: {error}; {error.hint}")
 
 
-@operation(read_only=True, cost=Cost.ANSWER)
+@operation(read_only=True, cost=Cost.STORE)
 async def subject_requests(
     call: Call, id: Annotated[Id | None, "Only this request, with its term."] = None
 ) -> SubjectRequests:
@@ -271,7 +271,7 @@ async def subject_requests(
     return {"requests": [view]}
 
 
-@operation(cost=Cost.ANSWER)
+@operation(cost=Cost.STORE)
 async def subject_decline(
     call: Call,
     id: Id,

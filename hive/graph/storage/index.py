@@ -101,6 +101,7 @@ CREATE TABLE links (
 CREATE INDEX links_by_subject ON links (subject, hlc, id, space, org, origin, relation, object);
 CREATE INDEX links_by_object ON links (object, hlc, id, space, org, origin, relation, subject);
 CREATE INDEX links_by_time ON links (hlc);
+CREATE INDEX links_by_space ON links (space, hlc);
 CREATE INDEX links_by_fingerprint ON links (fingerprint);
 CREATE INDEX links_by_id ON links (substr(id, 1, 6));
 CREATE INDEX links_by_ends ON links (subject, object, lane, hlc);
