@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import errno
 import fcntl
+import mmap
 import os
 import resource
 import struct
 import sys
+import weakref
 from pathlib import Path
 from typing import Final
 
@@ -71,8 +73,6 @@ def map_privately(descriptor: int, size_bytes: int) -> memoryview:
     Before Python 3.13, `mmap.mmap` would keep a descriptor open for each mapping.
     """
     import ctypes
-    import mmap
-    import weakref
 
     libc = ctypes.CDLL(None, use_errno=True)
     libc.mmap.restype = ctypes.c_void_p

@@ -51,7 +51,6 @@ from hive.transport.datagrams.machine import DatagramMachine
 from hive.transport.frames import FrameStream, StreamPeer
 from hive.transport.tls.contexts import TlsContexts
 from hive.trust.identity.standbys import has_standby_mark
-from hive.trust.identity.tls import leaf_pem
 from hive.trust.records import NodeRecord
 from hive.wire.ids import PeerId, RecordId
 from hive.wire.randomness import Stream
@@ -185,6 +184,8 @@ class Listener:
 
     def present_identity(self) -> None:
         """Uses the newest record, certificate and trusted issuers from the next handshake on."""
+        from hive.trust.identity.tls import leaf_pem
+
         node = self._node
         self.contexts.trust(TrustLookup(node.trust).issuer_anchors())
         self.streams.trust_changed()

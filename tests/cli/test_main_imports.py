@@ -38,7 +38,7 @@ with hive.connect(pathlib.Path(sys.argv[1])) as client:
 print(*sys.modules)
 """
 LIBRARIES = """
-    _openssl _sodium attr attrs cli click cryptography hive idna kademlia lmdb msgpack nacl numpy
+    _sodium attr attrs cli click hive idna kademlia lmdb msgpack nacl numpy
     outcome sniffio sortedcontainers trio
 """
 SEARCH_LIBRARIES = "simsimd tantivy"

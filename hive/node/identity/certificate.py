@@ -11,7 +11,6 @@ from hive.node.issuer.service import IssuerService
 from hive.node.reporting.logs import Log
 from hive.node.trust import signing
 from hive.protocol.core import Core
-from hive.trust.identity.tls import verify_leaf
 from hive.trust.records import IssuerRecord, NodeRecord
 from hive.wire.ids import RecordId
 
@@ -27,6 +26,8 @@ class NodeCertificate:
 
     def is_own(self, untrusted_der: bytes) -> bool:
         """Whether the certificate matches this node's newest record and is signed by its issuer."""
+        from hive.trust.identity.tls import verify_leaf
+
         found = self._records()
         return found is not None and verify_leaf(untrusted_der, found[0], found[1].key)
 

@@ -21,7 +21,6 @@ from hive.protocol.seals.head_collection import CollectedHeads
 from hive.trust.crypto.keys import is_sound, verify
 from hive.trust.envelope import Signature, Signed, countersign, parse_body_untrusted, sign_record
 from hive.trust.identity.rotation import end_of_former, next_generation
-from hive.trust.identity.tls import issue_leaf
 from hive.trust.links import signer_id_of
 from hive.trust.records import (
     AgentRecord,
@@ -93,6 +92,8 @@ def end_of(trust: TrustState, new: NodeRecord | AgentRecord) -> RecordId | None:
 def _next_generation(
     service: IssuerService, letter: RotationLetter, is_remote: bool = False
 ) -> tuple[RenewalReply, bytes]:
+    from hive.trust.identity.tls import issue_leaf
+
     is_node = label_of_untrusted(letter.body) == NodeRecord.LABEL
     kind: type[NodeRecord] | type[AgentRecord] = NodeRecord if is_node else AgentRecord
     record = kind.from_body_untrusted(letter.body)

@@ -89,7 +89,6 @@ from hive.trust.identity.standbys import (
     is_under_current_issuer_key,
     without_standby_mark,
 )
-from hive.trust.identity.tls import issue_leaf
 from hive.trust.links import issuable_of, org_of, signer_id_of
 from hive.trust.records import AgentRecord, IssuerRecord, NodeRecord
 from hive.trust.verification.checks import Rank
@@ -120,6 +119,8 @@ NO_INVITES: Final = PutMeta(LEDGER_META, encode(()))
 @lru_cache(maxsize=256)
 def _device_leaf(node: NodeRecord, issuer: IssuerRecord, key: DeviceSigner) -> bytes:
     """Caches certificates that a device signed, so that replayed requests cannot keep it busy."""
+    from hive.trust.identity.tls import issue_leaf
+
     return issue_leaf(node, issuer, key)
 
 
@@ -282,6 +283,8 @@ class IssuerService:
 
     def leaf_for(self, record: RecordId) -> bytes:
         """The TLS certificate for a node record that this issuer signed; empty for any other."""
+        from hive.trust.identity.tls import issue_leaf
+
         signed, found = self.trust.signed(record), self.issuer()
         if signed is None or found is None or not isinstance(signed.record, NodeRecord):
             return b""
@@ -408,6 +411,8 @@ class IssuerService:
         return is_for_standby and id not in self.standby_role.stored.invites
 
     def _enrol(self, judged: Honoured) -> tuple[EnrolmentReply, PutMeta, bytes]:
+        from hive.trust.identity.tls import issue_leaf
+
         issuer, held = self.require_issuer()
         request = judged.request
         made: Signed[NodeRecord] | Signed[AgentRecord]
@@ -630,6 +635,8 @@ class IssuerService:
         return answered
 
     def _renew(self, letter: RenewalLetter, is_remote: bool = False) -> tuple[RenewalReply, bytes]:
+        from hive.trust.identity.tls import issue_leaf
+
         if letter.kind == FIND_AGENT:
             return self._found(letter), b""
         if letter.kind == FIND_NODE:

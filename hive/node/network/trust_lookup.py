@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from hive.node import clocks
 from hive.transport.ports import KnownNode
-from hive.trust.identity.tls import issuer_anchor
 from hive.trust.records import IssuerRecord, NodeRecord
 from hive.trust.verification.state import TrustState
 from hive.wire.ids import Inception, RecordId
@@ -38,6 +37,8 @@ class TrustLookup:
         This includes issuers that are not valid yet because of clock skew. TLS checks the dates
         itself, and the list is not rebuilt when they become valid.
         """
+        from hive.trust.identity.tls import issuer_anchor
+
         now_ms = clocks.read().wall_us // 1_000
         anchors = []
         for signed in self._trust.records_of(IssuerRecord):

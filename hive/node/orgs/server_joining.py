@@ -27,7 +27,6 @@ from hive.transport.frames import FrameStream
 from hive.transport.stream_config import StreamConfig
 from hive.transport.tls.contexts import TlsContexts
 from hive.trust.identity.invite import open_message
-from hive.trust.identity.tls import anonymous_pem
 from hive.wire.schema import label_of_untrusted
 
 POLL: Final = b"join-poll"
@@ -38,6 +37,8 @@ _SEED_BYTES: Final = 32
 
 async def await_inviter(listen: Address, secret: bytes, request: JoinMessage) -> bytes:
     """Listens until the inviter has answered the request. Returns the sealed answer."""
+    from hive.trust.identity.tls import anonymous_pem
+
     send, receive = trio.open_memory_channel[bytes](0)
     contexts = TlsContexts(anonymous_pem(clocks.entropy(_SEED_BYTES)), ())
     streams = SOCKETS.get().streams(StreamConfig(), contexts, EmptyTrust())

@@ -41,7 +41,6 @@ from hive.transport.tls.contexts import ALPN_PREFIX, ALPN_TUNNEL, TlsContexts
 from hive.transport.tls.proxy import Proxy, ProxyError
 from hive.transport.tls.session import TlsSession
 from hive.transport.tls.tunnels import KEEPALIVE_S
-from hive.trust.identity.tls import read_leaf_untrusted, verify_leaf
 from hive.wire.clock import SECOND_US
 from hive.wire.ids import Inception
 from hive.wire.interning import interned
@@ -319,6 +318,8 @@ class TlsStreams:
 
     def _bind(self, tls: TlsSession) -> StreamPeer | None:
         """The peer's identity, checked against its node record. None without a certificate."""
+        from hive.trust.identity.tls import read_leaf_untrusted, verify_leaf
+
         der = tls.getpeercert(binary_form=True)
         if der is None:
             return None

@@ -9,13 +9,17 @@ A leaf's subject CN is the node record's id in hex, its URI name is
 the node's, or a separate TLS key if the node's cannot leave its hardware. The issuer's signature
 binds the key to the record. Serial numbers are digests, so an Ed25519 issuer produces deterministic
 leaves. P-256 signatures are randomised.
+
+`cryptography` is slow to load, and a command without a network does not need it. So the modules
+that every node loads import this one inside their functions.
 """
 
 from __future__ import annotations
 
 import datetime
-from typing import TYPE_CHECKING, Final, Protocol
+from typing import Final, Protocol
 
+from cryptography import x509
 from cryptography.exceptions import InvalidSignature, UnsupportedAlgorithm
 from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
@@ -32,9 +36,6 @@ from hive.trust.crypto.keys import ED25519, P256, Ed25519Key, P256Key, PublicKey
 from hive.trust.records import IssuerRecord, NodeRecord
 from hive.wire.codec import encode
 from hive.wire.ids import DIGEST_BYTES, FederationId, Inception, RecordId, digest
-
-if TYPE_CHECKING:  # imported on first use: a command without a network never needs it
-    from cryptography import x509
 
 LEAF_BYTES_MAX: Final = 4_096
 _SERIAL_BYTES: Final = 19
@@ -78,8 +79,6 @@ class CertificateSigner(Protocol):
 
 def issuer_anchor(record: IssuerRecord) -> bytes:
     """The DER trust anchor of an issuer whose record was verified."""
-    from cryptography import x509
-
     well_known_key = ed25519.Ed25519PrivateKey.from_private_bytes(digest("hive/tls-anchor", b""))
     name = _issuer_name(record)
     public = _to_library(record.key)
@@ -106,8 +105,6 @@ def issue_leaf(
 
     `tls_key` replaces the record's key if a TLS library cannot use that one.
     """
-    from cryptography import x509
-
     if issuer_key.public != issuer.key:
         raise ConfigError(
             "the key does not match the issuer record", hint="unlock the issuer's own key"
@@ -154,8 +151,6 @@ def _signed(builder: x509.CertificateBuilder, key: CertificateSigner) -> bytes:
 
 def read_leaf_untrusted(untrusted_der: bytes) -> LeafName:
     """What a leaf claims; raises `MalformedFrame`."""
-    from cryptography import x509
-
     certificate = _certificate_untrusted(untrusted_der)
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
@@ -222,8 +217,6 @@ def leaf_pem(der: bytes, key: SoftwareKey) -> bytes:
 
 def anonymous_pem(seed: bytes) -> bytes:
     """A self-signed certificate and its key, for a listener whose clients verify nothing."""
-    from cryptography import x509
-
     key = Ed25519Key(seed)
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "hive")])
     builder = (
@@ -238,14 +231,10 @@ def anonymous_pem(seed: bytes) -> bytes:
 
 def certificate_pem(der: bytes) -> bytes:
     """A certificate as PEM."""
-    from cryptography import x509
-
     return x509.load_der_x509_certificate(der).public_bytes(Encoding.PEM)
 
 
 def _certificate_untrusted(untrusted_der: bytes) -> x509.Certificate:
-    from cryptography import x509
-
     if len(untrusted_der) > LEAF_BYTES_MAX:
         raise MalformedFrame("a certificate is too long")
     try:
@@ -294,8 +283,6 @@ def _is_signed_by(certificate: x509.Certificate, key: PublicKey) -> bool:
 
 def _issuer_name(record: IssuerRecord) -> x509.Name:
     """The issuer's X.509 name. It includes the generation, so it changes with each rotation."""
-    from cryptography import x509
-
     return x509.Name(
         [
             x509.NameAttribute(x509.NameOID.COMMON_NAME, record.inception.hex()),
@@ -326,8 +313,6 @@ def _validity(
 
 
 def _key_usage(*, is_issuer: bool) -> x509.KeyUsage:
-    from cryptography import x509
-
     return x509.KeyUsage(
         digital_signature=not is_issuer,
         content_commitment=False,
@@ -378,8 +363,6 @@ def _from_hex(text: str) -> bytes:
 
 def pem_validity_ms(pem: bytes) -> tuple[int, int] | None:
     """The start and end of the first certificate in a PEM file; None if it cannot be parsed."""
-    from cryptography import x509
-
     try:
         first, last = _validity_of(x509.load_pem_x509_certificate(pem))
     except ValueError:
