@@ -279,6 +279,8 @@ class Runner:
                 return await self._operator.run(step)
             case _ if not session.is_serving(node):
                 return "skipped"
+            case "erase-subject":
+                return await self._sources.erase_subject(step)
             case "read":
                 await Reader(session, node).check_all()
             case "export":

@@ -1,7 +1,8 @@
 """The step `sync`: a table changes, and `hive import --source NAME --sync` follows it.
 
 Its rows are memories like any other, so later steps update, dispute and erase them. A sync must
-not bring back an erased row, and must leave the other memories of its namespace alone.
+not bring back an erased row, and must leave the other memories of its namespace alone. A new row
+about an erased subject must stay out. Every other row must arrive, although all share words.
 
 A sync batches its edits only if it has several. So the table also has *stock* rows, and a second
 file has links. With `change=edit`, `change=drop` and the last sync of a run, two stock rows change,
@@ -11,6 +12,7 @@ run again. With `amid`, the node has that fault during the first batch, and a la
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from itertools import count
@@ -24,7 +26,8 @@ from hive.errors import HiveError
 from hive.importers.files import read_all
 from hive.importers.links import LinkFile
 from hive.importers.marks import Marks, marks_file
-from hive.importers.model import Document, named_location
+from hive.importers.model import Document, Report, named_location
+from hive.importers.rows.planning import Reason
 from hive.importers.scope import Scope
 from hive.importers.writing import Importer
 
@@ -56,6 +59,8 @@ class _Source:
     """The subjects in the file of links."""
     ids: dict[str, int] = field(default_factory=dict)
     """The id of every text that the files have had."""
+    with_subject: set[int] = field(default_factory=set)
+    """The ids that the last sync withheld for naming an erased subject."""
     has_lost_history: bool = False
     """A sync has run without a part of the history, because of a lost or reverted disk."""
     reverted: set[str] = field(default_factory=set)
@@ -125,6 +130,10 @@ class Sources:
         self._observer = session.observer
         self._sources: dict[str, _Source] = {}
         """By namespace."""
+        self._subjects: set[str] = set()
+        """Those that any node was asked to erase."""
+        self._kept_out: dict[tuple[str, str], set[str]] = defaultdict(set)
+        """By node and namespace, the subjects whose entries that node has erased there."""
         self._numbers = count(FIRST_STOCK_NUMBER)
         self._kills = session.world.stream("killed syncs")
 
@@ -134,6 +143,7 @@ class Sources:
         return [node for node in deployment.issuers if deployment.may_write(node, namespace)]
 
     def note_lost_disk(self, node: str) -> None:
+        self._kept_out.clear()  # in a pool, that disk may have had the only digest
         for source in self._sources.values():
             source.history.note_lost_disk(node)
             source.reverted.add(node)
@@ -142,6 +152,16 @@ class Sources:
         for source in self._sources.values():
             await source.history.note_settled()
             source.reverted.clear()
+
+    async def erase_subject(self, step: Step) -> str:
+        subject = step.options["about"]
+        self._subjects.add(subject)
+        selected = self._observer.model(step.node).concerning(subject)
+        outcome = await self._clients.run(step)
+        if outcome == "done" and self._session.is_calm:
+            for write in selected:
+                self._kept_out[step.node, write.namespace].add(subject)
+        return outcome
 
     async def run(self, step: Step) -> str:
         """Adds a row. `change` instead edits one, also drops one, or erases the new one in hive."""
@@ -210,6 +230,7 @@ class Sources:
         self._check(node, source, before, known)
         if is_exact:
             self._check_rows(node, source)
+            self._check_subjects(node, namespace, known)
         await Reader(session, node).check_listing()
         return "done"
 
@@ -234,7 +255,13 @@ class Sources:
         file.write_text("id,text\n" + "".join(f"{id},{text}\n" for id, text in rows.items()))
         (table,), _ = read_all({file: file.name})
         table.path = Path("/exports", file.name)  # a replay needs the same digest of the path
-        self._import(link, home, namespace, table, "crm")
+        report = self._import(link, home, namespace, table, "crm")
+        reasons = dict(zip(report.withheld, report.withheld_reasons, strict=True))
+        source.with_subject = {
+            id
+            for line, id in enumerate(rows, 2)
+            if reasons.get(f"{file.name}:{line}") == Reason.SUBJECT
+        }
 
         lines = ["subject,relation,object", *(f"{x},likes,note" for x in source.links.values())]
         reader = LinkFile("likes.csv", "\n".join(lines).encode())
@@ -243,11 +270,11 @@ class Sources:
 
     def _import(
         self, link: WorldLink, home: Path, namespace: str, document: Document, name: str
-    ) -> None:
+    ) -> Report:
         location = named_location(name)
         document.named_location = location
         with Marks(marks_file(home)) as marks:
-            Importer(
+            return Importer(
                 Client(link),
                 marks,
                 [document],
@@ -264,6 +291,9 @@ class Sources:
         own = [write for write in writes.values() if write.author == author]
         made = [write for write in own if write.id not in known and not write.origins]
         self._session.touch(made, "sync")
+        named = (source.rows.get(id) or source.stock[id] for id in sorted(source.with_subject))
+        bystanders = [text for text in named if self._subjects.isdisjoint(text.split())]
+        expect("P8", node, "rows withheld for a subject that they do not name", bystanders, [])
         if not source.has_lost_history:
             erased = {write.text for write in before.forgotten} - before.kept_texts()
             revived = sorted(write.text for write in made if write.text in erased & {*source.ids})
@@ -273,12 +303,21 @@ class Sources:
         strangers = [write.id for write in firsts if write.kind == "version" and write not in own]
         expect("P17", node, "other memories that a sync changed", strangers, [])
 
+    def _check_subjects(self, node: str, namespace: str, known: set[str]) -> None:
+        author = self._observer.author(node, APP_AGENT)
+        made = (write for write in self._observer.writes.values() if write.id not in known)
+        new = (x.text for x in made if x.author == author and not (x.targets or x.origins))
+        subjects = self._kept_out[node, namespace]
+        returned = sorted(text for text in new if not subjects.isdisjoint(text.split()))
+        self._session.expect("P11", node, "erased subjects that a sync brought back", returned, [])
+
     def _check_rows(self, node: str, source: _Source) -> None:
         """The rows that nobody else has changed are current exactly as the files have them."""
         writes = self._observer.writes
         author = self._observer.author(node, APP_AGENT)
         named = (id for write in writes.values() if write.author != author for id in write.targets)
         changed = {source.ids.get(writes[id].text) for id in named if id in writes}
+        changed |= source.with_subject
         untouched = {text for text, id in source.ids.items() if id not in changed}
         model = self._observer.model(node)
         current = [write.text for write in model.listed() if model.state(write) == "current"]

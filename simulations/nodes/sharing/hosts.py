@@ -11,6 +11,7 @@ import trio
 from hive.client.client import Client
 from hive.importers.files import read_all
 from hive.importers.marks import Marks, marks_file
+from hive.importers.rows.planning import Reason
 from hive.importers.unchanged import unchanged_files
 from hive.importers.writing import Importer
 from hive.node import config
@@ -94,10 +95,11 @@ class Host:
         notes = (row for row in rows if not row["namespace"].endswith(REQUESTS))
         return [row for row in notes if row["kind"] != "message"]
 
-    async def import_notes(self, paragraphs: list[str]) -> None:
+    async def import_notes(self, paragraphs: list[str]) -> bool:
         """`hive import` of the clone's file of notes, which now has these paragraphs.
 
-        Half of the clones keep them as records with ids.
+        Half of the clones keep them as records with ids. Returns whether the last paragraph was
+        withheld for naming an erased subject.
         """
         home = self._session.world.machines[self.node].home.path
         file = home.with_name(f"{self.node}-{self.project}.md")
@@ -111,11 +113,16 @@ class Host:
         client = Client(WorldLink(self._session, self.node))
         place: dict[str, Any] = {"namespace": await self.namespace(), "agent": self.agent}
 
-        def run() -> None:
+        def run() -> bool:
             with Marks(marks_file(home)) as marks:
-                if not unchanged_files(client, marks, names, None, **place):
-                    importer = Importer(client, marks, read_all(names)[0], **place)
-                    importer.run()
-                    importer.note_fingerprints()
+                if unchanged_files(client, marks, names, None, **place):
+                    return False
+                (document,), _ = read_all(names)
+                importer = Importer(client, marks, [document], **place)
+                report = importer.run()
+                importer.note_fingerprints()
+            withheld = zip(report.withheld, report.withheld_reasons, strict=True)
+            last = document.item_places()[-1:]
+            return any(place in last and why == Reason.SUBJECT for place, why in withheld)
 
-        await trio.to_thread.run_sync(run)
+        return await trio.to_thread.run_sync(run)

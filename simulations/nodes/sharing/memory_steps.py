@@ -35,6 +35,8 @@ class MemorySteps:
         """By machine and project, the paragraphs of the file of notes."""
         self._imported_since_backup: dict[str, list[Memory]] = defaultdict(list)
         self._lost_from_history: set[Memory] = set()
+        self._erased_subjects: set[tuple[str, str]] = set()
+        """Each with the organisation that erased it."""
 
     def project_of(self, step: Step) -> str | None:
         """None if the step's target was never written."""
@@ -171,6 +173,7 @@ class MemorySteps:
             return False
         await self._machines.settle()
         subject = step.options["about"]
+        self._erased_subjects.add((step.org, subject))
         await self._session.call(step.node, "subject_erase", term=subject, allow_broad=True)
         for memory in model.memories_of(step.org, PERSONAL, *model.projects):
             if memory.subject == subject:
@@ -199,8 +202,10 @@ class MemorySteps:
         paragraphs = [memory.values[0] for memory in imported]
         if imported and "about" not in step.options:
             await host.import_notes(paragraphs)
+        elif await host.import_notes([*paragraphs, step.text]):
+            is_erased = (step.org, step.options.get("about")) in self._erased_subjects
+            self._session.expect("P8", step.node, "a withheld subject was erased", is_erased, True)
         else:
-            await host.import_notes([*paragraphs, step.text])
             imported.append(self._new_memory(step, host))
             self._record(step, imported[-1])
             self._imported_since_backup[step.node].append(imported[-1])

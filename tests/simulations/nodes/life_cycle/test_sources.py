@@ -5,6 +5,8 @@ import pytest
 from hive.api.calls.call import Call
 from hive.importers.rows.adoption import Adoption
 from hive.memory.deltas.delta import Kind
+from hive.memory.erasure.passages import Passages
+from hive.store.erased_passages import ErasedIndex
 from simulations.nodes.life_cycle.sources import BATCH_OPERATIONS
 from simulations.nodes.runner import run_script
 from simulations.nodes.script import parse_script
@@ -71,4 +73,39 @@ def test_a_sync_that_takes_a_killed_batch_for_written_is_found(monkeypatch):
 
     monkeypatch.setattr(Adoption, "finish_batches", trust_batches)
     (violation,) = run().violations
+    assert violation.text.startswith("rows after a sync")
+
+
+ERASURES = """
+    0 acme-1 deploy shape=standby
+    1 acme-1 sync in=commons/notes about=Mara
+    2 acme-1 erase-subject about=Mara
+    3 acme-1 settle
+    4 acme-1 sync in=commons/notes about=Mara
+    5 acme-1 sync in=commons/notes about=Ivor
+    6 acme-1 sync in=commons/notes change=edit about=Mara
+    7 acme-1 settle
+    8 acme-2 sync in=commons/notes"""
+
+
+def test_an_erased_subject_stays_out_and_the_other_rows_arrive():
+    assert run(ERASURES).violations == []
+
+
+@pytest.mark.parametrize(
+    ("terms", "check"),
+    [([], "erased subjects that a sync brought back"), (["any"], "rows withheld for a subject")],
+    ids=["no term is found", "a term is found everywhere"],
+)
+def test_a_wrong_search_for_terms_is_found(monkeypatch, terms, check):
+    monkeypatch.setattr(ErasedIndex, "terms_in", lambda index, text: terms)
+    (violation,) = run(ERASURES).violations
+    assert violation.text.startswith(check)
+
+
+def test_an_import_that_withholds_for_one_shared_word_is_found(monkeypatch):
+    monkeypatch.setattr(Passages, "text_clues", lambda passages: [frozenset(["pnote"])])
+    monkeypatch.setattr(Passages, "marks", frozenset(["pnote"]))
+    monkeypatch.setattr("hive.api.memories.import_erased._holders", lambda *_: iter(()))
+    (violation,) = run(ERASURES).violations
     assert violation.text.startswith("rows after a sync")
