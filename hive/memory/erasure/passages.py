@@ -137,6 +137,10 @@ def _flattened(value: object) -> Iterator[str]:
         yield str(value)
 
 
+def _marked(kind: str, passages: Iterable[str]) -> frozenset[str]:
+    return frozenset(kind + passage for passage in passages)
+
+
 def _joined(kind: str, passages: Iterable[str]) -> str:
     return kind + "\n".join(sorted(passages))
 
@@ -245,9 +249,9 @@ class Passages:
             as_metadata = [_joined(METADATA, self.own)] if len(self.own) > 1 else []
             return [frozenset([mark]) for mark in (self.whole_marks[0], *as_metadata)]
         if self._is_row:
-            return [frozenset(CELL + cell for cell in _cells(self._sentences))]
+            return [_marked(CELL, _cells(self._sentences))]
         readings = dict.fromkeys((self.own, self._by_lines))
-        return [frozenset(PASSAGE + passage for passage in reading) for reading in readings]
+        return [_marked(PASSAGE, reading) for reading in readings]
 
     def clues(self) -> list[frozenset[str]]:
         """The first version of a row also leaves its id, for nodes that lack its import history."""
@@ -267,8 +271,9 @@ class Passages:
             sentences += _sentences(plain)
         sentences = list(dict.fromkeys(sentences))
         passages = (PASSAGE + run for sentence in sentences for run in _runs_of_lines(sentence))
-        cells = (CELL + cell for cell in _cells(sentences))
-        return frozenset((*passages, *cells, *self.whole_marks, *self._record_marks()))
+        return _marked(CELL, _cells(sentences)).union(
+            passages, self.whole_marks, self._record_marks()
+        )
 
     def index_terms(self) -> set[str]:
         """What the index lists it under."""
@@ -277,10 +282,8 @@ class Passages:
 
     def has_text_of(self, other: Passages) -> bool:
         """Whether each passage of another version is in this one, however short that is."""
-        return any(
-            all(PASSAGE + passage in self.marks for passage in reading)
-            for reading in (other.own, other._by_lines)
-        )
+        readings = (other.own, other._by_lines)
+        return any(_marked(PASSAGE, reading) <= self.marks for reading in readings)
 
 
 def sought_by(passages: Iterable[str]) -> list[str]:
