@@ -117,8 +117,15 @@ class Version(NamedTuple):
 
     def without_body(self) -> Version:
         """What `version_of` gives once an expiry has removed the body."""
-        header_fields = self[: self._fields.index("key_digest")]
-        return Version(*header_fields)._replace(body=BodyState.ABSENT).unresolved()
+        return self._replace(
+            body=BodyState.ABSENT,
+            key_digest=b"",
+            text_digest=b"",
+            created_at_ms=0,
+            is_removal=False,
+            first_hint=b"",
+            text_hint=b"",
+        ).unresolved()
 
     def unresolved(self) -> Version:
         """This version with the fields that `resolve` sets reset to their initial values."""

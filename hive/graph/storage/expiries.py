@@ -2,9 +2,6 @@
 
 The table `expiries` has a row for each stored body with an expiry. Whether it has passed is decided
 for each read from the wall clock and is never stored, so a wrong clock leaves no trace.
-
-An earlier release opens the same file and ignores the table. `expiries_progress` shows which rows
-that release has indexed, and `fill` reads those from the store.
 """
 
 from __future__ import annotations
@@ -21,16 +18,12 @@ from hive.graph.storage.versions import VersionTable
 from hive.memory.deltas.expiry import expires_at_ms
 from hive.memory.deltas.log import Held
 from hive.memory.life_cycle import BodyState, Life, without_uncommitted
-from hive.protocol.ports import Row, StoreReader
 from hive.wire.clock import hlc_wall_ms_sql
 
 SCHEMA: Final = """
-CREATE TABLE IF NOT EXISTS expiries (row INTEGER PRIMARY KEY, at_ms INT, namespace TEXT);
-CREATE INDEX IF NOT EXISTS expiries_by_time ON expiries (at_ms);
-CREATE TABLE IF NOT EXISTS expiries_progress AS SELECT 0 AS last_row;
+CREATE TABLE expiries (row INTEGER PRIMARY KEY, at_ms INT, namespace TEXT);
+CREATE INDEX expiries_by_time ON expiries (at_ms);
 """
-FILLED_ROW_COUNT: Final = 4_096
-"""Rows of the store that `fill` reads at a time."""
 
 _STORED: Final = f"body = {BodyState.STORED:d}"
 _UPDATED_FAMILIES: Final = f"""
@@ -93,28 +86,17 @@ class Expiries:
 
     # Following the store.
 
-    def add(self, batch: Iterable[Held], last_row: int) -> None:
-        """Takes new rows. The index has no gap up to `last_row`."""
+    def add(self, batch: Iterable[Held]) -> None:
         rows = [
             (held.row, min(at_ms, 2**63 - 1), held.delta.header.namespace)
             for held in batch
             if (at_ms := expires_at_ms(held.delta.header)) and held.delta.body
         ]
         self._db.executemany("INSERT OR REPLACE INTO expiries VALUES (?, ?, ?)", rows)
-        self._db.execute("UPDATE expiries_progress SET last_row = ?", (last_row,))
         first_ms = min((at_ms for _, at_ms, _ in rows), default=math.inf)
         if first_ms <= self._since_ms:
             self._reset()
         self._until_ms = min(self._until_ms, first_ms)
-
-    def fill(self, reader: StoreReader, complete_row: int, last_row: int) -> None:
-        """Adds what an earlier release indexed: all rows to `complete_row`, and some after it."""
-        (filled_row,) = self._db.execute("SELECT last_row FROM expiries_progress").fetchone()
-        for first in range(filled_row, last_row, FILLED_ROW_COUNT):
-            spans = reader.row_spans(first, min(first + FILLED_ROW_COUNT, last_row))
-            wanted = [span.rows for span in spans if not (span.is_plain or span.has_only_links)]
-            pages = (reader.rows_after(Row(rows.start - 1), len(rows)) for rows in wanted)
-            self.add((held for page in pages for held in page), complete_row)
 
     def erase(self, rows: Sequence[int]) -> None:
         sql = "DELETE FROM expiries WHERE row IN (SELECT value FROM json_each(?))"

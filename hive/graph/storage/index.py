@@ -143,6 +143,7 @@ CREATE TABLE children (
 CREATE TABLE blinded (key INT, id INT, PRIMARY KEY (key, id)) WITHOUT ROWID;
 {VERSIONS_SCHEMA}
 {TEXTS_SCHEMA}
+{EXPIRIES_SCHEMA}
 PRAGMA user_version = {VERSION};
 COMMIT;
 """
@@ -211,12 +212,6 @@ class GraphIndex:
         self.hidden.note_change(families)
         self.expiries.note_change(families)
 
-    def fill_expiries(self, reader: StoreReader) -> None:
-        """Completes a file that an earlier release has written to. Call it before `add`."""
-        last_row, _ = self.newest_ahead() or (self.last_row, b"")
-        with self.transaction():
-            self.expiries.fill(reader, self.last_row, last_row)
-
     def newest_ahead(self) -> tuple[int, bytes] | None:
         """The row and id of the newest delta that was indexed beyond `last_row`."""
         sql = "SELECT row, id FROM ahead ORDER BY row DESC LIMIT 1"
@@ -249,7 +244,6 @@ class GraphIndex:
                 """CREATE TABLE IF NOT EXISTS later_blinded (
                 part INT, key INT, id INT, PRIMARY KEY (part, key, id)) WITHOUT ROWID"""
             )
-            self.db.executescript(EXPIRIES_SCHEMA)
             self.db.execute("CREATE TEMP TABLE hidden_rows (row INTEGER PRIMARY KEY)")
             cutoffs = self._cutoffs
             self.db.create_function("cutoff_ms", 2, lambda key, space: cutoffs[key][space])
@@ -359,7 +353,7 @@ class GraphIndex:
                 for held, _ in batch:
                     self._follow_reissues(reader, held.delta)
             self.versions.add([held for held, _ in batch])
-            self.expiries.add((held for held, _ in batch), position[0])
+            self.expiries.add(held for held, _ in batch)
             self.db.execute("UPDATE progress SET last_row = ?, last_id = ?", position)
             if is_ahead or self._has_gaps:
                 self.db.execute("DELETE FROM ahead WHERE row <= ?", position[:1])

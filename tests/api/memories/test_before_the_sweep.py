@@ -346,22 +346,3 @@ def test_links_past_their_retention_take_no_place_in_a_recall(in_world):
         assert_same(reads, before, await answers(world, reads))
 
     in_world(scenario, names=(NODE,))
-
-
-def test_the_expiries_that_an_earlier_release_indexed_are_found(in_world):
-    def as_an_earlier_release_leaves_it(index):
-        index.db.executescript("DROP TABLE expiries; DROP TABLE expiries_progress")
-
-    async def scenario(world):
-        await world.call(NODE, "remember", text="lasting")
-        await world.call(NODE, "remember", text="single", ttl_s=DAY_S)
-        items = [{"text": f"batch {x}", "ttl_s": DAY_S * (x % 2) or None} for x in range(4)]
-        await world.call(NODE, "remember_many", items=items)
-        await world.node(NODE).graph.read(as_an_earlier_release_leaves_it)
-        await world.machines[NODE].set_clock(3, restart=True)
-
-        listed = (await world.call(NODE, "list", count=3))["memories"]
-
-        assert [each["text"] for each in listed] == ["batch 2", "batch 0", "lasting"]
-
-    in_world(scenario, names=(NODE,))
