@@ -39,8 +39,8 @@ async def diagnose(node: Node, surveyed: Sequence[Finding] = ()) -> View:
     if not node.driver.is_commit_late:  # the trial would wait too
         await trio.to_thread.run_sync(try_write, node.store)
     common = health.common_findings(node, write_findings(node))
-    stolen = await stolen_keys.findings(node)
-    return await trio.to_thread.run_sync(_report, node, [*common, *stolen, *surveyed])
+    keys = [*await stolen_keys.findings(node), *key_backups.agent_findings(node)]
+    return await trio.to_thread.run_sync(_report, node, [*common, *keys, *surveyed])
 
 
 def doctor(node: Node, on_writes: Sequence[Finding] | None = None) -> View:

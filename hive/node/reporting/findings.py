@@ -80,6 +80,7 @@ class Row(NamedTuple):
 class Code(Enum):
     """Every finding of a node."""
 
+    AGENT_KEY_OUTDATED = Row("agent_key_outdated", NO_HARM, is_scraped=False)
     AGENT_KEY_STOLEN = Row("agent_key_stolen", DATA, step=9, is_scraped=False)
     ALIAS_HIDES_NAMESPACE = Row("alias_hides_namespace", NO_HARM, step=0, is_scraped=False)
     ALONE = Row("alone", DATA, step=0)

@@ -1,6 +1,8 @@
 """A recovery keeps the default agent, and reports the keys and agents that it cannot bring back."""
 
+import json
 import os
+import re
 import shutil
 from pathlib import Path
 
@@ -90,3 +92,34 @@ def test_a_running_node_reports_a_recovered_key_that_cannot_be_rotated(world):
     Path("acme/keys/org.key").unlink()
     recovered = world.ask("acme", with_secret("keys recover acme.keys --only org"))
     assert recovered["rotations_since"] == {"org": 1}
+
+
+def test_doctor_reports_rotations_that_only_a_partner_remembers(world):
+    def outdated():
+        findings = json.loads(world.type("acme", "doctor --json").stdout)["findings"]
+        codes = "org_key_outdated", "agent_key_outdated"
+        return {found["code"]: found["remedy"] for found in findings if found["code"] in codes}
+
+    world.start()
+    world.enrol("bell")
+    world.ask("acme", with_secret("keys backup acme.keys"))
+    world.ask("acme", "backup monday")
+    world.ask("acme", "org rotate issuer")
+    world.ask("acme", "keys rotate me")
+    world.ask("acme", with_secret("keys backup newer.keys"))
+    world.share("acme", "bell", "commons")
+    lose_disk(world)
+    assert "warnings" not in world.ask("acme", "restore monday")
+    world.up("acme")
+    eventually(lambda: len(outdated()) == 2, "both keys are reported")
+
+    remedies = outdated().values()
+    world.down("acme")
+    for remedy in remedies:
+        Path("acme", re.search(r"move (\S+)", remedy)[1]).unlink()
+        command = re.search("`hive (.+?)`", remedy)[1]
+        world.ask("acme", with_secret(command.replace("BACKUP", "newer.keys")))
+    world.up("acme")
+    assert not outdated()
+    world.ask("acme", "org rotate issuer")
+    world.ask("acme", "keys rotate me")

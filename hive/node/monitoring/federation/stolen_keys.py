@@ -6,6 +6,8 @@ import shlex
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+import trio
+
 from hive.federation.file import current_orgs, holds_root
 from hive.node.home import ISSUER, ORG
 from hive.node.monitoring.federation.thefts import (
@@ -41,11 +43,21 @@ async def findings(node: Node) -> list[Finding]:
     found = [finding for stolen in own for finding in _org_findings(node, stolen)]
     earlier_step = next(filter(None, (_step_before_agents(node, stolen) for stolen in own)), "")
     found += _agent_findings(await stolen_agents(node, own), earlier_step)
-    for org in current_orgs(node.trust):
-        if org.record.inception != node.own.org:
-            for stolen in stolen_nodes_of(node.trust, org.record.inception):
-                found += _org_findings(node, stolen)
+    for partner in _partners_to_check(node):
+        for stolen in stolen_nodes_of(node.trust, partner):
+            found += _org_findings(node, stolen)
+        await trio.lowlevel.checkpoint()
     return found
+
+
+def _partners_to_check(node: Node) -> list[bytes]:
+    """A partner's theft matters if it is a root holder, or if this node can expel it."""
+    if node.trust.root is None or node.trust.own_exits():
+        return []
+    may_expel = holds_root(node.trust, node.keyring)
+    holders = {key.holder for key in node.trust.root.record.keys}
+    orgs = (org.record for org in current_orgs(node.trust) if org.record.inception != node.own.org)
+    return [org.inception for org in orgs if may_expel or org.name in holders]
 
 
 def _org_findings(node: Node, stolen: StolenNode) -> Iterator[Finding]:
@@ -58,10 +70,9 @@ def _org_findings(node: Node, stolen: StolenNode) -> Iterator[Finding]:
         cause = f"{who} was revoked as stolen, and its {_KEY_NAMES[code]} key is still valid."
         return code.finding(cause, _next_step(node, stolen))
 
-    if (is_own or not trust.own_exits()) and stolen_root(trust, stolen):
+    if stolen_root(trust, stolen):
         yield finding(Code.ROOT_KEY_STOLEN)
-    may_expel = holds_root(trust, node.keyring) and not trust.own_exits()
-    if (is_own or may_expel) and has_valid_org_key(trust, stolen):
+    if (is_own or holds_root(trust, node.keyring)) and has_valid_org_key(trust, stolen):
         yield finding(Code.ORG_KEY_STOLEN)
     if is_own and has_valid_issuer_key(trust, stolen):
         yield finding(Code.ISSUER_KEY_STOLEN)

@@ -6,7 +6,8 @@ from typing import Final
 
 from hive.custody.backup_record import BackupRecord, load_record
 from hive.errors import HiveError
-from hive.node.home import AGENT_PREFIX, DATAGRAM, ORG, ROOT, SESSION_PREFIX
+from hive.node.home import AGENT_PREFIX, DATAGRAM, ISSUER, ORG, ROOT, SESSION_PREFIX
+from hive.node.identity.recovered_keys import rotations_since_backup
 from hive.node.node import Node
 from hive.node.presentation.labels import listed_names
 from hive.node.reporting.findings import Code, Finding
@@ -52,7 +53,7 @@ def backup_findings(node: Node, *, all_agents: bool = True) -> list[Finding]:
 
 
 def signing_findings(node: Node) -> list[Finding]:
-    """Reports a root or organisation key file that predates the key's last change."""
+    """Reports a root, organisation or issuer key file that predates the key's last change."""
     own = node.trust.chain_of(node.own.record)
     root = node.trust.root
     if own is None or root is None or not _is_restored(node) or node.trust.own_exits():
@@ -71,7 +72,35 @@ def signing_findings(node: Node) -> list[Finding]:
         effect = "rotate that key" if ORG in held else "sign for the organisation"
         cause = f"The restored organisation key is outdated, so this node cannot {effect}."
         found.append(Code.ORG_KEY_OUTDATED.finding(cause, _RECOVER.format(ORG)))
+    if ORG in names and ISSUER in names and f"next {ISSUER}" not in held:
+        effect = "rotate that key" if ISSUER in held else "issue records"
+        cause = f"The restored issuer key is outdated, so this node cannot {effect}."
+        found.append(Code.ORG_KEY_OUTDATED.finding(cause, _RECOVER.format(ISSUER)))
     return found
+
+
+def agent_findings(node: Node) -> list[Finding]:
+    """Reports the agents' key files that predate a rotation. It reads each of them."""
+    if not _is_restored(node):
+        return []
+    names = [
+        AGENT_PREFIX + name
+        for name, signed in node.identity.renewal.agents().items()
+        if not node.trust.is_ever_revoked(node.own.org, signed.record.inception)
+    ]
+    try:
+        with_files = set(names) & set(node.keyring.names())
+        outdated = rotations_since_backup(node.store, node.keyring, sorted(with_files))
+    except HiveError:  # `key_file_unusable` reports it
+        return []
+    return [
+        Code.AGENT_KEY_OUTDATED.finding(
+            cause=f"The restored key {name} is outdated, so it cannot be rotated.",
+            remedy=f"{_RECOVER.format(name)} Otherwise issue another agent when it must change.",
+            severity="info",
+        )
+        for name in outdated
+    ]
 
 
 def signing_warnings(node: Node) -> list[str]:
