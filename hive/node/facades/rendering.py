@@ -8,10 +8,9 @@ from __future__ import annotations
 from hive.memory.deltas.bodies import Content
 from hive.memory.deltas.delta import Delta
 from hive.memory.deltas.log import Held
-from hive.memory.deltas.metadata import parse_metadata
 from hive.memory.deltas.receipt import stored_receipt
 from hive.memory.proofs.fork import ForkProof
-from hive.memory.stored_text import stored
+from hive.memory.stored_text import plain, stored
 from hive.node.facades.retention import Retention
 from hive.node.presentation import views
 from hive.node.presentation.memory_cache import DecodedMemory
@@ -38,7 +37,7 @@ class Renderer:
         view["hlc_ms"], view["admitted_at_ms"] = hlc_wall_ms(header.hlc), memory.admitted_at_ms
         # The cache shares its values, and a caller in this process may modify the result.
         view["tags"] = view["tags"].copy()
-        view["metadata"] = stored(parse_metadata(memory.content.metadata), view["metadata"].source)
+        view["metadata"] = stored(plain(view["metadata"]), view["metadata"].source)
         view["chain"] = list(map(dict.copy, provenance["chain"]))
         return view
 
