@@ -445,6 +445,7 @@ MUTANTS: Final = (
         name="writes on though it hears of no revocation",
         promises=("P4",),
         left_out=("freshness", "7 and 8 again"),
+        around=returning(None, "authoring._lapse"),
         settings=(
             *_lie("eclipse"),
             *(("phases.inject_s", "100"), ("users.writes", "120"), ("faults.surrounded node", "1")),
