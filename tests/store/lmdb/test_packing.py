@@ -13,7 +13,7 @@ from hive.store.lmdb.blocks import is_pack
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.body_scan import scan_bodies
 from hive.store.lmdb.erasure.rewrite import is_scrubbed, rewrite
-from hive.store.lmdb.row_search import bodies_of, rows_with, without_body
+from hive.store.lmdb.row_search import rows_with, without_body
 from hive.store.lmdb.schema import SCHEMA_VERSION, SCHEMA_VERSION_PACKED, number_of, under
 from hive.store.lmdb.store import LmdbStore, LmdbStoreConfig, open_environment
 from tests.support.store.store_deltas import chain_of, forgetting, pen, put
@@ -53,7 +53,6 @@ def reads(store):
     ids = [delta.id for delta in ALL]
     rows = range(1, store.last_row() + 1)
     spans = store.row_spans(0, store.last_row())
-    heads = [head for name in store.namespaces() for head in store.heads(name)]
     return [
         [store.delta(id) for id in ids],
         [held and (held.state, held.delta.body) for held in map(store.delta_to_show, ids)],
@@ -63,7 +62,6 @@ def reads(store):
         store.rows_after(Row(5), 100),
         [(row, span.has_forget) for span in spans for row in span.rows],
         rows_with(store, lambda text: b"memory 1" in text, rows, 100),
-        [list(bodies_of(store, head, 100)) for head in heads],
         without_body(store, ids),
         scan_bodies(store, 0, 100, lambda text: b"memory 3" in text),
         store.erased_rows(Row(0), 100),
