@@ -77,11 +77,14 @@ def write_obstacles(node: Node, refused: Sequence[Finding], known: list[Finding]
     """Completes the result of `write_findings`. `known` are the obstacles that the caller has."""
     codes = {finding["code"] for finding in known}
     found = [*refused, *store.size_findings(node), *disk.write_findings(node)]
-    return [
-        {**finding, "remedy": _remedy(node, finding["code"]) or finding["remedy"]}
-        for finding in (*found, *pool.disk_findings(node))
-        if finding["code"] not in codes
-    ]
+    found += pool.disk_findings(node)
+    return [_explained(node, finding) for finding in found if finding["code"] not in codes]
+
+
+def _explained(node: Node, finding: Finding) -> Finding:
+    if (cause := _root_cause(node, finding["code"])) is None:
+        return finding
+    return {**finding, "remedy": cause["remedy"], "detail": cause["cause"]}
 
 
 def explain(node: Node, error: Refused) -> None:
@@ -92,17 +95,17 @@ def explain(node: Node, error: Refused) -> None:
             f"{departure}. Agents that it has not revoked can still use its private "
             "namespaces, and `hive init --move` makes this home independent again"
         )
-    error.hint = _remedy(node, error.reason) or error.hint
+    if cause := _root_cause(node, error.reason):
+        error.hint = cause["remedy"]
 
 
-def _remedy(node: Node, code: str) -> str:
-    """For a refusal that only follows from a failed renewal, the remedy of that failure."""
+def _root_cause(node: Node, code: str) -> Finding | None:
+    """For a refusal that only follows from a failed renewal, the finding of that failure."""
     if code not in _AFTER_FAILED_RENEWAL:
-        return ""
+        return None
     if own_record.is_valid(node) and node.network.is_fresh_within_org():
-        return ""
-    cause = own_record.renewal_obstacle(node)
-    return cause["remedy"] if cause else ""
+        return None
+    return own_record.renewal_obstacle(node)
 
 
 def _node_findings(node: Node) -> list[Finding]:

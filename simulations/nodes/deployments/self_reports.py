@@ -100,7 +100,7 @@ class SelfReports:
             return None
         prefix = f"{world.org_of(node)}/app"
         try:
-            return await world.call(node, "list", "", prefix=prefix, count=1_000)
+            return await world.call(node, "list", agent="", prefix=prefix, count=1_000)
         except HiveError as error:
             if self._is_ready(node) and not self._reports(node, error):
                 self._session.expect(GUARANTEE, node, "a ready node refuses a read", str(error), "")

@@ -283,6 +283,7 @@ def test_a_writer_reports_why_its_reverted_issuer_declines_the_renewal(in_world)
         assert "`hive confirm-revocations`" in remedy
         failing = [each for each in found.values() if each["severity"] != "info"]
         assert {each["remedy"] for each in failing} == {remedy}
+        assert found["not_fresh"]["detail"] == found["renewal_declined"]["cause"]
         with pytest.raises(Refused) as refused:
             await remember(world, SECOND)
         assert refused.value.hint == remedy
