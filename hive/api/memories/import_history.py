@@ -26,7 +26,7 @@ from hive.memory.deltas.log import Held, State
 from hive.memory.stored_text import TextSource, stored
 from hive.node.memories.admission import require_rights
 from hive.node.network.start_up import START_UP_S, await_catch_up
-from hive.node.presentation.views import body_of, log_of
+from hive.node.presentation.views import body_of, log_of, logs_of
 from hive.node.runtime.followers.backlog import Need
 from hive.policy.decisions import ALLOW
 from hive.protocol.ports import Row, StoreReader
@@ -337,7 +337,7 @@ async def import_links(
     if erased:
         found = await trio.to_thread.run_sync(_erased_links, call.node.store, call.agent, name)
         return {"links": [], "erased": found, "cursor": ""}
-    author = call.agent.hex()
+    author = None if versions else call.agent.hex()
     is_by_time = call.node.pool is not None  # each node of a pool numbers its rows differently
     query = "import-links-by-time" if is_by_time else "import-links"
     key = await call.shared.cursors.key(call.node, query, call.agent, name)
@@ -351,20 +351,18 @@ async def import_links(
     condition = f"{column} IN (SELECT value FROM json_each(:wanted))" if versions or subjects else 1
 
     def select(index: GraphIndex) -> list[tuple[Any, ...]]:
-        origins = [
-            number
-            for number, origin in enumerate(index.origins)
-            if origin.namespace == name and (versions or origin.author == author)
-        ]
+        lanes = json.dumps(list(index.lanes.get(name, {}).values()))
         sql = f"""SELECT {order[0]}, lower(hex(id)), subject, relation, object,
                 valid_from, valid_until, observed_by,
                 (SELECT author_name FROM origins WHERE number = origin), ends_at,
                 (SELECT lower(hex(min(i.id))) FROM invalidations i
                     WHERE i.target = l.id AND i.org = l.org AND i.space = l.space)
             FROM links l WHERE {condition} AND {is_later}
-                AND origin IN (SELECT value FROM json_each(:origins))
+                AND lane IN (SELECT value FROM json_each(:lanes))
+                AND (:author IS NULL
+                    OR :author = (SELECT author FROM origins WHERE number = origin))
             ORDER BY {", ".join(order)} LIMIT {LINK_PAGE_COUNT}"""
-        values = {"wanted": wanted, "origins": json.dumps(origins), **after}
+        values = {"wanted": wanted, "lanes": lanes, "author": author, **after}
         return index.db.execute(sql, values).fetchall()
 
     rows = await call.node.graph.read(select, need=Need([name]))
@@ -377,7 +375,7 @@ async def import_links(
 
 
 def _erased_links(store: StoreReader, agent: Inception, namespace: str) -> dict[str, int]:
-    heads = (head for head in store.heads_of(agent) if head.namespace == namespace)
+    heads = logs_of(store, [agent], [namespace])
     erased = (
         (held.delta.id.hex(), held.delta.header.sequence)
         for head in heads

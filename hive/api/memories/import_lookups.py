@@ -21,13 +21,12 @@ from hive.memory.deltas.log import Head, Held
 from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import AUTHOR_PREFIX_BYTES, origins_of
 from hive.node.hosts.bindings import project_of
-from hive.protocol.ports import StoreReader
+from hive.node.presentation.views import logs_of
 from hive.store.lmdb.row_search import entries_at, rows_of, rows_with, without_body
 from hive.trust.capability import covers_namespace
-from hive.wire.ids import DIGEST_BYTES, DeltaId, Inception, RecordId
+from hive.wire.ids import DIGEST_BYTES, DeltaId, RecordId
 
 PAGE_COUNT: Final = 128
-FEW_LOG_COUNT: Final = 16
 _ID: Final = re.compile("[0-9a-f]{64}")
 _UPDATE_LABEL: Final = SupersedeBody.LABEL.encode()
 _UPDATE_TARGET: Final = re.compile(
@@ -100,14 +99,6 @@ def is_paused_in_project(call: Call, namespace: str) -> bool:
     return any(project.only_reads(namespace) for project in projects)
 
 
-def logs_of(store: StoreReader, agent: Inception, namespace: str) -> list[Head]:
-    """An agent can have many namespaces, and a namespace many agents."""
-    heads = store.heads(namespace, FEW_LOG_COUNT + 1)
-    if len(heads) > FEW_LOG_COUNT:
-        heads = store.heads_of(agent)
-    return [head for head in heads if (head.author, head.namespace) == (agent, namespace)]
-
-
 class Authorship:
     """Selects an agent's entries in a namespace, and the re-issues of those of `former_authors`.
 
@@ -128,7 +119,7 @@ class Authorship:
         if self._former:
             heads: Sequence[Head] = store.heads(self.namespace)
         else:
-            heads = logs_of(store, self._agent, self.namespace)
+            heads = logs_of(store, [self._agent], [self.namespace])
         return sorted(filter(self._may_include, heads), key=lambda head: head.chain)
 
     def includes(self, held: Held) -> bool:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from bisect import bisect_left
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -47,6 +47,7 @@ PAGE_COUNT: Final = 1_024
 """Deltas read from a log at once."""
 TAIL_COUNT: Final = 16
 """Deltas read at once from the end of a log."""
+FEW_LOG_COUNT: Final = 16
 LINE_TEXT_MAX: Final = 200
 """Characters of a memory's text that `hive log` shows."""
 
@@ -78,6 +79,21 @@ def content_in(delta: Delta) -> Content | None:
     return content_of(body_of(delta))
 
 
+def logs_of(
+    reader: StoreReader, authors: Collection[Inception], namespaces: Sequence[str]
+) -> list[Head]:
+    """An agent can have many namespaces, and a namespace many agents, so it tries both indexes."""
+    heads: list[Head] = []
+    for name in namespaces:
+        own = reader.heads(name, FEW_LOG_COUNT + 1)
+        heads += own
+        if len(own) > FEW_LOG_COUNT:
+            heads = [head for author in sorted(authors) for head in reader.heads_of(author)]
+            break
+    names = set(namespaces)
+    return [head for head in heads if head.author in authors and head.namespace in names]
+
+
 def content_digests(
     reader: StoreReader,
     author: Inception,
@@ -86,7 +102,7 @@ def content_digests(
     as_shown: Callable[[Held], Held] = lambda held: held,
 ) -> list[str]:
     """The `content_digest` of every memory of an agent in a namespace."""
-    heads = [head for head in reader.heads_of(author) if head.namespace == namespace]
+    heads = logs_of(reader, [author], [namespace])
     deltas = (as_shown(held).delta for head in heads for held in log_of(reader, head))
     found = (content_in(each) for each in deltas if each.id not in left_out)
     return [content_digest(each.text, each.tags) for each in found if each]
@@ -146,7 +162,7 @@ def newest_in(
     if wanted is None:
         heads = [head for name in names for head in reader.heads(name) if not is_read_log(head)]
     else:
-        heads = [h for author in wanted for h in reader.heads_of(author) if h.namespace in names]
+        heads = logs_of(reader, wanted, names)
     found: list[Held] = []
     for head in sorted(heads, key=lambda head: head.hlc, reverse=True):
         oldest = found[-1].delta.header.hlc if len(found) == count else 0

@@ -404,7 +404,7 @@ AGENT_CALLS = {
     # Imports.
     "import_history_add": lambda samples: {"blocks": [samples.name("block")], **HERE},
     "import_history": HERE,
-    "import_links": HERE,
+    "import_links": {"subjects": ["pump"], **HERE},
     "import_erased": lambda samples: {"entries": [{"text": "The pump leaks"}], **HERE},
     "import_states": lambda samples: {"versions": [samples.id], **HERE},
     "import_updates": _with("items", _updates),
