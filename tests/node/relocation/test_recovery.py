@@ -11,6 +11,7 @@ from hive.importers.files import read_all
 from hive.importers.marks import Marks, marks_file
 from hive.importers.writing import Importer
 from hive.node.relocation.writer import RelocationWriter
+from simulations.nodes import homes
 from simulations.nodes.life_cycle.properties import WorldLink
 from simulations.nodes.session import Report, Session
 from tests.support.hosts.team import come_to_rest
@@ -172,7 +173,7 @@ def test_a_private_update_after_an_expulsion_replaces_a_queued_write(team):
         assert await bob.seen() == ["new"]
 
 
-def test_a_queued_update_is_listed_once_at_the_first_start_after_a_restore(team):
+def test_a_queued_update_is_listed_once_by_the_first_command_after_a_restore(team):
     @team
     async def scenario(world, ann, bob):
         first = await bob.store("old")
@@ -181,7 +182,8 @@ def test_a_queued_update_is_listed_once_at_the_first_start_after_a_restore(team)
         world.partition(bob.node)
         await world.advance(60)
         assert (await bob.call("update", id=first, text="new", queue=True))["queued"]
-        await bob.back_up()
-        await bob.restore(lost_disk=True)
-        await world.advance(5)
-        assert await bob.texts() == ["new"]
+        machine = world.machines[bob.node]
+        await homes.back_up(machine)
+        await homes.lose_disk(machine)
+        listed = await machine.call_stopped("list", None, {"prefix": ""})
+        assert [memory["text"] for memory in listed["memories"]] == ["new"]
