@@ -12,6 +12,7 @@ from hive.errors import StoreError
 from hive.memory.deltas.log import Held
 from hive.memory.erasure.passages import Passages
 from hive.memory.erasure.terms import Term
+from hive.memory.namespaces import is_namespace
 from hive.node.presentation import views
 from hive.store.erased_passages import Digests
 
@@ -32,7 +33,9 @@ async def record_passages(call: Call, targets: Sequence[Held]) -> None:
 
 async def record_term(call: Call, term: Term, namespaces: Iterable[str]) -> None:
     if term.words:
-        await _record(call, [(name, term) for name in namespaces], Digests.term_item)
+        await _record(
+            call, [(name, term) for name in namespaces if is_namespace(name)], Digests.term_item
+        )
 
 
 async def _record(

@@ -119,14 +119,14 @@ async def copies_left(call: Call, targets: Sequence[Held], gone: Collection[Delt
     return copies
 
 
-def searched_with(call: Call, namespace: str) -> list[str]:
+def _searched_with(call: Call, namespace: str) -> list[str]:
     """A namespace and the others that its project has had, as far as the caller may read them."""
     return list(filter(call.may_read, project_counterparts(call, namespace) or [namespace]))
 
 
 async def _with_whole_text(call: Call, targets: Sequence[Version]) -> list[Held]:
     """A short value under a key, such as a flag, is not looked for."""
-    searched = cache(partial(searched_with, call))
+    searched = cache(partial(_searched_with, call))
     sought = [
         (namespace, passages)
         for held, passages in targets

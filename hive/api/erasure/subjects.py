@@ -218,7 +218,7 @@ async def subject_erase(
         due = erasure.having("forgotten", "requested", "permanent", "failed")
         if not dry_run:
             matched = dict.fromkeys(match.namespace for match in selection.matches)
-            await record_term(call, wanted, matched or [call.namespace(prefix.rstrip("/"))])
+            await record_term(call, wanted, matched or [prefix or call.default_namespace or ""])
         if not dry_run and (recorded := await record_case(call, selection, due, prefix)):
             case = bytes.fromhex(recorded.id)
             await erasure.request(case)

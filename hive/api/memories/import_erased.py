@@ -16,7 +16,7 @@ from hive.api.calls.call import Call
 from hive.api.calls.operation import Cost, operation
 from hive.api.calls.pacing import paced_map
 from hive.api.calls.schema import Range
-from hive.api.erasure.similar import TextSearch, Version, searched_with
+from hive.api.erasure.similar import TextSearch, Version
 from hive.api.memories.import_history import readable_namespace
 from hive.api.memories.import_lookups import VersionIds, parse_ids, project_counterparts
 from hive.graph.storage.index import GraphIndex
@@ -85,6 +85,8 @@ async def import_erased(
     name = readable_namespace(call, namespace)
     call.disclose(name)
     names = list(project_counterparts(call, name)) or [name]
+    if not call.caller.is_operator:  # the operator also imports for agents that may not read
+        names = list(filter(call.may_read, names))
     indexes = await call.node.kinds.erasures.indexes(names)
     text_hits: list[_TextHit] = []
 
@@ -93,11 +95,8 @@ async def import_erased(
 
     found = await paced_map(matches_at, range(len(entries) if indexes else 0))
     if text_hits:
-        searched = searched_with(call, name)
-        need = Need(searched, lambda lane: lane.org == call.node.own.org)
-        await call.node.graph.read_always(
-            partial(_add_holders, call, searched, text_hits), need=need
-        )
+        need = Need(names, lambda lane: lane.org == call.node.own.org)
+        await call.node.graph.read_always(partial(_add_holders, call, names, text_hits), need=need)
     unrecorded = [
         id.hex()
         for id in parse_ids(versions)

@@ -173,20 +173,20 @@ class Erasures:
                 yield row, Reason.ERASED
             elif any(record.state is State.ERASED for record in equal):
                 is_erased = any(record.erased_marks for record in equal)
-                yield row, Reason.ERASED if is_erased else self._reason_for(row)
+                yield row, Reason.ERASED if is_erased else self._reason_for(row, equal[-1])
             elif old and old.state is State.CURRENT:
                 if same_id and self._may_be_erased_record(row, old, same_id):
                     yield row, Reason.SAME_ID
             elif keys and key_part(row.identity) in keys and not self._was_admitted(row, old):
                 yield row, Reason.SAME_TRIPLE if self._has_links else Reason.SAME_ID
 
-    def _reason_for(self, row: Row) -> Reason:
-        """For a row that is an erased record, but not as that was stored."""
+    def _reason_for(self, row: Row, left_out: Record) -> Reason:
+        """Why an earlier import left the same row out."""
         if self._has_links:
             return Reason.SAME_TRIPLE
-        if row.has_id:
-            return Reason.SAME_ID
-        return Reason.SIMILAR if row.cells else Reason.SAME_TEXT
+        if left_out.last.erasure_mark != NO_MARK:
+            return Reason.SIMILAR
+        return Reason.SAME_ID if row.has_id else Reason.SAME_TEXT
 
     def _may_be_erased_record(self, row: Row, current: Record, erased: Sequence[Record]) -> bool:
         """Whether a changed row may be an erased record with its id, and not the current one."""
@@ -344,12 +344,20 @@ class Erasures:
 
     @cached_property
     def _without_digests(self) -> list[tuple[str, Record, Event]]:
-        """The erased versions that only the history knows, with their sources and records."""
+        """The erased versions that only the history knows, and that a row of the import may have.
+
+        Each comes with its source and record.
+        """
+        rows = [row for change in self._changes.values() for row in change.rows]
+        marks = {row.erasure_mark for row in rows}
+        parts = {part for row in rows if self._erased for part in list_parts(row)}
         versions = [
             (id, record, event)
             for id, records in self._erased.items()
             for record in records
             for event in (*record.erased_events, *_left_out(record))
+            if event.erasure_mark in marks
+            or (parts and not parts.isdisjoint(items_in(event.sketch)))
         ]
         ids = [] if self._has_links else [event.id for _, _, event in versions if event.id]
         recorded = set(ids) - self._lookups.unrecorded(ids)

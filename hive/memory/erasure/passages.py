@@ -232,8 +232,8 @@ class Passages:
     @cached_property
     def whole_marks(self) -> list[str]:
         """What it shares with an equal entry, and with one that has the same metadata."""
-        marks = [_joined(EQUAL, self.own | self._title | self._metadata)]
-        return [*marks, _joined(METADATA, self._metadata)] if len(self._metadata) > 1 else marks
+        equal = _joined(EQUAL, self.own | self._title | self._metadata)
+        return [equal, _joined(METADATA, self._metadata)] if len(self._metadata) > 1 else [equal]
 
     def _record_marks(self) -> list[str]:
         """Its file's name, its columns and its id."""

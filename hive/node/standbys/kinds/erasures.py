@@ -161,11 +161,12 @@ class ErasedPassages(Kind):
             except OSError as error:
                 raise fault_of(error) from None
             new = {key: x for x in blocks if (key := x.digest.encode()) not in self._rows}
+            may_be_news = bool(new and self._node.standbys.digests.members())
             for key, block in new.items():
                 self._rows[key] = Row(key, " ".join(block).encode(), (block.namespace,))
                 self._size_bytes += len(block.content)
                 self._unindexed[block.namespace].append(key)
-                if block not in self._own:
+                if may_be_news and block not in self._own:
                     self._arrivals.append(block)
                     self._has_arrivals.set()
         if new:
