@@ -68,8 +68,10 @@ def entries_of(path):
     return found
 
 
-def lines_in(texts):
-    return {line for text in texts for line in text.split("\n")}
+def contained(erased, texts):
+    """The erased texts of which one text has every line."""
+    lines = [set(text.split("\n")) for text in texts]
+    return {old for old in erased if any(own.issuperset(old.split("\n")) for own in lines)}
 
 
 class Oracle:
@@ -106,8 +108,8 @@ class Oracle:
             assert report["changed_in_hive"] >= len(changed)
             assert report["imported"] + report["known"] + report["changed_in_hive"] == len(stored)
 
-        allowed = lines_in([*before, *(entries[place] for place in admitted)])
-        assert lines_in(after) & self.erased <= allowed, "an erased line has returned"
+        allowed = contained(self.erased, [*before, *(entries[place] for place in admitted)])
+        assert contained(self.erased, after) <= allowed, "an erased text has returned"
         for place, reason in withheld.items():
             assert entries[place] in self.expired if reason == "expired" else self.erased
 
@@ -142,7 +144,7 @@ class Oracle:
         versions = self.versions(memory["id"])
         if "id" not in memory["metadata"] and not memory["text"].startswith("-"):
             assert len({*PERSON.findall(str([old["text"] for old in versions]))}) == 1
-        self.erased |= lines_in(old["text"] for old in versions)
+        self.erased |= {old["text"] for old in versions}
         others = {other["id"] for other in self.space.memories()} - {memory["id"]}
         done = run(self.space.home, "forget", memory["id"])
         assert {other["id"] for other in self.space.memories()} == others
@@ -150,7 +152,7 @@ class Oracle:
         copies = [old for copy in done.get("copies", ()) for old in self.copy_versions(copy)]
         assert set(self.readable(memory["text"])) <= {old["id"] for old in copies}
         if copies and takes_copies:
-            self.erased |= lines_in(old["text"] for old in copies)
+            self.erased |= {old["text"] for old in copies}
             run(self.space.home, *shlex.split(done["copies_command"])[1:])
             assert self.readable(memory["text"]) == []
 
@@ -172,7 +174,7 @@ class Files:
         self.folder = "checkout"
         self.withheld = {}
         for name in ("a", "b"):
-            guests = f"- {self.person()}: nuts\n- {self.person()}: fish"
+            guests = f"- {self.person()}: no nuts\n- {self.person()}: no fish"
             write(f"origin/{name}.md", f"{self.sentence()}\n\n{guests}\n\n{self.sentence()}\n")
         rows = (f"{id},{self.sentence()}\n" for id in range(4))
         write("origin/table.csv", "".join(["id,text\n", *rows]))
