@@ -1,49 +1,45 @@
-"""Every finding of `hive doctor` is declared once, and a test produces it.
+"""Every finding of `hive doctor` is declared once, and its remedy is either run or manual.
 
-This reads the tests and does not run them. The refusals, which can be findings too, have their own
-complete list of cases in `tests/protocol/ingress/refusal_cases.py`.
+`tests/support/node/remedy_commands.py` checks that a manual remedy names no command that fixes it.
 """
 
 from __future__ import annotations
 
-import ast
 import re
-from collections.abc import Iterator
+import sys
+from collections import Counter
 from pathlib import Path
 
+from hive.node.monitoring import doctor
 from hive.node.reporting.findings import Code
+from hive.node.reporting.manual_remedies import MANUAL_REMEDIES
+from tests.support.node.remedy_commands import is_wrongly_manual
 
 ROOT = Path(__file__).resolve().parents[2]
-READS_FINDINGS = re.compile(r"doctor|findings|outages|readyz|diagnose")
 LABELS = {code.label for code in Code}
-NEGATIONS = (ast.Not, ast.NotIn, ast.NotEq)
 
 
-def expected_labels(node: ast.AST) -> Iterator[str]:
-    """The labels that a piece of code names, except where it expects their absence."""
-    operators = getattr(node, "ops", [getattr(node, "op", None)])
-    if any(isinstance(operator, NEGATIONS) for operator in operators):
-        return
-    if isinstance(node, ast.Constant) and node.value in LABELS:
-        yield node.value
-    for child in ast.iter_child_nodes(node):
-        yield from expected_labels(child)
+def test_a_manual_remedy_has_one_reason():
+    counts = Counter(code for codes in MANUAL_REMEDIES.values() for code in codes)
+    assert set(counts.values()) == {1}
 
 
-def test_only_an_expected_label_counts():
-    source = 'assert "alone" in found and "behind" not in found and not has("defect")'
-    assert list(expected_labels(ast.parse(source))) == ["alone"]
+def test_a_manual_remedy_that_names_a_fix_is_noticed(wrongly_manual_findings):
+    Code.DISK_LOW.finding("The disk is nearly full.", "See `hive status`.")
+    Code.INCONSISTENT.finding("A table is inconsistent.", "Run `hive repair`.")
+    wrong = Code.DISK_LOW.finding("The disk is nearly full.", "Run `hive compact`.")
+    assert wrongly_manual_findings == [wrong]
+    wrongly_manual_findings.clear()
 
 
-def test_a_test_expects_each_finding_from_a_node():
-    """A test that builds the finding itself, with `Code.NAME.finding`, does not count."""
-    missing = set(LABELS)
-    for path in sorted(ROOT.glob("tests/**/test_*.py")):
-        text = path.read_text(encoding="utf-8")
-        is_relevant = READS_FINDINGS.search(text) and any(f'"{x}"' in text for x in missing)
-        if is_relevant and path.parent.name != "architecture" and ".finding(" not in text:
-            missing -= set(expected_labels(ast.parse(text)))
-    assert sorted(missing) == []
+def test_no_constant_finding_with_a_manual_remedy_names_a_fix():
+    """These are built on import, before the plugin can see them."""
+    assert doctor.__name__ in sys.modules
+    modules = [module for name, module in sys.modules.items() if name.startswith("hive.node.")]
+    values = (value for module in modules for value in vars(module).values())
+    constants = [value for value in values if isinstance(value, dict) and "remedy" in value]
+    assert constants
+    assert list(filter(is_wrongly_manual, constants)) == []
 
 
 def test_no_finding_is_built_outside_the_table():

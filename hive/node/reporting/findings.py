@@ -1,7 +1,8 @@
 """The table of findings, from which `hive doctor`, the metrics and the shipped alerts follow.
 
 To add a finding, give it a row in `Code`, build it with `Code.NAME.finding` in a check of
-`hive.node.monitoring.health`, write a test that produces it, and run `python docs/generate.py`.
+`hive.node.monitoring.health`, and run `python docs/generate.py`. If its remedy names a command,
+write a test that runs it. Otherwise add it to `manual_remedies`.
 
 Each reason in `hive.protocol.refusals` can also be a finding. It needs a row only for a dependency,
 an alert or a text of its own.

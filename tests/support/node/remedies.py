@@ -8,9 +8,11 @@
         await remedy.clears()
 
 The commands go through the real command line. Only its connection leads to a simulated node.
+A command that opens the store or sockets itself needs a real home: use `HomeRemedy`, and give the
+test the mark `remedy`. Wherever a `Code` is expected, a refusal's `Reason` will also do.
 """
 
-import re
+import json
 import shlex
 from contextlib import ExitStack
 from unittest.mock import patch
@@ -22,15 +24,18 @@ from click.testing import CliRunner
 from cli.common.session import Session
 from cli.main import main
 from hive.client.client import Client
+from hive.protocol.refusals import Reason
 from simulations.nodes.world import run_world
+from tests.support.node.node_world import eventually
+from tests.support.node.remedy_commands import commands_in
 
 WAIT_S = 600
 POLL_S = 5
 _cleared = []
 
 
-def commands_in(remedy):
-    return re.findall(r"`(hive [^`]+)`", remedy)
+def label_of(code):
+    return code.code if isinstance(code, Reason) else code.label
 
 
 class _Link:
@@ -71,7 +76,7 @@ async def findings_of(world, node, code):
     machine = world.machines[node]
     call = machine.call if machine.is_running else machine.call_stopped
     report = await call("doctor", None, {})
-    return [finding for finding in report["findings"] if finding["code"] == code.label]
+    return [finding for finding in report["findings"] if finding["code"] == label_of(code)]
 
 
 async def _await_findings(world, node, code, *, are_expected):
@@ -80,24 +85,13 @@ async def _await_findings(world, node, code, *, are_expected):
         if bool(found) == are_expected:
             return found
         await trio.sleep(POLL_S)
-    raise AssertionError(f"after {WAIT_S} s, {node} has these findings {code.label}: {found}")
+    raise AssertionError(f"after {WAIT_S} s, {node} has these findings {label_of(code)}: {found}")
 
 
-class Remedy:
-    """A finding that `hive doctor` has reported on a simulated node."""
-
-    def __init__(self, world, node, code, text):
+class _PrintedRemedy:
+    def __init__(self, text):
         self.text = text
-        self._world = world
-        self._node = node
-        self._code = code
         self._has_run = False
-
-    @classmethod
-    async def of(cls, world, node, code):
-        """Waits for the finding."""
-        found = await _await_findings(world, node, code, are_expected=True)
-        return cls(world, node, code, found[0]["remedy"])
 
     def printed(self, start, **placeholders):
         """The printed command that starts with these words, with values for words like NAME."""
@@ -106,9 +100,70 @@ class Remedy:
         self._has_run = True
         return " ".join(str(placeholders.get(word, word)) for word in commands[0].split(" "))
 
-    async def run(self, start, *more, on=None, stdin=None, **placeholders):
+
+class HomeRemedy(_PrintedRemedy):
+    """A finding that `hive doctor` reports in a real home, whose node may run or not."""
+
+    def __init__(self, home, code):
+        """Waits for the finding."""
+        self._home = home
+        self._label = label_of(code)
+        found = eventually(lambda: self._findings(home), f"doctor reports {self._label}")
+        super().__init__(found[0]["remedy"])
+
+    def run(self, start, *more, on=None, stdin=None, **placeholders):
         """Runs a printed command, with `more` words such as --yes. Returns its output."""
         line = " ".join((self.printed(start, **placeholders), *map(str, more)))
+        result = self._type(on or self._home, line, stdin)
+        assert result.exit_code == 0, f"{line}: {result.output}"
+        return result.stdout
+
+    def clears(self, on=None, namespace=None):
+        """Waits until the finding is gone, and then requires a write and a read to succeed."""
+        home = on or self._home
+        assert self._has_run, "run a printed command first"
+        eventually(lambda: not self._findings(home), f"{self._label} clears")
+        line = "remember 'The remedy worked' --json" + (f" -n {namespace}" if namespace else "")
+        written = self._type(home, line)
+        assert written.exit_code == 0, written.output
+        shown = self._type(home, f"show {json.loads(written.stdout)['id']}")
+        assert "The remedy worked" in shown.stdout, shown.output
+
+    def _findings(self, home):
+        report = json.loads(self._type(home, "doctor --json").stdout)
+        return [finding for finding in report["findings"] if finding["code"] == self._label]
+
+    @staticmethod
+    def _type(home, line, stdin=None):
+        runner = CliRunner(env={"HIVE_HOME": str(home), "HIVE_PASSPHRASE_FD": None})
+        words = shlex.split(line.removeprefix("hive "))
+        return runner.invoke(main, words, stdin, catch_exceptions=False)
+
+
+class Remedy(_PrintedRemedy):
+    """A finding that `hive doctor` has reported on a simulated node."""
+
+    def __init__(self, world, node, code, text):
+        super().__init__(text)
+        self._world = world
+        self._node = node
+        self._code = code
+
+    @classmethod
+    async def of(cls, world, node, code):
+        """Waits for the finding."""
+        found = await _await_findings(world, node, code, are_expected=True)
+        return cls(world, node, code, found[0]["remedy"])
+
+    async def run(self, start, *more, on=None, stdin=None, **placeholders):
+        """Runs a printed command, with `more` words such as --yes. Returns its output.
+
+        A plain `hive up` or `hive down` starts or stops the simulated machine.
+        """
+        line = " ".join((self.printed(start, **placeholders), *map(str, more)))
+        if switch := {"hive up": self._world.restart, "hive down": self._world.stop}.get(line):
+            await switch(on or self._node)
+            return ""
         result = await type_command(self._world, on or self._node, line, stdin)
         assert result.exit_code == 0, f"{line}: {result.output}"
         return result.stdout
