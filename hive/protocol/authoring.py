@@ -33,7 +33,6 @@ from hive.memory.namespaces import is_namespace
 from hive.memory.reissue import origins_in
 from hive.policy.decisions import APPROVAL, DENY
 from hive.protocol import refusals
-from hive.protocol.attestation.private_writes import may_write_stale
 from hive.protocol.commands import (
     Answer,
     Author,
@@ -606,15 +605,15 @@ class Authoring(Component):
 
     def _lapse(self, batch: _Batch, now: Now) -> Refusal | None:
         """Why this node cannot tell now that a stored batch is still allowed."""
-        core, ticket, header = self.core, batch.ticket, batch.ticket.header
-        gate = core.access.gate
+        gate = self.core.access.gate
+        ticket = batch.ticket
+        header = ticket.header
         if header.lease and not (
             gate.epochs_hold_at_ack(ticket) and gate.lease_holds_at_ack(ticket, now)
         ):
             return _LEASE_ENDED
-        if core.freshness.is_fresh(now) or self._is_node(Inception(header.author)):
-            return None
-        return None if may_write_stale(core, header.namespace, now) else _FRESHNESS_ENDED
+        is_fresh = self._ingress.is_fresh_for(header.namespace, now)
+        return None if is_fresh or self._is_node(Inception(header.author)) else _FRESHNESS_ENDED
 
     def _acknowledge(self, request: _Request, now: Now) -> Effects:
         """Replies to a stored request, unless a renewal may still confirm it."""

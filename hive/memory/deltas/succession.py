@@ -75,7 +75,7 @@ class Proof(NamedTuple):
 
     @classmethod
     def in_forget(cls, delta: Delta) -> Proof | None:
-        if delta.header.kind != Kind.FORGET or ANCHOR not in delta.body:
+        if delta.header.kind != Kind.FORGET or bytes(ANCHOR) not in delta.body:
             return None
         try:
             targets = ForgetBody.from_body_untrusted(delta.body).targets

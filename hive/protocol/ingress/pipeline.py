@@ -155,6 +155,10 @@ class IngressPipeline:
             verdict = self._ingress.conclude(judgement, now)
         return None if isinstance(verdict, Passed) else refusal_of(verdict)
 
+    def is_fresh_for(self, namespace: str, now: Now) -> bool:
+        """Whether this node knows recent enough revocations to write to a namespace."""
+        return self._view.freshness.is_fresh(now) or self._view.may_write_stale(namespace, now)
+
     def arrive_own(
         self, runs: Sequence[Run], token: Token, now: Now, stage: Stage | None = None
     ) -> list[Output]:
