@@ -448,7 +448,7 @@ MUTANTS: Final = (
         around=returning(None, "authoring._lapse"),
         settings=(
             *_lie("eclipse"),
-            *(("phases.inject_s", "100"), ("users.writes", "120"), ("faults.surrounded node", "1")),
+            *(("phases.inject_s", "100"), ("users.writes", "120"), ("faults.long partition", "1")),
         ),
     ),
     Mutant(
