@@ -16,7 +16,7 @@ TOPICS: Final = (
     "erasure.forgetting",
     "memories.log",
     "memories.import_history",
-    "memories.import_erased",
+    "erasure.import_check",
     "durability",
     "capabilities",
     "memories.context",

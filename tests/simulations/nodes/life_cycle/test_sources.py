@@ -106,6 +106,6 @@ def test_a_wrong_search_for_terms_is_found(monkeypatch, terms, check):
 def test_an_import_that_withholds_for_one_shared_word_is_found(monkeypatch):
     monkeypatch.setattr(Passages, "text_clues", lambda passages: [frozenset(["pnote"])])
     monkeypatch.setattr(Passages, "marks", frozenset(["pnote"]))
-    monkeypatch.setattr("hive.api.memories.import_erased._holders", lambda *_: iter(()))
+    monkeypatch.setattr("hive.api.erasure.import_check._holders", lambda *_: iter(()))
     (violation,) = run(ERASURES).violations
     assert violation.text.startswith("rows after a sync")
