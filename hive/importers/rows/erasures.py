@@ -246,18 +246,18 @@ class Erasures:
         if passages := self._sources.known(Kind.PASSAGES, change.document):
             ids.add(passages.id)
         present = {row.erasure_mark for row in change.rows}
-        found = ErasedSketches(self._history.records(*sorted(ids))).find(new, present)
         if any(row.cells for row in new):
-            return found + ErasedSketches(self._records_of_copies(present)).find(new, present)
+            ids.update(self._copies_of_table(present))
+        found = ErasedSketches(self._history.records(*sorted(ids))).find(new, present)
         own = self._history.records(change.source.id)
         admitted = {passage_of(x.last) for x in own if x.admitted_marks and not x.has_erasure}
         paragraphs = [row for row in new if row.passages and row_passage(row) not in admitted]
         return found + (self._paragraphs.find(paragraphs, present) if paragraphs else [])
 
-    def _records_of_copies(self, present: set[str]) -> list[Record]:
+    def _copies_of_table(self, present: set[str]) -> list[str]:
+        """The sources with an erasure that have had most of these erasure marks."""
         counts = Counter(id for mark in present for id in self._tables_by_mark.get(mark, ()))
-        copies = (id for id, count in counts.items() if 2 * count > len(present))
-        return self._history.records(*sorted(copies))
+        return [id for id, count in counts.items() if 2 * count > len(present)]
 
     @cached_property
     def _tables_by_mark(self) -> dict[str, set[str]]:
