@@ -104,7 +104,7 @@ class _Node(NamedTuple):
 
 
 def measure_aged(ended_count: int, call_count: int) -> AgedReport:
-    """Takes about ten minutes for 100,000 memories, and as long again for 200,000 calls."""
+    """Fills both homes in a temporary directory, which takes minutes for 100,000 memories."""
     live_count = max(1, ended_count // ENDED_PER_LIVE)
     with tempfile.TemporaryDirectory(prefix="hive-bench-") as folder:
         homes = Path(folder, "new"), Path(folder, "aged")
