@@ -234,7 +234,7 @@ def _admitted(client: Client, envelopes: Sequence[bytes]) -> dict[str, Any]:
     answer = client.call("admit_records", records=records)
     refused = [outcome for outcome in answer["outcomes"] if outcome != "admitted"]
     if refused:
-        hint = remedy_of(refused[0], "see `hive doctor`")
+        hint = remedy_of(refused[0])
         raise StateError(f"the node refused a record: {refused[0]}", hint=hint)
     return answer
 

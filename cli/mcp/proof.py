@@ -85,5 +85,5 @@ def _run(command: list[str], given: str) -> subprocess.CompletedProcess[str]:
 
 
 def _failure(what: str, output: str) -> StateError:
-    hint = "see `hive doctor`; the host's settings are as they were"
+    hint = "remove that cause and repeat this; the host's settings are as they were"
     return StateError(f"the installed {what} failed: {output.strip()}", hint=hint)

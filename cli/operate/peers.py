@@ -51,7 +51,7 @@ def peers(session: Session, is_tree: bool) -> None:
     rows = [tuple(_cell(peer.get(column, "")) for column in _COLUMNS) for peer in labelled]
     session.emit(found, table([tuple(_COLUMNS.values()), *rows]) if rows else "")
     if not rows and not session.is_json:
-        session.say("No peers are known. Check that the node is running, then run `hive doctor`.")
+        session.say("No peers are known. A node finds them while it runs; `hive invite` adds one.")
 
 
 def _cell(value: Any) -> Any:

@@ -119,7 +119,9 @@ def _writes(found: _Report) -> _Rows:
             yield "Writes", "not checked, because this node has no valid default agent"
         for each in writes["refused"]:
             cause = refusal_cause(": ".join(filter(None, (each["reason"], each["detail"]))))
-            yield "", f"refused in {each['namespace']} ({cause}); see `hive doctor`"
+            yield "", f"refused in {each['namespace']} ({cause})"
+        if writes["refused"] and not writes["accepted_in"]:  # one namespace's rule is no finding
+            yield "", "see `hive doctor`"
     freshness = found["freshness"]
     state = "up to date" if freshness["is_fresh"] else "the list may be out of date"
     if not freshness["is_fresh"] and (freshness["age_ms"] or 0) > 0:

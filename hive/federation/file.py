@@ -215,8 +215,10 @@ def what_rests_under(trust: TrustState, wanted: Iterable[RecordId]) -> tuple[byt
     return tuple(each.to_bytes() for each in trust.in_order(kept) if isinstance(each.record, kinds))
 
 
-def remedy_of(refusal: str, otherwise: str) -> str:
-    """What to do about a record that was refused, by what was said of it."""
+def remedy_of(
+    refusal: str, otherwise: str = "check this machine's clock and disk, and try again"
+) -> str:
+    """The hint for a refused record, given the reason. `hive doctor` does not report these."""
     found = (hint for reason, hint in REMEDIES.items() if refusal.startswith(reason.value))
     return next(found, otherwise)
 

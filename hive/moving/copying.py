@@ -324,7 +324,7 @@ class Copier:
             else:
                 self._take_stored()
                 if self._batch:
-                    hint = "run `hive doctor` on the inviting node: this node may be revoked"
+                    hint = "run `hive peers` on the inviting node: this node may be revoked"
                     raise StateError("a re-issue was written but is not in its log", hint=hint)
 
     def _take_stored(self) -> None:

@@ -60,15 +60,16 @@ class RevertWatch:
             return
         if not any(map(self._was_lost, admitted.runs)):
             return
+        newest_ms = max(hlc_wall_ms(run.stamps[-1]) for run in admitted.runs)
+        confirmed_ms = node.identity.issuer_service.confirmation.operator_ms
+        is_confirmed = newest_ms < confirmed_ms
         node.log.write(
             "warning",
             "reverted",
             reason="this node lacked entries that it had written, so its disk was reverted",
-            hint="see `hive doctor`",
+            hint="its revocations are already confirmed" if is_confirmed else "see `hive doctor`",
         )
-        newest_ms = max(hlc_wall_ms(run.stamps[-1]) for run in admitted.runs)
-        confirmed_ms = node.identity.issuer_service.confirmation.operator_ms
-        if newest_ms < confirmed_ms:
+        if is_confirmed:
             node.projects.reverted_ms = confirmed_ms
             mark = PutMeta(PROJECTS_REVERTED, confirmed_ms.to_bytes(8))
             node.nursery.start_soon(self._save, [mark])

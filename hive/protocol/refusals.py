@@ -144,7 +144,8 @@ NOT_COVERED = _reason(
     5,
     Fault.SENDER,
     "The agent lacks the right to do this in this namespace, or from this region.",
-    "Ask the organisation's issuer for a wider capability: `hive agent issue`.",
+    "An agent keeps the rights that it was issued with. Use a new one that has this right: "
+    "`hive agent issue NAME --allow PREFIX=ACTIONS`. `agent` in config.toml sets the default one.",
 )
 OUTSIDE_RESIDENCY = _reason(
     "outside_residency",
@@ -392,7 +393,8 @@ BEYOND_POLICY_CUT = _reason(
     12,
     Fault.NOBODY,
     "The write is dated before a policy that would refuse it, but was not known by then.",
-    "It is held: `hive cut-off list` shows it, and `hive cut-off restore` submits it again.",
+    "On the node that wrote it, `hive cut-off list` shows it, and `hive cut-off restore` submits "
+    "it again.",
 )
 APPROVAL_REQUIRED = _reason(
     "approval_required",

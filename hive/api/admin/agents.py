@@ -15,6 +15,7 @@ import trio
 from hive.api.calls.arguments import require_namespace
 from hive.api.calls.pacing import paced_map
 from hive.errors import ConfigError, StateError, StoreError
+from hive.federation.file import remedy_of
 from hive.memory.namespaces import COMMONS
 from hive.node import clocks, config
 from hive.node.credentials.public_key import parse_public_key
@@ -381,7 +382,7 @@ async def admit_own(node: Node, envelopes: Sequence[bytes]) -> None:
         )
     refused = [outcome for outcome in outcomes if outcome != "admitted"]
     if refused:
-        raise StateError(f"the new record was refused: {refused[0]}", hint="see `hive doctor`")
+        raise StateError(f"the new record was refused: {refused[0]}", hint=remedy_of(refused[0]))
 
 
 async def renew_agent(node: Node, name: str) -> View:
@@ -419,7 +420,7 @@ async def join_agent(node: Node, invite_text: str, custody: str = "") -> AgentRe
     fresh = [each for each in records if trust.signed(parse_untrusted(each).id) is None]
     refused = [outcome for outcome in await node.admit(fresh) if outcome != "admitted"]
     if refused:
-        raise StateError(f"the new record was refused: {refused[0]}", hint="see `hive doctor`")
+        raise StateError(f"the new record was refused: {refused[0]}", hint=remedy_of(refused[0]))
     letter.unlink()
     made = parse_untrusted(records[-1]).record
     assert isinstance(made, AgentRecord)

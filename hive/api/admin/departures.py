@@ -25,7 +25,7 @@ from hive.api.policy.actions import policy_action, policy_approve
 from hive.errors import ConfigError, NotPermitted, StateError
 from hive.federation.cards import ORG_KEY, ROOT_KEY
 from hive.federation.ceremony import PROPOSAL, combine_ceremony, sign_ceremony
-from hive.federation.file import issuers_of, read_revocation
+from hive.federation.file import issuers_of, read_revocation, remedy_of
 from hive.federation.requests import (
     EXPEL,
     member,
@@ -220,7 +220,7 @@ async def _admit_departure(node: Node, untrusted: bytes) -> None:
         hint = "load other revocations with `hive org admit`"
         raise ConfigError("this revocation does not retire this node's organisation", hint=hint)
     if (outcome := (await node.admit(founded.envelopes))[-1]) != "admitted":
-        raise StateError(f"the revocation was refused: {outcome}", hint="see `hive doctor`")
+        raise StateError(f"the revocation was refused: {outcome}", hint=remedy_of(outcome))
 
 
 def _require_dispensable(node: Node, org: OrgRecord) -> list[str]:

@@ -252,7 +252,7 @@ async def _seal_old_key(node: Node, name: str, key_name: str, revealed: Signer) 
     elif name != NODE and node.standbys.members():
         report["warnings"].append(
             "the old key stays valid until every standby has reported its writes; "
-            "start those that `hive doctor` names, or revoke them"
+            "start those that `hive peers` shows as absent, or revoke them"
         )
     return {
         "name": name,

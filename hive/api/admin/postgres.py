@@ -65,8 +65,8 @@ async def postgres_restore(
             raise StateError(
                 f"{absent} of the {count} entries in Postgres were not admitted; the others are "
                 "restored, and the database is unchanged",
-                hint="start the node, let it reach its peers and try again. `hive doctor` lists "
-                "the refusals, and --discard-refused deletes those entries for good",
+                hint="start the node, let it reach its peers and try again. "
+                "--discard-refused deletes those entries for good",
             )
         await trio.to_thread.run_sync(follower.mirror.take_over, last_row)
         await follower.mark_stale()  # the previous owner may have left erased rows in the files

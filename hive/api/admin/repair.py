@@ -139,7 +139,7 @@ async def recover_from(call: Call, source: LmdbReader, *, is_retirement: bool = 
         call.warnings.append(
             f"{recovered.refused_count:,} of the backup's entries were not admitted. Keep it, and "
             "repeat this when the node has reached its peers, or after the date of any that were "
-            "written under a wrong clock; `hive doctor` lists the refusals"
+            "written under a wrong clock"
         )
     if excluded:
         call.warnings.append(

@@ -42,7 +42,6 @@ from hive.node.hosts.aliases import real_namespace
 from hive.node.memories.admission import is_denial
 from hive.node.node import Node
 from hive.node.runtime.followers.graph_indexer import need_of
-from hive.protocol import refusals
 from hive.protocol.audit import RecordReads
 from hive.protocol.commands import Declined
 from hive.trust.capability import RECALL, covers_namespace
@@ -50,7 +49,6 @@ from hive.wire.ids import DeltaId, Inception
 
 _ID: Final = re.compile("[0-9a-f]{64}")
 _ID_PREFIX: Final = re.compile("[0-9A-Fa-f]{6,64}")
-_NOT_WRITABLE: Final = (refusals.STORE_FULL, refusals.STORE_FAILED, refusals.OVER_QUOTA)
 
 
 async def record_answer(
@@ -321,7 +319,7 @@ async def _record(node: Node, command: RecordReads, *, was_carried_out: bool = F
     elif isinstance(answer := await node.driver.ask(command), Declined):
         reason, detail = answer.refusal.reason, answer.refusal.detail
         cause = f"{reason.cause} ({reason.code}{': ' * bool(detail)}{detail})"
-        remedy = reason.remedy if reason in _NOT_WRITABLE else "see `hive doctor`"
+        remedy = reason.remedy
     else:
         return
     name = command.reads[0].namespace

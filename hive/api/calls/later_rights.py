@@ -7,6 +7,7 @@ from typing import Final
 
 from hive.api.calls.call import Call
 from hive.errors import HiveError, StateError
+from hive.federation.file import remedy_of
 from hive.memory.sharing import Sharing
 from hive.node.identity.agent_table import AgentFilter
 from hive.node.issuer.own_machines import personal_namespace
@@ -65,7 +66,7 @@ async def extend_agents(call: Call, personal: str, namespace: str, only: str = "
         (outcome,) = await node.admit([renewed.to_bytes()])
         if outcome != "admitted":
             raise StateError(
-                f"the record of {name} was refused: {outcome}", hint="see `hive doctor`"
+                f"the record of {name} was refused: {outcome}", hint=remedy_of(outcome)
             )
         extended.append(name)
         _send_to_standbys(node, wider)

@@ -50,7 +50,7 @@ async def compact(call: Call) -> View:
     elif eraser.may_keep_expired():
         call.warnings.append(
             "expired text may remain, because this node's clock is not confirmed; repeat this "
-            "while it runs and reaches its peers, or see `hive doctor`"
+            "while it runs and reaches its peers, or after `hive confirm-clock`"
         )
     collected = await eraser.collect()
     if collected.obstacle:

@@ -162,8 +162,8 @@ async def without_uncopied(
     copied = [group for group in matches if waiting.isdisjoint(held.delta.id for held in group)]
     if count := len(matches) - len(copied):
         call.warnings.append(
-            f"entries that have no private copy yet are not erased ({count:,}): see `hive doctor` "
-            "and repeat this, or forget them by id"
+            f"entries that have no private copy yet are not erased ({count:,}): "
+            "repeat this later, or forget them by id"
         )
     return copied
 

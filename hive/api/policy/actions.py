@@ -241,7 +241,8 @@ async def _vote(call: Call, id: str, comment: str, *, approves: bool) -> Action:
         call.warnings += exposed_conversations(call, action.proposal)
     key = node.signers.find(chain.key.digest)
     if key is None:
-        raise StateError("the approver's key is not on this node", hint="see `hive doctor`")
+        hint = "vote on the node that has it, or run `hive keys recover BACKUP`"
+        raise StateError("the approver's key is not on this node", hint=hint)
     sign = partial(signed_vote, action.id, chain, key.signer, approves=approves, comment=comment)
     vote = await trio.to_thread.run_sync(sign)
     node.approvals.check_vote(vote, call.now_ms)

@@ -108,7 +108,7 @@ class Ordering:
         error = self.unavailable(f"this node cannot reach the orderer {name}", is_uncertain)
         error.hint = (
             f"check that {name} runs, and that firewalls and NAT allow a connection between it and "
-            "this node (`hive peers`, `hive doctor`), or use a node that reaches it; revoke it if "
+            "this node (`hive peers`), or use a node that reaches it; revoke it if "
             "it is lost for good. `get` with `org` and `forget` by id need no orderer"
         )
         return error

@@ -21,6 +21,7 @@ import trio
 from hive.custody.file import StoredKey
 from hive.custody.signer import HeldKey
 from hive.errors import ConfigError, HiveError, StateError, StoreError
+from hive.federation.file import remedy_of
 from hive.lazy_dataclass import dataclass
 from hive.node import clocks
 from hive.node.home import AGENT_PREFIX, require_agent_name
@@ -411,7 +412,7 @@ class Agents:
             )
         if outcomes.count("admitted") < len(made):
             why = next(outcome for outcome in outcomes if outcome != "admitted")
-            raise StateError(f"the new record was refused: {why}", hint="see `hive doctor`")
+            raise StateError(f"the new record was refused: {why}", hint=remedy_of(why))
         return made
 
     async def _sign(self, new: NewAgent) -> Signed[AgentRecord]:
@@ -583,7 +584,7 @@ class Agents:
                 made.append(signed.to_bytes())
         if made and (refused := [each for each in await self._admit(made) if each != "admitted"]):
             message = f"an agent's new record was refused: {refused[0]}"
-            raise StateError(message, hint="see `hive doctor`")
+            raise StateError(message, hint=remedy_of(refused[0]))
         if made:
             self.table.on_change([signed.record.inception for signed in agents])
 

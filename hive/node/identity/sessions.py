@@ -65,7 +65,8 @@ class Sessions:
         )
         made = await signing.in_thread(make)
         if not await self._admits([made.to_bytes()]):
-            raise StateError(f"a session of {name!r} was refused", hint="see `hive doctor`")
+            hint = "check this machine's clock and disk, and try again"
+            raise StateError(f"a session of {name!r} was refused", hint=hint)
         if self._keyring.next_signer(key_name).public == made.record.key:
             self._keyring.stage(key_name, clocks.entropy(SEED_BYTES))
             self._keyring.promote(key_name)

@@ -14,6 +14,7 @@ from typing import Final
 import trio
 
 from hive.errors import HiveError, StateError
+from hive.federation.file import remedy_of
 from hive.node.concurrency.waiting import Failures, delays_s
 from hive.node.facades.all import Facades
 from hive.node.issuer.head_collector import HeadCollector
@@ -120,5 +121,6 @@ class CloneWatch:
         signed = await signing.run(sign_record, revocation, key)
         carried = await sized(len(seal), lambda: page_envelopes(signed.id, pages))
         if (outcomes := (await self._admit([signed.to_bytes(), *carried]))[:1]) != ("admitted",):
-            raise StateError(f"the revocation was refused: {outcomes}", hint="run `hive doctor`")
+            why = "".join(outcomes)
+            raise StateError(f"the revocation was refused: {why}", hint=remedy_of(why))
         return signed.id

@@ -172,7 +172,7 @@ async def fetch_keys(invite: Invite, request: HandoverRequest, proxy: Proxy | No
     routes = invite_routes(invite.addresses, invite.secret)
     reply = await ask_inviter(routes, request.letter, proxy, request.open)
     if not reply.sealed:
-        hint = "run `hive doctor` on that node, then repeat this command"
+        hint = "check that it still has its keys (`hive keys list` there), then repeat this command"
         raise NotPermitted("the inviting node did not hand over its keys", hint=hint)
     return request.open(reply.sealed)
 

@@ -17,7 +17,7 @@ import trio
 from hive.errors import ConfigError, HiveError, NotFound, NotPermitted, StateError
 from hive.federation.cards import Card
 from hive.federation.ceremony import combine_ceremony
-from hive.federation.file import Founded, lineage, read_federation, read_revocation
+from hive.federation.file import Founded, lineage, read_federation, read_revocation, remedy_of
 from hive.federation.invites import JoinAnswer, JoinRequest, OrgInvite
 from hive.federation.requests import (
     APPROVED,
@@ -338,7 +338,7 @@ class RequestLedger:
             made = read_federation(file, clocks.now_ms()).envelopes
         for outcome in await self.admit([each for each in made if each not in known.envelopes]):
             if outcome != "admitted":
-                raise StateError(f"the record was refused: {outcome}", hint="see `hive doctor`")
+                raise StateError(f"the record was refused: {outcome}", hint=remedy_of(outcome))
 
     def _reject(self, request: Request, reason: str, sender: str) -> Request:
         against = tuple(dict.fromkeys((*request.rejected_by, sender)))

@@ -170,7 +170,7 @@ class Channel:
         finally:
             del self._requests[number]
         if not request.reply:
-            raise TransportError("a node of the pool did not answer", hint="see `hive doctor`")
+            raise TransportError("a node of the pool did not answer", hint="see `hive peers`")
         return kind.from_body_untrusted(request.reply)
 
     def _send(

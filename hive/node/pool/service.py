@@ -46,7 +46,7 @@ class PoolUnavailable(Overloaded, QuorumNotMet):
 
     def __init__(self, message: str) -> None:
         super().__init__(message)
-        self.hint = "nothing was done; retry, or use another node. `hive doctor` here says more"
+        self.hint = "nothing was done; retry, or use another node. `hive status` shows the pool"
 
 
 class Pool:

@@ -248,7 +248,7 @@ class RelocationWriter:
         self.failures[id] = NotPermitted(
             f"neither its author nor the default agent may write {id.hex()[:12]} in {namespace} "
             "without approval",
-            hint=f"see `hive doctor`, and the policy of {namespace}",
+            hint=f"check the agents' rights, and `hive policy show {namespace}`",
         )
 
     def _may_sign(self, agent: Chain, namespace: str, kind: Kind, about: Sequence[Header]) -> bool:

@@ -135,7 +135,7 @@ def rewrite(
             with store.commit_lock:
                 _replay(new, journal.take())
                 if _outline(old) != _outline(View(new)):
-                    raise StoreError("the store's copy is incomplete", hint="run `hive doctor`")
+                    raise StoreError("the store's copy is incomplete", hint="run `hive repair`")
                 _replay(new, [[[progress, *last_writes(folder / DATA_FILE)]]])
                 new.env.sync(True)
                 before = data.stat().st_size
