@@ -14,11 +14,13 @@ from cli.main import main
 from hive import AsyncClient, ConfigError, connect, initialise
 from hive.client.signing.key_file import AgentKey
 from hive.node.hosts.repositories import repository_of
+from hive.node.reporting.findings import Code
 from hive.paths import read_path
 from hive.search.models import cache_directory
 from simulations.sweeps.scenario import load
 from tests.support.cli.shell import Laptop, done, typed
 from tests.support.hosts.repositories import repository
+from tests.support.node.remedies import HomeRemedy
 
 
 @pytest.fixture
@@ -68,18 +70,22 @@ def test_every_command_that_takes_a_path_expands_it():
             assert isinstance(command, HiveCommand), command.name
 
 
-def test_a_home_in_a_folder_named_tilde_opens_and_doctor_has_a_safe_remedy(user):
+@pytest.mark.integration
+@pytest.mark.remedy(Code.HOME_IN_TILDE_FOLDER)
+def test_a_home_in_a_folder_named_tilde_opens_and_doctor_has_a_safe_remedy(user, forked_nodes):
     initialise("~/.hive")
-    initialise(stray := Path.cwd() / "~/.hive")
+    initialise(stray := Path.cwd() / "~/.hive", listen="127.0.0.1:0")
     done("remember stray --home ./~/.hive")
     assert "stray" in done("list --home ~/.hive").stdout
     for options in ("", "--home ~/.hive"):
         findings = json.loads(done(f"doctor --json {options}").stdout)["findings"]
         (finding,) = [each for each in findings if each["code"] == "home_in_tilde_folder"]
         assert f"mv {shlex.quote(str(stray))} " in finding["remedy"]
+    remedy = HomeRemedy(stray, Code.HOME_IN_TILDE_FOLDER)
+    done(f"up --detach --home {stray}")
+    remedy.run("hive down")
     stray.rename(user / "moved")
-    done("remember more --home ~/moved")
-    assert "tilde" not in done("doctor --home ~/moved").stdout
+    remedy.clears(on="~/moved")
 
 
 def test_a_user_without_a_home_folder_needs_only_hive_home(user, tmp_path, monkeypatch):

@@ -1,12 +1,16 @@
 """Upgrades a federation in which the release leaked private data and obeyed a foreign forget."""
 
+import json
+
 import pytest
 
 from hive import HiveError, connect
+from hive.node.reporting.findings import Code
 from hive.testbed.loopback import free_addresses
 from tests.compatibility.release import CURRENT, eventually
 from tests.support.cli.shell import Laptop
 from tests.support.node.node_world import bytes_under
+from tests.support.node.remedies import HomeRemedy
 
 
 def call(world, node, operation, **arguments):
@@ -26,6 +30,7 @@ def findings(world, node):
 
 
 @pytest.mark.slow
+@pytest.mark.remedy(Code.FOREIGN_DATA)
 def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, released_federation):
     world = released_federation
 
@@ -67,9 +72,11 @@ def test_upgrade_keeps_erasures_and_foreign_data_until_it_is_purged(release, rel
     world.stop("bell")
     assert "--yes" in bell.type("purge").stderr
     assert b"41 million" in bytes_under(bell.home)
-    assert bell.ask("purge", "--yes")["namespaces"] == {"acme/board": 3}
+    remedy = HomeRemedy(bell.home, Code.FOREIGN_DATA)
+    assert json.loads(remedy.run("hive purge", "--yes --json"))["namespaces"] == {"acme/board": 3}
     world.start("bell")
-    assert "foreign_data" not in findings(world, "bell")
+    eventually(lambda: call(world, "bell", "status")["freshness"]["is_fresh"])
+    remedy.clears(namespace="bell")
     assert state(world, "bell", shared) == "live"
     left = bytes_under(bell.home)
     for trace in (b"million", b"acme/board", bytes.fromhex(leaked), bytes.fromhex(dropped)):

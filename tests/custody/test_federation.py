@@ -22,11 +22,13 @@ from hive.node.first_node import open_founder
 from hive.node.home import Home, initialise
 from hive.node.issuer.enrolment import join
 from hive.node.monitoring.prometheus import exposition
+from hive.node.reporting.findings import Code
 from hive.node.trust import signing
 from simulations.benchmarks.fixtures.softhsm import PIN, URI
 from tests.support.cli.shell import done, typed
 from tests.support.custody.key_stores import secret_file
 from tests.support.node.node_world import HOUR_MS, Skew, address, federation, living, settled, until
+from tests.support.node.remedies import HomeRemedy
 
 slow = pytest.mark.slow
 
@@ -291,6 +293,7 @@ def test_a_node_writes_while_vault_hangs(vault_server):
 
 
 @slow
+@pytest.mark.remedy(Code.CUSTODY_LOCKED)
 def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
     def hive(line, pin):
         with secret_file(Path("given"), pin).open() as file:
@@ -306,11 +309,9 @@ def test_a_detached_node_takes_its_pin_from_a_descriptor(softhsm):
         done("remember otter")
         done("down")
         assert "wrong PIN" in hive("up --detach", "wrong").stderr
-        diagnosis = typed("doctor").stdout
-        assert "custody_locked" in diagnosis
-        assert "hive keys unlock" in diagnosis
-        assert hive("keys unlock", PIN).returncode == 0
-        done("remember beaver")
+        remedy = HomeRemedy("home", Code.CUSTODY_LOCKED)
+        assert hive(remedy.printed("hive keys unlock").removeprefix("hive "), PIN).returncode == 0
+        remedy.clears()
     finally:
         typed("down")
     assert hive("remember heron", PIN).returncode == 0

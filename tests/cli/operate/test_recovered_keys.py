@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from hive.node.home import Home
+from hive.node.reporting.findings import Code
 from tests.support.node.node_world import address, eventually
 
 pytestmark = pytest.mark.integration
@@ -94,6 +95,7 @@ def test_a_running_node_reports_a_recovered_key_that_cannot_be_rotated(world):
     assert recovered["rotations_since"] == {"org": 1}
 
 
+@pytest.mark.remedy(Code.AGENT_KEY_OUTDATED, Code.ORG_KEY_OUTDATED)
 def test_doctor_reports_rotations_that_only_a_partner_remembers(world):
     def outdated():
         findings = json.loads(world.type("acme", "doctor --json").stdout)["findings"]

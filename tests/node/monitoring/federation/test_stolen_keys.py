@@ -7,6 +7,7 @@ import shutil
 import pytest
 
 from hive.node.issuer.service import IssuerService
+from hive.node.reporting.findings import Code
 from hive.trust.identity.held_keys import keys_of_node
 from simulations.nodes import homes
 from tests.cli.threaded_nodes import world as cli  # noqa: F401
@@ -62,6 +63,7 @@ def move(nodes, home, command):
     return moved
 
 
+@pytest.mark.remedy(Code.ROOT_KEY_STOLEN)
 def test_a_lone_company_ends_a_theft_with_a_move(cli):  # noqa: F811
     cli.start()
     cli.ask("acme", "remember 'Pump seven leaks'")
@@ -114,6 +116,7 @@ def test_a_root_holder_expels_a_member_whose_only_node_was_stolen(cli):  # noqa:
     cli.ask("bell", "remember 'After the theft'")
 
 
+@pytest.mark.remedy(Code.ORG_KEY_STOLEN)
 def test_the_other_root_holders_remove_a_stolen_root_key(cli):  # noqa: F811
     cli.start()
     cli.enrol("bell")
@@ -143,6 +146,7 @@ def test_the_other_root_holders_remove_a_stolen_root_key(cli):  # noqa: F811
     cli.ask("acme", "remember 'After the theft'")
 
 
+@pytest.mark.remedy(Code.AGENT_KEY_STOLEN, Code.ISSUER_KEY_STOLEN)
 def test_the_printed_commands_replace_the_keys_of_a_stolen_standby(cli):  # noqa: F811
     cli.start()
     cli.ask("acme", "agent issue app")

@@ -7,6 +7,13 @@ from tests.support.node.remedies import Remedy, remedy_of
 ACME = "acme-1"
 
 
+async def replace_the_voter(world):
+    """A restored node has a new identity, which does not vote."""
+    remedy = await Remedy.of(world, ACME, Code.NO_LEASE)
+    await remedy.run("hive governance reset", "--yes")
+    await remedy.clears()
+
+
 @remedy_of(Code.FIRST_CATCH_UP, names=(ACME, "acme-2"))
 async def test_a_restored_node_stops_waiting_for_a_retired_one(world):
     await world.remove("acme-2")
@@ -16,6 +23,7 @@ async def test_a_restored_node_stops_waiting_for_a_retired_one(world):
     await world.advance(40)
     remedy = await Remedy.of(world, ACME, Code.FIRST_CATCH_UP)
     await remedy.run("hive retire", "--yes", NAME="acme-2")
+    await replace_the_voter(world)
     await remedy.clears()
 
 
@@ -28,6 +36,7 @@ async def test_a_restored_node_stops_waiting_for_an_absent_partner(world):
     await world.advance(40)
     remedy = await Remedy.of(world, ACME, Code.FIRST_CATCH_UP)
     await remedy.run("hive confirm-revocations", "--yes")
+    await replace_the_voter(world)
     await remedy.clears()
 
 

@@ -1,14 +1,18 @@
 """The remedies for refused writes.
 
-`hive doctor` notes an earlier refusal until the node restarts. Those tests therefore repeat the
-refused call, and then stop the node.
+`hive doctor` notes a peer's refused write until the node restarts, so those tests stop the node.
+A refusal that concerns only one call is no finding, and its remedy is the error's hint.
 """
+
+from unittest.mock import patch
 
 import pytest
 
 from hive.errors import Refused
 from hive.node.monitoring.writes import COPIED_STORE
 from hive.protocol import refusals
+from hive.protocol.policy.watermark_proofs import WatermarkProofs
+from hive.protocol.state.watermarks import Coverage
 from simulations.nodes import homes
 from simulations.nodes.pools.templates import reconfigure
 from tests.node.network.test_hostile_peer import Hostile, after
@@ -16,6 +20,11 @@ from tests.support.node.remedies import Remedy, remedy_of, type_command
 
 ACME = "acme-1"
 WRITER = "acme-2"
+NEEDS_APPROVAL = """namespace = "acme/deals"
+[approval]
+approvers = ["acme/legal"]
+actions = ["write"]
+"""
 
 
 @remedy_of(refusals.NOT_COVERED, names=(ACME,))
@@ -23,7 +32,8 @@ async def test_an_agent_gets_the_right_that_it_lacks(world):
     await type_command(world, ACME, "hive agent issue scribe --allow commons=remember,recall")
     await reconfigure(world, ACME, agent="scribe")
     remedy = await Remedy.of(world, ACME, refusals.NOT_COVERED)
-    await remedy.run("hive agent issue", "scribe --allow acme=remember,recall")
+    await remedy.run("hive agent issue", NAME="clerk", **{"PREFIX=ACTIONS": "acme=remember,recall"})
+    await reconfigure(world, ACME, agent="clerk")
     await remedy.clears()
 
 
@@ -33,6 +43,7 @@ async def test_an_expired_agent_is_renewed(world):
     world.machines[ACME].clock.error_us = 2 * 3_600 * 1_000_000
     remedy = await Remedy.of(world, ACME, refusals.LEAF_NOT_VALID)
     await remedy.run("hive agent renew", NAME="brief")
+    await world.advance(30)
     await world.call(ACME, "remember", "brief", text="Renewed")
     await remedy.clears()
 
@@ -81,17 +92,15 @@ async def test_an_agent_that_forked_its_log_gets_a_new_key(world):
 @remedy_of(refusals.APPROVAL_REQUIRED, names=(ACME,))
 async def test_a_held_write_is_approved(world):
     await world.call(ACME, "agent_issue", name="legal")
-    source = 'namespace = "acme/deals"\n[approval]\napprovers = ["acme/legal"]\nactions = ["write"]'
-    await world.call(ACME, "policy_propose", source=source, approve=True)
+    await world.call(ACME, "policy_propose", source=NEEDS_APPROVAL, approve=True)
     await world.settle()
-    with pytest.raises(Refused, match="approval_required"):
+    with pytest.raises(Refused, match="approval_required") as refused:
         await world.call(ACME, "remember", text="Sold 40 lots", namespace="acme/deals")
-    remedy = await Remedy.of(world, ACME, refusals.APPROVAL_REQUIRED)
+    remedy = Remedy(world, ACME, refusals.APPROVAL_REQUIRED, refused.value.hint)
     (action,) = (await world.call(ACME, "policy_pending"))["actions"]
     assert action["id"][:12] in await remedy.run("hive policy pending")
     await remedy.run("hive policy approve", action["id"], "--agent legal")
     assert (await world.call(ACME, "recall", text="lots"))["hits"]
-    await world.stop(ACME)
     await remedy.clears()
 
 
@@ -101,30 +110,33 @@ async def test_a_memory_from_the_future_is_replaced_by_a_copy(world):
     await world.machines[ACME].set_clock(0.4, restart=True)
     original = await world.call(ACME, "remember", "scribe", text="Pump seven leaks")
     await world.machines[ACME].set_clock(0, restart=True)
-    with pytest.raises(Refused, match="parent_ahead"):
+    with pytest.raises(Refused, match="parent_ahead") as refused:
         await world.call(ACME, "update", id=original["id"], text="Pump seven is repaired")
-    remedy = await Remedy.of(world, ACME, refusals.PARENT_AHEAD)
+    remedy = Remedy(world, ACME, refusals.PARENT_AHEAD, refused.value.hint)
     copy = await world.call(ACME, "remember", text="Pump seven leaks")
     await remedy.run("hive forget", "--yes", ID=original["id"])
     await world.call(ACME, "update", id=copy["id"], text="Pump seven is repaired")
-    await world.stop(ACME)
     await remedy.clears()
 
 
 @remedy_of(refusals.BEYOND_POLICY_CUT, names=(ACME, WRITER))
 async def test_a_write_that_missed_a_policy_is_submitted_again(world):
-    await world.snapshot(WRITER)
-    source = 'namespace = "acme/deals"\nretention_days = 365'
-    await world.call(ACME, "policy_propose", source=source, approve=True)
-    await world.advance(20)
-    await world.crash(WRITER)
+    await world.call(ACME, "agent_issue", name="legal")
     world.partition(WRITER)
-    await world.revert(WRITER)
     held = await world.call(WRITER, "remember", text="Sold 40 lots", namespace="acme/deals")
-    await world.settle()
+    await world.call(ACME, "policy_propose", source=NEEDS_APPROVAL, approve=True)
+    # A late write counts once its node has proved the date. A backdated one has no such proof.
+    with patch.object(WatermarkProofs, "coverage", return_value=Coverage(0, False)):
+        await world.advance(200)
+        await world.settle()
+        await world.advance(20)
     remedy = await Remedy.of(world, ACME, refusals.BEYOND_POLICY_CUT)
-    assert held["id"][:12] in await remedy.run("hive cut-off list")
-    await remedy.run("hive cut-off restore", held["id"])
+    assert held["id"][:12] in await remedy.run("hive cut-off list", on=WRITER)
+    await remedy.run("hive cut-off restore", held["id"], on=WRITER)
+    await world.advance(5)
+    (action,) = (await world.call(ACME, "policy_pending"))["actions"]
+    await world.call(ACME, "policy_approve", "legal", id=action["id"])
+    await world.advance(20)
     assert (await world.call(ACME, "recall", text="lots"))["hits"]
     await world.stop(ACME)
-    await remedy.clears(namespace="acme/deals")
+    await remedy.clears()
