@@ -361,16 +361,23 @@ def _chose_to_share(sharing: Sharing, facts: Facts) -> bool:
     return bool(sharing.changed_ms) and not has_stopped
 
 
-def _notice(state: State, name: str, namespace: str) -> str:
-    """It names the commands if the pause does not end by itself, and they can end it."""
+def pause_cause(state: State, name: str, namespace: str) -> str:
     cause = _PAUSE_CAUSES[state].format(namespace=namespace)
-    notice = f"New memories of the project {name} stay private, because {cause}."
+    return f"New memories of the project {name} stay private, because {cause}."
+
+
+def pause_remedy(state: State, namespace: str) -> str:
+    """The commands that end a pause; "" if it ends by itself, or if they cannot end it."""
     if Event.CAUGHT_UP in TRANSITIONS[state] or Event.SHARE not in TRANSITIONS[state]:
-        return notice
+        return ""
     return (
-        f"{notice} In the repository, `hive mcp share --namespace {namespace}` shares them, and "
+        f"In the repository, `hive mcp share --namespace {namespace}` shares them, and "
         "`hive mcp share --undo` keeps them private."
     )
+
+
+def _notice(state: State, name: str, namespace: str) -> str:
+    return f"{pause_cause(state, name, namespace)} {pause_remedy(state, namespace)}".rstrip()
 
 
 def project_in(sharing: Sharing, facts: Facts) -> Project:

@@ -3,20 +3,26 @@
 from __future__ import annotations
 
 from pathlib import Path
+from typing import Final
 
+from hive.memory.sharing import State, pause_cause, pause_remedy, project_in, state_of
 from hive.node.hosts.aliases import alias_notice, hidden_namespaces, real_namespace
-from hive.node.hosts.bindings import project_of
+from hive.node.hosts.bindings import facts_of
 from hive.node.hosts.capture_failures import FOLDER, failures
 from hive.node.node import Node
 from hive.node.reporting.findings import Code, Finding
 
+_AWAIT_REMEDY: Final = "Start the machines that it waits for. The pause then ends by itself."
+_DEPARTED_REMEDY: Final = "Follow the remedy for the departure."
+
 
 def findings(node: Node) -> list[Finding]:
     found = []
+    facts = facts_of(node, node.settings.namespace)
     for entry in node.projects.current:
-        if (project := project_of(node, entry, node.settings.namespace)).is_paused:
-            remedy = "Run `hive mcp share` in the project's repository."
-            found.append(Code.SHARING_PAUSED.finding(project.notice, remedy, entry.name))
+        if (state := state_of(entry.sharing, facts)).is_paused:
+            namespace = project_in(entry.sharing, facts).paused
+            found.append(_pause_finding(state, entry.name, namespace))
     for name in hidden_namespaces(node):
         cause, remedy = alias_notice(name, real_namespace(node, name))
         # The person may have declined that namespace, and then nothing needs repair.
@@ -28,6 +34,12 @@ def findings(node: Node) -> list[Finding]:
         )
         found.append(Code.RELOCATION_DELAYED.finding(cause, failure.hint, str(failure)))
     return found
+
+
+def _pause_finding(state: State, name: str, namespace: str) -> Finding:
+    otherwise = _DEPARTED_REMEDY if state is State.PAUSED_DEPARTED else _AWAIT_REMEDY
+    remedy = pause_remedy(state, namespace) or otherwise
+    return Code.SHARING_PAUSED.finding(pause_cause(state, name, namespace), remedy, name)
 
 
 def capture_findings(home: Path) -> list[Finding]:

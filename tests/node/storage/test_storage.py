@@ -20,12 +20,14 @@ from hive.errors import ConfigError, HiveError, Refused, StoreError, Unauthentic
 from hive.node.config import write
 from hive.node.credentials.tokens import TABLE_FILE, StoredToken, TokenTable
 from hive.node.home import NODE, Home, initialise
+from hive.node.reporting.findings import Code
 from hive.protocol.ports import PutMeta
 from hive.store.errors import DiskFull
 from hive.store.lmdb.schema import meta_key
 from hive.store.lmdb.store import DATA_FILE, LmdbStore
 from tests.support.node.node_processes import FailedToStart, Process
 from tests.support.node.node_world import eventually, living, run, until
+from tests.support.node.remedies import HomeRemedy
 
 Start = Callable[..., Process]
 PAGE = "otter " * 5_000
@@ -130,6 +132,23 @@ def test_a_disk_quota_refuses_writes_and_the_node_resumes_once_there_is_space(
         goes_on(client, kept)
     assert process.stop() == 0
     assert "Traceback" not in process.stderr
+
+
+@pytest.mark.integration
+@pytest.mark.remedy(Code.STORE_FAILED)
+def test_a_home_whose_disk_keeps_failing_is_repaired_on_another_disk(
+    home: Home, start: Start, tmp_path: Path
+) -> None:
+    process = start(home, file_bytes_max=4 << 20)
+    with process.client() as client:
+        kept, _ = fill(client)
+    remedy = HomeRemedy(home.path, Code.STORE_FAILED)
+    process.stop()
+    copy = shutil.copytree(home.path, tmp_path / "other-disk")
+    remedy.run("hive repair", on=copy)
+    remedy.clears(on=copy)
+    with connect(copy) as client:
+        assert all(client.call("show", id=each)["state"] == "live" for each in kept)
 
 
 def leave_free(disk: Path, free_bytes: int) -> Path:

@@ -12,9 +12,11 @@ import pytest
 from hive.errors import StoreError
 from hive.node import config
 from hive.node.home import Home, initialise
+from hive.node.reporting.findings import Code
 from simulations.benchmarks.fixtures.postgres import temporary_server
 from tests.compatibility.release import eventually
 from tests.support.cli.shell import Laptop
+from tests.support.node.remedies import HomeRemedy
 from tests.support.postgres.postgres_world import is_in_files, sql
 
 pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("forked_nodes")]
@@ -107,6 +109,7 @@ def test_a_failover_to_a_lagging_standby_repeats_the_erasure(postgres_server, tm
         assert sql(standby.url(), "SELECT pg_relation_filenode('hive.deltas')") == files
 
 
+@pytest.mark.remedy(Code.POSTGRES_CANNOT_ERASE)
 def test_a_role_that_may_not_vacuum_gets_no_receipt(postgres_server, tmp_path):
     sql(postgres_server.url(), "CREATE DATABASE plain ENCODING SQL_ASCII TEMPLATE template0")
     admin = postgres_server.url("plain")
@@ -123,7 +126,7 @@ def test_a_role_that_may_not_vacuum_gets_no_receipt(postgres_server, tmp_path):
     home = Home(hive.home)
     config.write(home.config_file, home.settings(postgres_url=admin.replace("hive:", "clerk:")))
     with running(hive):
-        eventually(lambda: "postgres_cannot_erase" in findings(hive))
+        remedy = HomeRemedy(hive.home, Code.POSTGRES_CANNOT_ERASE)
         hive.ask("forget", id)
         failed = hive.type("compact")
         assert (failed.exit_code, "did not rewrite hive.entries" in failed.stderr) == (5, True)
@@ -131,10 +134,10 @@ def test_a_role_that_may_not_vacuum_gets_no_receipt(postgres_server, tmp_path):
 
         assert "ALTER DATABASE name OWNER TO role" in failed.stderr
         sql(admin, "ALTER DATABASE plain OWNER TO clerk")
-        hive.ask("compact")
+        remedy.run("hive compact")
         assert is_confirmed(hive, id)
         assert not is_in_files(postgres_server, admin, b"ZEBRASECRET")
-        assert "postgres_cannot_erase" not in findings(hive)
+        remedy.clears()
 
 
 def test_a_missing_synchronous_standby_is_an_outage(url, tmp_path):

@@ -13,10 +13,12 @@ import trio
 from hive.errors import NotYetDurable, StoreError
 from hive.node import clocks, config
 from hive.node.home import Home, initialise
+from hive.node.reporting.findings import Code
 from hive.protocol.ports import Truncate
 from tests.api.cut_off.test_cut_off import scene_in
 from tests.support.cli.shell import Laptop
 from tests.support.node.node_world import HOUR_MS, Skew, living, run, until
+from tests.support.node.remedies import HomeRemedy
 from tests.support.postgres.postgres_world import is_in_files, sql
 
 pytestmark = pytest.mark.slow
@@ -147,6 +149,7 @@ def test_a_restore_brings_back_the_read_log(home, postgres_url, tmp_path):
     assert hive.ask("verify", file)["read_count"] == 2
 
 
+@pytest.mark.remedy(Code.POSTGRES_FAILED)
 def test_erasure_waits_for_a_database_whose_url_is_no_longer_set(home):
     hive = Laptop(home.path)
     id = hive.ask("remember", SECRET, "--durability", "audit")["id"]
@@ -154,9 +157,10 @@ def test_erasure_waits_for_a_database_whose_url_is_no_longer_set(home):
     configure(home, postgres_url="")
     hive.ask("forget", id)
     assert not hive.ask("forget", "--status", id)["confirmed"]
-    assert "hive postgres detach" in hive.type("doctor", "--json").stdout
-    hive.ask("postgres", "detach")
+    remedy = HomeRemedy(home.path, Code.POSTGRES_FAILED)
+    remedy.run("hive postgres detach")
     assert hive.ask("forget", "--status", id)["confirmed"]
+    remedy.clears()
 
 
 def test_retention_and_removed_logs_reach_the_database(home, postgres_url, monkeypatch):

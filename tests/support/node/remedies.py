@@ -23,6 +23,7 @@ from click.testing import CliRunner
 
 from cli.common.session import Session
 from cli.main import main
+from cli.mcp.connection import LocalNode
 from hive.client.client import Client
 from hive.protocol.refusals import Reason
 from simulations.nodes.world import run_world
@@ -63,7 +64,11 @@ async def type_command(world, node, line, stdin=None):
     def sleep(seconds):
         trio.from_thread.run(trio.sleep, seconds)
 
+    def ensure_running(*_, **__):
+        trio.from_thread.run(machine.start)
+
     with ExitStack() as stack:
+        stack.enter_context(patch.object(LocalNode, "ensure", ensure_running))
         stack.enter_context(patch.object(Session, "_connect", lambda *_: Client(_Link(machine))))
         stack.enter_context(patch.object(Session, "_join_peers", lambda _: None))
         stack.enter_context(patch.object(Session, "is_node_running", lambda *_: machine.is_running))

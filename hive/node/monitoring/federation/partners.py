@@ -30,7 +30,10 @@ def expiring(node: Node, now_ms: int) -> dict[str, int]:
 
 def remedy(name: str, has_expired: bool) -> str:
     """How the root's holders renew a partner."""
-    text = f"Run `hive org extend {name}`, as must enough of any other root holders."
+    text = (
+        f"Run `hive org extend {name}`, as must enough of any other root holders. One whose root "
+        f"key is offline then runs `hive org approve {name} --fingerprint FINGERPRINT --dir DIR`."
+    )
     if has_expired:
         text += " If it runs an earlier release, also send it `hive org export -o FILE` to admit."
     return text

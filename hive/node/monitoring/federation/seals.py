@@ -15,7 +15,7 @@ def findings(node: Node) -> list[Finding]:
         Code.SEAL_UNKNOWN.finding(
             cause="This node lacks pages of a seal. It neither accepts nor cuts their logs.",
             remedy="Start the node that made the revocation, or any node that has its pages, "
-            "or load the revocation's file here with `hive org admit`.",
+            "or load the revocation's file here with `hive org admit FILE`.",
             detail=f"revocation {id.hex()[:12]}: {count} of {roots[id].page_count} are missing",
         )
         for id, count in list(node.facades.seals.missing_counts().items())[:SHOWN_COUNT_MAX]

@@ -88,8 +88,8 @@ def _replaced_store_findings(node: Node) -> list[Finding]:
         Code.REPLACED_STORES.finding(
             cause="A restore, a move or an interrupted backup left data in this home that forgets "
             "do not reach.",
-            remedy="A previous store may have the last copy of a write: run `hive repair "
-            "--from` with it. If it is too damaged to open, wait until every peer has connected "
+            remedy="A previous store may have the last copy of a write: run `hive repair --from "
+            "PATH` with it. If it is too damaged to open, wait until every peer has connected "
             "and nothing is missing. Then remove these paths.",
             detail=", ".join(map(str, replaced)),
         )
