@@ -12,7 +12,7 @@ from hive.node.reporting.findings import Code
 from hive.protocol import refusals
 from tests.cli.threaded_nodes import world as nodes  # noqa: F401
 from tests.node.node_damage import disk_of
-from tests.support.node.node_operator import ask, founded, joined, remember, shows, typed
+from tests.support.node.node_operator import founded, joined, remember, shows, typed
 from tests.support.node.node_world import address, eventually
 from tests.support.node.remedies import HomeRemedy
 
@@ -120,7 +120,7 @@ def test_a_node_finds_its_peer_at_a_new_address(nodes):  # noqa: F811
     nodes.down("writer")
     try:
         remedy.run("hive up --bootstrap", "--detach", **{"HOST:PORT": moved})
-        ask(writer, "remember", "Pump seven leaks", "--durability", "quorum:2")
+        remember(writer, "Pump seven leaks", "--durability", "quorum:2")
         remedy.clears()
     finally:
         typed(writer, "down")
