@@ -5,18 +5,52 @@
 
 from __future__ import annotations
 
+import importlib
 import re
 import sys
 from collections import Counter
 from pathlib import Path
 
-from hive.node.monitoring import doctor
+import pytest
+
+from hive.node.monitoring import doctor, writes
 from hive.node.reporting.findings import Code
 from hive.node.reporting.manual_remedies import MANUAL_REMEDIES
-from tests.support.node.remedy_commands import is_wrongly_manual
+from hive.protocol import refusals
+from tests.support.node.remedies import label_of
+from tests.support.node.remedy_commands import MANUAL_LABELS, fixes_in, is_wrongly_manual
 
 ROOT = Path(__file__).resolve().parents[2]
 LABELS = {code.label for code in Code}
+
+
+def remedy_marks():
+    """The `remedy` marks of all test functions, whichever of them this session has selected."""
+    for path in sorted(ROOT.glob("tests/**/test_*.py")):
+        if not re.search(r"remedy(_of)?\(", path.read_text(encoding="utf-8")):
+            continue  # importing every test would take many seconds
+        module = importlib.import_module(".".join(path.relative_to(ROOT).with_suffix("").parts))
+        for name, test in vars(module).items():
+            marks = getattr(test, "pytestmark", ()) if name.startswith("test_") else ()
+            yield from (mark for mark in marks if mark.name == "remedy")
+
+
+@pytest.fixture(scope="module")
+def run_labels():
+    return {label_of(code) for mark in remedy_marks() for code in mark.args}
+
+
+@pytest.mark.integration
+def test_the_remedy_of_each_finding_is_either_run_or_manual(run_labels):
+    assert sorted(LABELS - run_labels - MANUAL_LABELS) == []
+    assert sorted(run_labels & MANUAL_LABELS) == []
+
+
+@pytest.mark.integration
+def test_the_remedy_of_each_refusal_is_run_if_it_names_a_fix(run_labels):
+    own = (value for value in vars(writes).values() if isinstance(value, refusals.Reason))
+    reasons = (*refusals.REASONS.values(), *own)
+    assert sorted({reason.code for reason in reasons if fixes_in(reason.remedy)} - run_labels) == []
 
 
 def test_a_manual_remedy_has_one_reason():
