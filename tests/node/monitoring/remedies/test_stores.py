@@ -61,7 +61,7 @@ def test_a_retired_node_returns_in_a_new_home_with_its_last_write(nodes):  # noq
     remember(writer, TEXT)
     nodes.down("writer")
     nodes.up("acme")
-    nodes.ask("acme", "retire writer --yes")
+    nodes.ask("acme", "revoke writer --reason retired --yes --wait 1")
     nodes.up("writer")
     remedy = HomeRemedy("writer", refusals.REVOKED)  # `doctor` shows it in place of the outage
     (outage,) = fleet.outage_findings(nodes.nodes["writer"])
@@ -70,8 +70,8 @@ def test_a_retired_node_returns_in_a_new_home_with_its_last_write(nodes):  # noq
     nodes.down("writer")
     invite = nodes.ask("acme", "invite returned --writer")["invite"]
     remedy.run("hive join", invite, "--listen", address(), on="returned")
-    remedy.run("hive retire", "--yes", on="acme", NAME="writer", HOME="writer")
     nodes.up("returned")
     nodes.settle()
+    remedy.run("hive retire", "--yes", on="acme", NAME="writer", HOME="writer")
     remedy.clears(on="returned")
     eventually(lambda: TEXT in nodes.type("returned", "list").stdout, "the write has arrived")
