@@ -71,6 +71,8 @@ class Network(LoopbackNetwork):
         """The hosts that are distant or slow."""
         self.hidden: dict[str, set[str]] = {}
         """The hosts that accept no connections, each with the hosts that it has sent to."""
+        self.reboot_counts: Counter[str] = Counter()
+        """By host. A reboot loses what the host's stalled streams have yet to deliver."""
         self._cuts: set[tuple[str, str]] = set()
         self._sides: dict[str, int] = {}
         self._side_numbers = itertools.count()
@@ -171,6 +173,7 @@ class _StreamEnd(trio.abc.Stream):
 
     def __init__(self, host: Host) -> None:
         self._host, self._network = host, host.network
+        self._reboot_count = host.network.reboot_counts[host.ip]
         self._sent: list[bytes] = []
         self._in_transit: deque[bytes] = deque()
         self._received: deque[bytes] = deque()
@@ -230,8 +233,10 @@ class _StreamEnd(trio.abc.Stream):
 
     def deliver(self) -> None:
         stalled, now_s = self._network.stalled, trio.current_time()
+        has_rebooted = self._network.reboot_counts[self._host.ip] > self._reboot_count
+        is_buffer_lost = has_rebooted and self in stalled
         since_s = stalled.pop(self, now_s)
-        if now_s - since_s > STALL_S_MAX:
+        if is_buffer_lost or now_s - since_s > STALL_S_MAX:
             self.close()
             self._sent = [b""]
         if not self._network.connects(self._host.ip, self.other._host.ip):

@@ -263,8 +263,12 @@ class World:
         self._snapshots[node] = self.machines[node].home.image()
 
     async def revert(self, node: str) -> None:
-        """Kills the node, and starts it from its last snapshot or else its disk at the start."""
+        """Reboots the machine from its last snapshot, or else from its disk at the start.
+
+        Unlike a crash, this also loses what the node has sent into a partition.
+        """
         await self.crash(node)
+        self._network.reboot_counts[self.machines[node].ip] += 1
         self.machines[node].home.restore(self._snapshots[node])
         await self.restart(node)
 

@@ -102,6 +102,21 @@ def test_a_reverted_node_keeps_its_identity_and_heals_its_fork(in_world):
     in_world(scenario, names=PAIR)
 
 
+@pytest.mark.parametrize(("fault", "expected"), [("crash", ["a"]), ("revert", [])])
+def test_a_stalled_stream_outlives_a_crash_but_not_a_revert(in_world, fault, expected):
+    async def scenario(world):
+        world.partition("acme-1")
+        await write(world, "acme-1", "a")
+        await world.advance(1)
+        await getattr(world, fault)("acme-1")
+        await world.crash("acme-1")
+        world.heal()
+        await world.advance(1)
+        assert await texts(world, "bell-1") == expected
+
+    in_world(scenario, names=PAIR)
+
+
 def test_revocations_cut_off_what_the_issuer_has_not_seen(in_world):
     @in_world
     async def _(world):
