@@ -18,6 +18,7 @@ from hive.node.issuer.handover import CommonSettings
 from hive.node.issuer.messages import PROMOTION
 from hive.node.issuer.own_machines import personal_namespace
 from hive.node.issuer.standby import STANDBY_META
+from hive.node.monitoring.federation.clones import unkept_restore
 from hive.node.node import Node
 from hive.node.relay.routes import invite_routes
 from hive.protocol.ports import PutMeta
@@ -74,6 +75,8 @@ async def mark_own_record(node: Node) -> None:
     """Renews this node's record with the mark that its stored role calls for."""
     if is_full_standby(node.trust, node.own.org, node.own.inception):
         return
+    if unkept := unkept_restore(node):
+        raise StateError("this node was restored from a retired identity", hint=unkept["remedy"])
     await trio.sleep(_CLOCK_TICK_S)  # a record replaces only one that starts earlier
     await node.renewer.renew_what_is_due()
     if not is_full_standby(node.trust, node.own.org, node.own.inception):

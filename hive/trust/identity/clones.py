@@ -6,7 +6,8 @@ ignored by older releases. Revoking the source does not by itself invalidate the
 releases reach the same verdicts. Instead, issuers refuse to renew the clone and revoke it.
 
 A revocation can exempt a clone, such as the restored node that replaces its subject. It names the
-clone in a seal entry that matches no log.
+clone in a seal entry that matches no log. An issuer that is restored from a backup of a retired
+identity is a clone that the retirement could not name. It exempts itself by retiring it again.
 """
 
 from __future__ import annotations
@@ -105,16 +106,34 @@ def retirements_of_sources(trust: TrustState, clone: Signed[NodeRecord]) -> list
 
 
 def source_revocation(trust: TrustState, clone: NodeRecord) -> RevocationRecord | None:
-    """A revocation of one of the sources that does not exempt this clone."""
-    for signed in trust.records_of(RevocationRecord) if sources_of(clone) else ():
-        record = signed.record
-        assert isinstance(record, RevocationRecord)
-        subject = Source(record.subject, record.generation)
-        if record.org == clone.org and descends(clone, subject, record.reason, kept_by(record)):
-            signer = trust.signed(RecordId(record.signer_record))
-            if signer and isinstance(signer.record, IssuerRecord | OrgRecord):
-                return record
+    """A revocation of one of the sources that does not exempt this clone.
+
+    If a source was retired several times, an exemption in any of those retirements counts.
+    """
+    if not sources_of(clone):
+        return None
+    revocations = _revocations_by_issuers(trust, clone.org)
+    kept_after_retirement: dict[bytes, list[bytes]] = {}
+    for record in revocations:
+        if record.reason == RETIRED:
+            kept_after_retirement.setdefault(record.subject, []).extend(kept_by(record))
+    for record in revocations:
+        is_retirement = record.reason == RETIRED
+        kept = kept_after_retirement[record.subject] if is_retirement else kept_by(record)
+        if descends(clone, Source(record.subject, record.generation), record.reason, kept):
+            return record
     return None
+
+
+def _revocations_by_issuers(trust: TrustState, org: bytes) -> list[RevocationRecord]:
+    """The revocations that an organisation has signed with an issuer key or its own keys."""
+    return [
+        record
+        for signed in trust.records_of(RevocationRecord)
+        if isinstance(record := signed.record, RevocationRecord) and record.org == org
+        if (signer := trust.signed(RecordId(record.signer_record)))
+        if isinstance(signer.record, IssuerRecord | OrgRecord)
+    ]
 
 
 def clones_in(trust: TrustState, org: bytes) -> list[NodeRecord]:

@@ -5,6 +5,7 @@ The methods that take a step return whether it ran.
 
 from __future__ import annotations
 
+import re
 import shutil
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
@@ -14,6 +15,7 @@ from typing import Final
 from hive.errors import HiveError
 from hive.node.concurrency.waiting import until
 from hive.node.inventory.files import backing_up_files, restore_missing_files
+from hive.node.monitoring.federation.clones import unkept_restore
 from hive.node.relocation.relocator import RETRY_MS
 
 from .. import homes, operators
@@ -126,6 +128,7 @@ class Machines:
             await world.restart(node)
         for node, identity in sorted(self._former_identities.items()):
             await self._retire(node, identity)
+            await self._keep_restored(node)
         self._former_identities.clear()
         await self.converge()
         await self.deployment.invite_restored_standbys()
@@ -153,6 +156,12 @@ class Machines:
         )
         is_issuer = node == world.issuer_of(node)  # it always keeps itself
         await retire(keep=[] if is_issuer else (await retire(dry_run=True))["copies"])
+
+    async def _keep_restored(self, node: str) -> None:
+        """Runs the command that `hive doctor` gives after a second restore from one backup."""
+        if finding := unkept_restore(self._world.node(node)):
+            (label,) = re.findall(r"`hive revoke (\S+) --reason retired`", finding["remedy"])
+            await self._session.call(node, "revoke", name=label, reason="retired", wait_s=1)
 
     async def run_erasure_passes(self) -> None:
         for node in self._world.running:

@@ -7,9 +7,9 @@ from hive.node.monitoring.topology import state_of
 from hive.node.node import Node
 from hive.node.presentation.labels import full_label, listed_names
 from hive.node.reporting.findings import Code, Finding
-from hive.trust.identity.clones import clones_in, sources_of
-from hive.trust.records import RevocationRecord
-from hive.trust.revocation import ROTATED
+from hive.trust.identity.clones import clones_in, source_revocation, sources_of
+from hive.trust.records import NodeRecord, RevocationRecord
+from hive.trust.revocation import RETIRED, ROTATED
 from hive.wire.clock import iso_time
 from hive.wire.ids import Inception, peer_id
 
@@ -19,6 +19,9 @@ def findings(node: Node) -> list[Finding]:
     revoked."""
     found = []
     for copy in clones_in(node.trust, node.own.org):
+        if copy.inception == node.own.inception and (unkept := unkept_restore(node)):
+            found.append(unkept)
+            continue
         inception = Inception(sources_of(copy)[-1].inception)
         if _is_revoked(node, inception):
             continue
@@ -44,6 +47,28 @@ def findings(node: Node) -> list[Finding]:
             )
         )
     return found
+
+
+def unkept_restore(node: Node) -> Finding | None:
+    """The finding of an issuer whose backup is of a retired identity, as after a second restore.
+
+    The node renews itself, but any other issuer would revoke it.
+    """
+    own = node.trust.signed(node.own.record)
+    if own is None or not isinstance(own.record, NodeRecord):
+        return None
+    cause = source_revocation(node.trust, own.record)
+    if cause is None or cause.reason != RETIRED or not node.identity.issuer_service.is_open:
+        return None
+    old = full_label(own.record.name, cause.subject)
+    return Code.ENROLLED_FROM_COPY.finding(
+        cause="This home was restored from the backup of a retired identity. It cannot have a "
+        "standby, because another issuer would revoke it.",
+        remedy=f"To keep this node, run `hive revoke {old} --reason retired` here while its peers "
+        "are connected. That ends the nodes that were restored from the same backup earlier.",
+        detail=f"this node enrolled from a copy of {old}, which was retired at "
+        f"{iso_time(cause.at_ms)}",
+    )
 
 
 def _remedy(old: str, new: str, *, is_original_up: bool) -> str:
