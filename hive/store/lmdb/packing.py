@@ -25,7 +25,16 @@ from hive.store.lmdb import id_index
 from hive.store.lmdb.blocks import is_block, is_pack, pack_position, place_of
 from hive.store.lmdb.entries import EntryReader, references_in
 from hive.store.lmdb.folded_forgets import Entry, folded_value, targets_of
-from hive.store.lmdb.packs import Pack, dictionary_for, dictionary_key_in, encode_pack, pack_in
+from hive.store.lmdb.packs import (
+    Pack,
+    dictionary_for,
+    dictionary_key_in,
+    encode_pack,
+    follows,
+    has_own_positions,
+    is_bare_forget,
+    pack_in,
+)
 from hive.store.lmdb.reindex import UNREADABLE
 from hive.store.lmdb.schema import (
     FOLDED_NAME,
@@ -50,6 +59,8 @@ LARGE_PACK_BYTES_MAX: Final = 24 * 4_096
 _LARGE_BYTES: Final = 2_048
 _SIGNED_BYTES: Final = 184
 """About what two signatures, a digest and the timestamps take in a pack."""
+_BARE_FORGET_BYTES: Final = 220
+"""About what two signatures, the timestamps, a salt and a target take in a pack."""
 
 
 class _NewPack(NamedTuple):
@@ -68,10 +79,10 @@ class Packing:
         self._org_of = lru_cache(maxsize=1_024)(stored_orgs(txn, tables))
         self._targets_in = lru_cache(maxsize=1_024)(partial(_targets_in, self._reader))
         self._counts: dict[bytes, int] = {}
-        """The size of each newly packed batch, by its first row."""
+        """The size of each new pack of one log, by its first row."""
         self._packed: set[bytes] = set()
         """The rows in the new packs."""
-        self._in_batches: set[bytes] = set()
+        self._in_one_log: set[bytes] = set()
         self._forget_values: dict[int, bytes] = {}
         """By the row of a forget, the value that its folded entries share."""
         self._folded: dict[bytes, tuple[bytes, int]] = {}
@@ -187,7 +198,7 @@ class Packing:
         batch: list[Held] = []
         for row in range(held.row - nth, held.row - nth + count):
             member = self._held(row)
-            if member is None or (batch and not _follows(member, batch[-1])):
+            if member is None or (batch and not _continues_batch(member, batch[-1])):
                 return []
             batch.append(member)
         return batch
@@ -201,10 +212,11 @@ class Packing:
             raise ValueError("the pack differs from its rows")
         if is_batch:
             self._release_shared(rows)
-            self._counts[number_key(first.row)] = len(rows)
-            self._in_batches.update(number_key(held.row) for held in rows)
         else:
             self._dictionaries[dictionary_key_in(value)] = dictionary
+        if not has_own_positions(value):
+            self._counts[number_key(first.row)] = len(rows)
+            self._in_one_log.update(number_key(held.row) for held in rows)
         self._packed.update(number_key(held.row) for held in rows)
         return _NewPack(number_key(first.row), value)
 
@@ -222,7 +234,7 @@ class Packing:
         for key, row in stored:
             if row in self._counts:
                 yield key, pack_position(number_of(row), self._counts[row])
-            elif row not in self._in_batches:
+            elif row not in self._in_one_log:
                 yield key, row
 
     # The forgets.
@@ -278,12 +290,11 @@ def _place_in_batch(delta: Delta) -> tuple[int, int]:
     return 0, 1
 
 
-def _follows(held: Held, before: Held) -> bool:
-    header = held.delta.header
-    is_next = held.row == before.row + 1 and header.previous == before.delta.id
-    return is_next and header.leaf == before.delta.header.leaf
+def _continues_batch(held: Held, before: Held) -> bool:
+    return follows(held, before) and held.delta.header.leaf == before.delta.header.leaf
 
 
 def _size_in_pack(delta: Delta) -> int:
     digest_count = len(delta.header.parents) + len(delta.proof.path)
-    return _SIGNED_BYTES + len(delta.body) + DIGEST_BYTES * digest_count
+    own_bytes = _BARE_FORGET_BYTES if is_bare_forget(delta) else _SIGNED_BYTES + len(delta.body)
+    return own_bytes + DIGEST_BYTES * digest_count

@@ -2,17 +2,22 @@
 
 A *pack* is a kind of block (see `blocks`) that only a compaction writes. It holds either one signed
 batch, or deltas of any logs that were signed separately and are erased or are forgets. Only the
-second kind has a dictionary, and an entry in `positions` for each of its rows.
+second kind has a dictionary. If the deltas follow each other in one log, `positions` lists only the
+first.
 
-    a zero byte, 128 plus the count of deltas, the key of a dictionary, the size of the next part,
-    the headers, proofs and receipts in zlib's format, the remaining bodies
+    a zero byte, 128 plus the count of deltas, the key of a dictionary, whether they are of one log,
+    the size of the next part, the headers, proofs and receipts in zlib's format, the other bodies
 
 A pack omits what can be computed: `previous`, the audit paths of its batch, and the root of a
 receipt for one delta. Each delta keeps one digest. That is its id if it has a body, and otherwise
-its commitment. So reading a live delta hashes only the erased ones directly before it.
+its commitment. So reading a live delta hashes only the erased ones directly before it. After a long
+sequence of them it keeps its `previous`, and hashes none.
 
-Bodies are not compressed, so a search of the file's bytes still finds every text. The dictionary
-has the ids that all packs of one signing key repeat. It is stored in `groves`.
+Bodies are not compressed, so a search of the file's bytes still finds every text. The exception is
+a *bare forget*, which names one target and gives no reason. Its body is in the compressed part,
+whose checksum detects damage, so it needs no digest.
+
+The dictionary has the ids that all packs of one signing key repeat. It is stored in `groves`.
 """
 
 from __future__ import annotations
@@ -21,13 +26,14 @@ import hashlib
 import struct
 import zlib
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import cached_property, lru_cache
-from itertools import accumulate
+from itertools import accumulate, pairwise
 from typing import Any, Final, NamedTuple
 
 from hive.errors import MalformedFrame, StoreDamaged
-from hive.memory.deltas.delta import OMITTED_PROOF, Delta, Header, Proof, commitment_of
+from hive.memory.deltas.bodies import ForgetBody, parse_body_untrusted
+from hive.memory.deltas.delta import OMITTED_PROOF, Delta, Header, Kind, Proof, commitment_of
 from hive.memory.deltas.log import Held, State
 from hive.memory.deltas.receipt import parse_receipt_untrusted
 from hive.store.errors import DAMAGED_HINT
@@ -35,13 +41,16 @@ from hive.store.lmdb.blocks import MARK, PACK_FLAG, is_pack
 from hive.store.lmdb.schema import Tables, Transaction
 from hive.wire import merkle
 from hive.wire.codec import Unchecked, decode_typed, encode
-from hive.wire.ids import DIGEST_BYTES, DeltaId
+from hive.wire.ids import DIGEST_BYTES, ZERO_DIGEST, DeltaId
 
 PACKS_READ: Final = 64
 """The size of the cache of decoded packs, up to about 100 kB each."""
+HASHED_COUNT_MAX: Final = 3
+"""The most erased deltas that a read of a live one hashes."""
 
-_FRONT: Final = struct.Struct(">BB8sI")
+_FRONT: Final = struct.Struct(">BB8s?I")
 _NO_DICTIONARY: Final = bytes(8)
+_ONE_LOG_AT: Final = 2 + len(_NO_DICTIONARY)
 _OF_THIS_BATCH: Final = 0
 """Stands for an audit path in the tree over the pack's own ids."""
 
@@ -78,9 +87,12 @@ class Pack:
             end = _FRONT.size + _FRONT.unpack_from(value)[-1]
             inflater = zlib.decompressobj(zdict=dictionary)
             plain = _decode(inflater.decompress(value[_FRONT.size : end]))
-            self._states, sizes, self._digests, self._rows = plain
-            starts = accumulate(sizes, initial=end)
-            self.bodies = [value[at : at + size] for at, size in zip(starts, sizes, strict=False)]
+            self._states, sizes, self._digests, self._bare_forgets, self._rows = plain
+            spans = pairwise(accumulate(sizes, initial=end))
+            self.bodies = [
+                bare or value[start:stop]
+                for bare, (start, stop) in zip(self._bare_forgets, spans, strict=True)
+            ]
             if not inflater.eof or len(self.bodies) != value[1] - PACK_FLAG:
                 raise ValueError("it is incomplete")
         self._headers: dict[int, tuple[DeltaId, Header, bytes]] = {}
@@ -121,8 +133,11 @@ class Pack:
         digest: bytes = self._digests[nth * DIGEST_BYTES : (nth + 1) * DIGEST_BYTES]
         return digest
 
+    def _keeps_id(self, nth: int) -> bool:
+        return bool(self.bodies[nth]) and not self._bare_forgets[nth]
+
     def _id(self, nth: int) -> DeltaId:
-        return DeltaId(self._digest(nth)) if self.bodies[nth] else self._header(nth)[0]
+        return DeltaId(self._digest(nth)) if self._keeps_id(nth) else self._header(nth)[0]
 
     def _header(self, nth: int) -> tuple[DeltaId, Header, bytes]:
         if nth not in self._headers:
@@ -134,7 +149,7 @@ class Pack:
             sequence = fields.sequence_offset + nth
             values = (*fields.front, sequence, previous, *fields.back, commitment)
             encoded = encode((Header.LABEL, Header.VERSION, *values))
-            id = self._digest(nth) if body else Header.id_of(encoded)
+            id = self._digest(nth) if self._keeps_id(nth) else Header.id_of(encoded)
             self._headers[nth] = DeltaId(id), Header(*values), encoded
         return self._headers[nth]
 
@@ -173,7 +188,21 @@ def dictionary_key_in(value: bytes) -> bytes:
 
 def has_own_positions(value: bytes) -> bool:
     """Whether `positions` lists each row of a block, and not just the first with a count."""
-    return is_pack(value) and bool(dictionary_key_in(value))
+    return is_pack(value) and value[_ONE_LOG_AT : _ONE_LOG_AT + 1] == b"\0"
+
+
+def follows(held: Held, before: Held) -> bool:
+    """Whether a delta is the next after another, both in the store and in its log."""
+    return held.row == before.row + 1 and held.delta.header.previous == before.delta.id
+
+
+def is_bare_forget(delta: Delta) -> bool:
+    """Whether it is a forget of one target, without a reason."""
+    if delta.header.kind == Kind.FORGET:
+        with suppress(MalformedFrame):
+            body = parse_body_untrusted(Kind.FORGET, delta.body)
+            return isinstance(body, ForgetBody) and len(body.targets) == 1 and not body.reason
+    return False
 
 
 def dictionary_for(delta: Delta, org: bytes) -> bytes:
@@ -199,29 +228,53 @@ def encode_pack(rows: Sequence[Held], forgets: Mapping[int, bytes], dictionary: 
     """
     deltas = [held.delta for held in rows]
     tree = merkle.levels([delta.id for delta in deltas])
-    indexes: dict[bytes, int] = {delta.id: nth for nth, delta in enumerate(deltas)}
     fields = (
-        _fields_of(held.delta, nth, indexes, merkle.path(tree, nth), forgets.get(held.row, b""))
-        for nth, held in enumerate(rows)
+        _fields_of(held.delta, nth, previous, merkle.path(tree, nth), forgets.get(held.row, b""))
+        for nth, (held, previous) in enumerate(zip(rows, _previous_of(deltas), strict=True))
     )
+    bare_forgets = tuple(delta.body if is_bare_forget(delta) else b"" for delta in deltas)
+    bodies = [b"" if bare else delta.body for bare, delta in zip(bare_forgets, deltas, strict=True)]
     plain = (
         bytes(held.state for held in rows),
-        tuple(len(delta.body) for delta in deltas),
-        b"".join(delta.id if delta.body else delta.header.commitment for delta in deltas),
+        tuple(map(len, bodies)),
+        b"".join(map(_digest_of, deltas)),
+        bare_forgets,
         tuple(encode(tuple(row)) for row in fields),
     )
     deflater = zlib.compressobj(zlib.Z_BEST_COMPRESSION, zdict=dictionary)
     compressed = deflater.compress(encode(plain)) + deflater.flush()
     name = hashlib.sha256(dictionary).digest() if dictionary else _NO_DICTIONARY
-    front = _FRONT.pack(MARK, PACK_FLAG + len(rows), name, len(compressed))
-    return b"".join((front, compressed, *(delta.body for delta in deltas)))
+    is_one_log = all(follows(held, before) for before, held in pairwise(rows))
+    front = _FRONT.pack(MARK, PACK_FLAG + len(rows), name, is_one_log, len(compressed))
+    return b"".join((front, compressed, *bodies))
+
+
+def _digest_of(delta: Delta) -> bytes:
+    """A bare forget gets zeros, which take no space once they are compressed."""
+    if not delta.body:
+        return delta.header.commitment
+    return ZERO_DIGEST if is_bare_forget(delta) else delta.id
+
+
+def _previous_of(deltas: Sequence[Delta]) -> Iterator[int | bytes]:
+    """Yields `_Fields.previous` for each delta."""
+    indexes: dict[bytes, int] = {}
+    hashed_counts: dict[bytes, int] = {}  # by id, the erased headers that computing it hashes
+    for nth, delta in enumerate(deltas):
+        previous = delta.header.previous
+        hashed_count = hashed_counts.get(previous, 0)
+        is_slow = (
+            hashed_count > HASHED_COUNT_MAX and delta.body and delta.header.kind != Kind.FORGET
+        )
+        yield previous if is_slow or previous not in indexes else nth - indexes[previous]
+        indexes[delta.id] = nth
+        hashed_counts[delta.id] = 0 if delta.body else hashed_count + 1
 
 
 def _fields_of(
-    delta: Delta, nth: int, indexes: Mapping[bytes, int], own_path: tuple[bytes, ...], forget: bytes
+    delta: Delta, nth: int, previous: int | bytes, own_path: tuple[bytes, ...], forget: bytes
 ) -> _Fields:
     header, proof = delta.header, delta.proof
-    distance = nth - indexes.get(header.previous, nth)
     receipt: tuple[Any, ...] = (b"", False, b"", 0, ())
     if delta.receipt:
         found = parse_receipt_untrusted(delta.receipt)
@@ -232,7 +285,7 @@ def _fields_of(
         (
             (header.federation, header.namespace, header.author, header.writer, header.leaf),
             header.sequence - nth,
-            distance if distance > 0 else header.previous,
+            previous,
             (
                 header.hlc,
                 header.epochs,

@@ -1,14 +1,16 @@
 """A compaction packs erased rows and forgets. The packed store is small, and reads as before."""
 
 from contextlib import contextmanager
+from dataclasses import replace
 
 import pytest
 
+from hive.memory.deltas.delta import Header
 from hive.memory.deltas.log import State, head_after
 from hive.memory.deltas.run import joined
 from hive.protocol.ports import DropBody, PutDelta, PutRun, Row, Truncate, VoidDelta
 from hive.store.backups.backup import back_up
-from hive.store.lmdb import packing
+from hive.store.lmdb import packing, packs
 from hive.store.lmdb.blocks import is_pack
 from hive.store.lmdb.consistency import check
 from hive.store.lmdb.erasure.body_scan import scan_bodies
@@ -142,6 +144,59 @@ def test_rows_that_a_pack_would_change_stay_as_they_are(plain, monkeypatch):
     monkeypatch.setattr(packing, "encode_pack", lambda *given: encode(*given)[:-1] + b"!")
     rewrite(plain)
     assert reads(plain) == before
+
+
+def bare_forgets(targets):
+    """The writes of one forget for each target, in one log and without a reason."""
+    writes, head = [], None
+    for target in targets:
+        writes += (own := forgetting([target.id], head, pen("zoe"), reason=""))
+        head = head_after(own[0].delta)
+    return writes
+
+
+@pytest.mark.parametrize("truncated_count", [0, 5])
+def test_bare_forgets_of_one_log_keep_no_id_and_one_position(tmp_path, truncated_count):
+    writes = bare_forgets(BATCH[:40])
+    forgets = [write.delta for write in writes if isinstance(write, PutDelta)]
+    with LmdbStore(tmp_path, CONFIG) as store:
+        store.apply([PutRun(joined(BATCH)), *writes])
+        before = [(store.delta(x.id), store.forgets_of(x.id)) for x in BATCH + forgets]
+        rewrite(store)
+        with store.view() as (txn, tables):
+            stored = b"".join(value for _, value in under(txn, tables.log, b""))
+            assert txn.stat(tables.positions)["entries"] == 2
+        assert not any(forget.id in stored for forget in forgets)
+        assert [(store.delta(x.id), store.forgets_of(x.id)) for x in BATCH + forgets] == before
+        store.apply([Truncate(forgets[0].header.chain, 40 - truncated_count)])
+        kept = forgets[: 40 - truncated_count]
+        assert [store.delta(x.id).delta for x in kept] == kept
+        assert (check(store), store.reindex(is_dry_run=True)) == ((), 0)
+
+
+def test_a_damaged_pack_of_forgets_is_repaired(tmp_path):
+    writes = bare_forgets(BATCH[:40])
+    with LmdbStore(tmp_path, CONFIG) as store:
+        store.apply([PutRun(joined(BATCH)), *writes])
+        before = [(store.delta(x.id).delta, store.forgets_of(x.id)) for x in BATCH]
+        rewrite(store)
+        with with_a_damaged_pack(store, row=len(BATCH) + 1) as damaged:
+            assert damaged.delta(writes[0].delta.id) is None
+            damaged.apply(
+                [replace(x, is_repair=True) if type(x) is PutDelta else x for x in writes]
+            )
+            assert [(damaged.delta(x.id).delta, damaged.forgets_of(x.id)) for x in BATCH] == before
+            assert check(damaged) == ()
+
+
+def test_reading_a_live_delta_hashes_few_erased_headers(tmp_path, monkeypatch):
+    with LmdbStore(tmp_path, CONFIG) as store:
+        store.apply([PutRun(joined(BATCH)), *(DropBody(delta.id) for delta in BATCH[:-1])])
+        rewrite(store)
+        hashed, id_of = [], Header.id_of
+        monkeypatch.setattr(Header, "id_of", lambda header: hashed.append(header) or id_of(header))
+        assert store.delta_to_show(BATCH[-1].id).delta.header == BATCH[-1].header
+        assert len(hashed) <= packs.HASHED_COUNT_MAX
 
 
 @contextmanager

@@ -50,9 +50,11 @@ def signed(drafts: list[Draft], head: Head | None = None, by: Pen | None = None)
     return with_receipts(list(attach(unsigned, SIGNATURE)))
 
 
-def forgetting(targets: list[DeltaId], head: Head | None, by: Pen | None = None) -> list[Write]:
+def forgetting(
+    targets: list[DeltaId], head: Head | None, by: Pen | None = None, reason: str = "asked"
+) -> list[Write]:
     """The writes of a forget that follows `head`, and may erase the deltas of any author."""
-    body = ForgetBody(digest("salt", b"".join(targets)), tuple(targets), "asked")
+    body = ForgetBody(digest("salt", b"".join(targets)), tuple(targets), reason)
     (delta,) = signed([Draft(Kind.FORGET, body)], head, by)
     author, namespace = Inception(delta.header.author), delta.header.namespace
     forgets = (Forget(target, delta.id, author, True, namespace) for target in targets)
