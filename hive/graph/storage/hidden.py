@@ -56,7 +56,8 @@ class HiddenIds:
         db.execute("RELEASE hide")
         sql = """SELECT DISTINCT target.family FROM hidden_ids CROSS JOIN versions target USING (id)
             WHERE EXISTS (SELECT 1 FROM versions edit WHERE edit.family = target.family
-                AND edit.hlc > target.hlc AND edit.text_id = target.text_id)"""
+                AND edit.hlc > target.hlc
+                AND coalesce(edit.text_id, edit.id) = coalesce(target.text_id, target.id))"""
         self._families = frozenset(family for (family,) in db.execute(sql))
         families = map(self._versions.newest, sorted(self._families))
         edits = frozenset(id for family in families for id in edits_of_forgotten(family, targets))

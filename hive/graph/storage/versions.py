@@ -36,6 +36,8 @@ _DECISIVE: Final = (
 )
 _IRREGULAR: Final = "(follows_gap OR length(origins))"
 _MARKED, _INVALIDATED = 1, 2
+_TEXT_ID_AT: Final = Version._fields.index("text_id")
+"""The column is NULL for a version that has introduced its own text."""
 
 SCHEMA: Final = f"""
 CREATE TABLE families (number INTEGER PRIMARY KEY, namespace TEXT, org TEXT, is_flagged INT);
@@ -44,7 +46,7 @@ CREATE TABLE family_names (name INT, family INT, PRIMARY KEY (name, family)) WIT
 CREATE INDEX names_by_family ON family_names (family);
 CREATE TABLE versions (family INT, row INT, marks INT, {_COLUMNS}, UNIQUE (id));
 CREATE INDEX versions_by_family ON versions (family, hlc);
-CREATE INDEX versions_by_blinded_id ON versions (blinded_id);
+CREATE INDEX versions_by_blinded_id ON versions (substr(blinded_id, 1, 6));
 CREATE INDEX versions_by_row ON versions (row) WHERE {_STORED};
 CREATE INDEX versions_by_key ON versions (key_digest, family) WHERE {_STORED};
 CREATE INDEX versions_by_author ON versions (family, author, expires_at_ms) WHERE {_STORED};
@@ -348,6 +350,8 @@ class VersionTable:
             self._unresolved.add(family)
             self._lost_keys.add(old.key_digest)
         self._update([version])
+        if old.has_body and not version.has_body:  # a forget can get here before `erase` does
+            self.db.execute("UPDATE progress SET needs_scrub = 1")
 
     def _remove(self, id: bytes) -> None:
         if (family := self.family_of(id)) and (old := self.get(id)):
@@ -396,7 +400,8 @@ class VersionTable:
         self._unresolved |= {family, other}
 
     def _mark(self, id: bytes, kind: int) -> None:
-        where = "WHERE id = :id OR blinded_id = :id"
+        where = """WHERE id = :id
+            OR (substr(blinded_id, 1, 6) = substr(:id, 1, 6) AND blinded_id = :id)"""
         values = {"id": id, "marks": _INVALIDATED if kind == MarkKind.INVALIDATION else _MARKED}
         for (family,) in self.db.execute(f"SELECT family FROM versions {where}", values).fetchall():
             self.db.execute(f"UPDATE versions SET marks = max(marks, :marks) {where}", values)
@@ -491,11 +496,18 @@ def _name(id: bytes) -> int:
 
 
 def _row(version: Version) -> tuple[object, ...]:
-    return *version[:2], b"".join(version.replaces), b"".join(version.origins), *version[4:]
+    row: list[object] = list(version)
+    row[2:4] = b"".join(version.replaces), b"".join(version.origins)
+    if version.text_id == version.id:
+        row[_TEXT_ID_AT] = None
+    return tuple(row)
 
 
 def _version(row: Sequence[Any]) -> Version:
-    return Version(row[0], row[1], _split(row[2]), _split(row[3]), *row[4:])
+    values = list(row)
+    values[2:4] = _split(row[2]), _split(row[3])
+    values[_TEXT_ID_AT] = row[_TEXT_ID_AT] or row[1]
+    return Version._make(values)
 
 
 def _split(ids: bytes) -> tuple[bytes, ...]:

@@ -107,3 +107,25 @@ def test_the_graph_keeps_only_the_blinded_id_of_a_forgotten_memory_or_link(tmp_p
         ]
         counts = {name: db.execute(f"SELECT count(*) FROM {name}").fetchone()[0] for name in tables}
     assert {name for name, count in counts.items() if count > 1} == {"blinded"}
+
+
+def test_forgetting_batched_memories_of_sixty_words_one_by_one_makes_room(tmp_path):
+    initialise(path := tmp_path / "home", upgraded=True)
+    with connect(path) as client:
+        ids = client.remember_many([{"text": text} for text in texts(384, 60)])
+    before = compacted_bytes(path)
+    with connect(path) as client:
+        forget_each(client, ids)
+    assert compacted_bytes(path) <= before
+
+
+def test_a_compaction_frees_the_graph_pages_of_forgotten_versions(tmp_path):
+    initialise(path := tmp_path / "home", upgraded=True)
+    with connect(path) as client:
+        for text in ("Old", "New"):
+            ids = client.remember_many([{"text": text, "key": str(key)} for key in range(200)])
+        update_indexes(client)
+        client.forget(ids)
+        client.call("compact")
+    with closing(sqlite3.connect(path / "graph" / FILE_NAME)) as db:
+        assert db.execute("PRAGMA freelist_count").fetchone() == (0,)
